@@ -7,26 +7,30 @@ import (
 )
 
 const (
-	// A poll reads a counter for about pollTime, and the clock after that many looks: a pause takes from 1 to 160 cycles,
-	// depending on the CPU. Patience is counted in polls, since the clock stands still under testing/synctest.
+	// One poll spins on a counter for about pollTime, and checks the clock after every `looks` reads. The clock is
+	// needed because a pause instruction takes from 1 to 160 cycles, depending on the CPU. Longer waits are measured in
+	// polls and not in time, because the clock stands still under testing/synctest.
 	looks    = 64
 	pollTime = 5 * time.Microsecond
-	// While a coarse or fake clock stands still, a poll reads it this often. That is about pollTime on x86.
+	// stillReadings is the number of clock readings after which a poll ends if a coarse or fake clock has not advanced.
+	// That takes about pollTime on x86.
 	stillReadings = 4
-	// A helper sleeps after idlePolls, however large the pool is.
+	// idlePolls is the number of polls after which an idle helper thread goes to sleep, regardless of the pool size.
 	idlePolls = 80
-	// A helper that is kept awake sleeps after helperPolls for each thread of the pool. The caller always does after
-	// callerPolls for each: its CPU may be what a helper with the last part is waiting for.
+	// These limits are multiplied by the number of threads in the pool. While KeepAwake is on, a helper thread sleeps
+	// after helperPolls. The calling thread always sleeps after callerPolls, because the helper with the last part may
+	// be waiting for the caller's CPU.
 	helperPolls, callerPolls = 40, 10
-	// If a poll takes longer than displaced, the helper has lost its CPU for a while. It then sleeps after sharedPolls.
+	// If a poll takes longer than displaced, the helper thread must have been preempted. It then shares its CPU, and
+	// goes to sleep after only sharedPolls.
 	displaced, sharedPolls = 100 * time.Microsecond, 20
 )
 
-// counter is a number for which a few goroutines, its members, wait until it is positive.
+// counter is an atomic number on which a few goroutines, its members, can wait until it becomes positive.
 type counter struct {
 	atomic.Int64
-	asleep atomic.Uint32   // a bit for each member; who clears another's bit wakes it
-	wake   []chan struct{} // of each member
+	asleep atomic.Uint32   // One bit per sleeping member. Whoever clears another member's bit must wake that member.
+	wake   []chan struct{} // one wake-up channel per member
 }
 
 func (c *counter) makeRoom(members int) {
@@ -45,7 +49,7 @@ func (c *counter) set(n int) {
 	}
 }
 
-// poll reports whether the number becomes positive within pollTime.
+// poll spins for about pollTime, and reports whether the counter became positive.
 func (c *counter) poll() bool {
 	began := time.Now()
 	for readings := 1; ; readings++ {
@@ -62,7 +66,7 @@ func (c *counter) poll() bool {
 	}
 }
 
-// sleep blocks until the number has been positive, or quit is closed. It may return sooner.
+// sleep blocks until the counter has become positive or quit is closed. It may also wake up spuriously.
 func (c *counter) sleep(member int, quit <-chan struct{}) {
 	bit := uint32(1) << member
 	if c.asleep.Or(bit); c.Load() > 0 && c.asleep.And(^bit)&bit != 0 {

@@ -2,24 +2,25 @@ package forkjoin
 
 import "time"
 
-// patience decides when a helper that waits for a part goes to sleep.
+// patience decides when an idle helper thread should stop polling for work and go to sleep.
 type patience struct {
-	threads int       // of the pool
-	jobs    uint64    // that the pool had started at the last poll
-	last    time.Time // of the last poll
-	shared  bool      // the helper has lost its CPU during this wait
-	polls   int       // since the last job
-	idle    int       // those of the polls since the pool was last kept awake
+	threads int       // number of threads in the pool
+	jobs    uint64    // number of jobs that the pool had started at the last poll
+	last    time.Time // time of the last poll
+	shared  bool      // whether the helper was preempted during this wait
+	polls   int       // number of polls since the pool last started a job
+	idle    int       // like polls, but also reset while KeepAwake is on
 }
 
-// exhausted counts a poll that found no part, and reports whether the helper should sleep.
+// exhausted records a poll that found no work, and reports whether the helper thread should go to sleep.
 func (p *patience) exhausted(now time.Time, jobs uint64, awake bool) bool {
 	if !p.last.IsZero() && now.Sub(p.last) > displaced {
 		p.shared = true
 	}
 	p.last = now
 
-	if jobs != p.jobs { // the work goes on, with jobs that are too small for this helper's group
+	// The pool is still running jobs, although they are too small to reach this helper's group. Start counting again.
+	if jobs != p.jobs {
 		p.jobs = jobs
 		p.polls, p.idle = 0, 0
 	}

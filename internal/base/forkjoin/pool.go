@@ -1,25 +1,27 @@
-// Package forkjoin is the thread pool of the tensor engine, and a simulation of it.
+// Package forkjoin implements the thread pool of the tensor engine, and a simulation of its timing.
 //
-// A job consists of independent parts. The caller and the helpers claim them one by one, and the job ends when
-// all are done. It never waits for a helper that has claimed none, so the caller computes everything itself if the
-// helpers get no CPU.
+// A job consists of independent parts. The calling goroutine and the pool's helper threads claim the parts one by one,
+// and the job ends when all parts are done. A job never waits for a helper that has not claimed a part, so the caller
+// computes everything itself if the helpers get no CPU time.
 //
 // # Groups
 //
-// One counter for all threads would make each claim wait for all others. So threads form groups of eight, each with
-// a counter of unclaimed parts, which its idle threads poll. Part i belongs to the group of thread i mod threads:
-// operations that are divided alike find their data in the same caches and on the same memory node. A thread whose
-// group has no part left takes those of other groups. Only a group's last part touches a counter that all share.
+// With a single counter for all threads, every claim would contend with all others. Threads therefore form groups of
+// eight. Each group has its own counter of unclaimed parts, which its idle threads poll. Part i belongs to the group of
+// thread i mod threads, so operations that are divided in the same way find their data in the same caches and on the
+// same NUMA node. A thread whose group has run out of parts steals parts from other groups. Only the last part of each
+// group touches a counter that all threads share.
 //
 // # Waiting
 //
-// An idle helper polls for 0.4 ms and then sleeps. But Go wakes threads one after the other, about 20 µs each. So within
-// a training step, which [Pool.KeepAwake] marks, a helper polls for ten times as long as waking all would take. A helper
-// that shares its CPU gives up sooner.
+// An idle helper polls for 0.4 ms and then sleeps. Waking up is slow, because Go wakes threads one after the other, at
+// about 20 µs each. During a training step, which the caller marks with [Pool.KeepAwake], a helper therefore polls for
+// ten times as long as it would take to wake all threads. A helper that shares its CPU with another thread gives up
+// sooner.
 //
 // # Cost
 //
-// A job allocates nothing. Starting and joining it moves about 30 cache lines in a row at 64 threads.
+// A job allocates nothing. With 64 threads, starting and joining a job takes about 30 consecutive cache line transfers.
 package forkjoin
 
 import (
@@ -32,12 +34,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
-// Pool runs one job at a time, on the calling goroutine, which is thread 0, and on helpers.
+// Pool runs the parts of one job at a time in parallel. The calling goroutine works as thread 0, and helper goroutines
+// are the other threads.
 type Pool struct {
 	part    func(thread, i int)
 	threads int
 	groups  []group
-	crowded bool // the threads may occupy all of Go's processors
+	crowded bool // whether the pool has at least GOMAXPROCS threads
 	fault   atomic.Pointer[error]
 	awake   atomic.Bool // see KeepAwake
 	closed  atomic.Bool
@@ -45,35 +48,40 @@ type Pool struct {
 	alive   sync.WaitGroup
 
 	_     padding
-	alone atomic.Uint64 // ended parts of jobs that no helper saw
+	alone atomic.Uint64 // number of finished parts of the jobs that the caller ran without helpers
 	_     padding
 	jobs  atomic.Uint64
 	_     padding
-	open  atomic.Int64 // groups whose parts have not all ended
-	done  counter      // 1 if a helper has ended the job
+	open  atomic.Int64 // number of groups that still have unfinished parts
+	done  counter      // set to 1 when a helper finishes the last part of the job
 }
 
-// padding keeps fields in different cache lines, which processors fetch in pairs.
+// padding keeps fields in different cache lines to avoid false sharing. It spans two lines, because processors fetch
+// them in pairs.
 type padding [128]byte
 
-// group is the state of the parts of a job that belong to some threads.
+// group tracks the parts of the current job that are assigned to one group of threads.
 type group struct {
 	span
-	unclaimed counter // 0 or less between jobs
-	// A thread reads these only while it holds a part, which keeps the job from ending.
+	unclaimed counter // number of parts that no thread has taken yet; 0 or less between jobs
+	// The next two fields need no lock. A thread reads them only while it holds a part, and the job cannot end during
+	// that time.
 	parts int
 	goal  uint64 // the value of ended at the end of the job
 
 	_     padding
-	ended atomic.Uint64 // parts of all jobs
+	ended atomic.Uint64 // number of finished parts, summed over all jobs
 	_     padding
 }
 
-// New returns a pool whose jobs call part. If it takes most cores of several memory nodes, each helper stays on one.
+// New returns a pool that calls the given function for each part of a job. If the pool occupies most cores of a machine
+// with several NUMA nodes, each helper thread is pinned to one node.
 func New(threads int, part func(thread, i int)) *Pool {
 	p := newIdle(threads, part)
 	var nodes []machine.Node
-	if threads > 1 && !p.crowded { // a goroutine that is bound to its thread cannot share a processor cheaply
+	// Do not pin the threads of a pool that occupies all of GOMAXPROCS. A goroutine that is locked to its thread cannot
+	// share a processor cheaply.
+	if threads > 1 && !p.crowded {
 		nodes = machine.Spread(threads)
 	}
 	for thread := 1; thread < threads; thread++ {
@@ -109,7 +117,8 @@ func (p *Pool) Close() {
 	p.alive.Wait()
 }
 
-// KeepAwake says whether more jobs are about to follow, so that helpers should poll through longer gaps.
+// KeepAwake tells the pool whether more jobs are about to follow. While it is on, idle helper threads poll for longer
+// before they sleep.
 func (p *Pool) KeepAwake(on bool) { p.awake.Store(on) }
 
 // Ended returns the number of parts that have ended. Any goroutine may call it.
@@ -147,18 +156,20 @@ func (p *Pool) Run(n int) {
 	}
 }
 
-// work claims and runs parts until none is left. It reports whether it has ended the job.
+// work claims and runs parts until none is left, starting with the thread's own group. It reports whether this thread
+// finished the job's last part.
 func (p *Pool) work(thread int) bool {
 	for k := range p.groups {
 		g := &p.groups[(thread/groupSize+k)%len(p.groups)]
-		for k == 0 || g.unclaimed.Load() > 0 { // other groups' lines are only read, as a rule
+		// Check another group's counter before decrementing it, so that its cache line is normally only read.
+		for k == 0 || g.unclaimed.Load() > 0 {
 			left := int(g.unclaimed.Add(-1))
 			if left < 0 {
 				break
 			}
 			goal := g.goal
 			if err := p.attempt(thread, g.index(g.parts-1-left)); err != nil {
-				fault := err // err itself would be allocated each time
+				fault := err // Taking the address of err would cause an allocation for every part.
 				p.fault.CompareAndSwap(nil, &fault)
 			}
 			if g.ended.Add(1) == goal && p.open.Add(-1) == 0 {
@@ -169,7 +180,7 @@ func (p *Pool) work(thread int) bool {
 	return false
 }
 
-// attempt runs part i, unless another has panicked. It returns a panic as an error.
+// attempt runs part i, unless another part has already panicked. It returns a panic as an error.
 func (p *Pool) attempt(thread, i int) (err error) {
 	defer panics.Catch(&err)
 	if p.fault.Load() == nil {
@@ -178,7 +189,7 @@ func (p *Pool) attempt(thread, i int) (err error) {
 	return nil
 }
 
-// help works on one job after the other until the pool is closed.
+// help is the main loop of a helper thread. It works on one job after the other until the pool is closed.
 func (p *Pool) help(thread int) {
 	for !p.closed.Load() {
 		if p.await(thread); p.work(thread) {
@@ -187,8 +198,8 @@ func (p *Pool) help(thread int) {
 	}
 }
 
-// await returns when the helper's group may have a part, or the pool is closed. Meanwhile it offers its CPU to other
-// threads. On a busy machine it then waits for its turn without a part, and delays no job.
+// await waits until the helper's group may have work, or the pool is closed. It yields its CPU between polls. On a busy
+// machine the helper is thus descheduled while it holds no part, which delays no job.
 func (p *Pool) await(thread int) {
 	parts := &p.groups[thread/groupSize].unclaimed
 	wait := patience{threads: p.threads, jobs: p.jobs.Load()}
@@ -203,8 +214,8 @@ func (p *Pool) await(thread int) {
 	}
 }
 
-// join waits for the parts that helpers have. It does not yield: another program would keep the CPU for longer
-// than the last part takes.
+// join waits for the helpers to finish their parts. It does not yield the CPU, because another program would keep it
+// for longer than the last part takes.
 func (p *Pool) join() {
 	for polls := 0; !p.done.poll(); polls++ {
 		if p.share(polls); polls >= callerPolls*p.threads {
@@ -214,8 +225,9 @@ func (p *Pool) join() {
 	p.done.Store(0)
 }
 
-// share lets other goroutines run, if they may have no processor. If one is idle, Gosched would wake a thread for it,
-// which takes a CPU from the pool. It takes a lock, so a larger pool calls it less often.
+// share lets other goroutines run if the pool may occupy all of Go's processors. Otherwise it does nothing, because
+// with an idle processor Gosched would wake another thread, which takes a CPU from the pool. Gosched takes a lock, so a
+// larger pool calls it less often.
 func (p *Pool) share(polls int) {
 	if p.crowded && (polls+1)%len(p.groups) == 0 {
 		runtime.Gosched()

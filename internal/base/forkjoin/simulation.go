@@ -5,37 +5,39 @@ import (
 	"slices"
 )
 
-// Latencies are the seconds that a simulated machine takes to synchronize.
+// Latencies holds the synchronization costs of a simulated machine, in seconds.
 type Latencies struct {
-	Line  float64 // to move a cache line between two cores
-	Wake  float64 // until a sleeping thread runs
-	Futex float64 // what waking it costs the caller
+	Line  float64 // time to move a cache line between two cores
+	Wake  float64 // time until a sleeping thread runs again
+	Futex float64 // time that the caller spends on waking a thread
 }
 
-// Simulation follows the rules of a Pool that is kept awake, on a machine where each thread has a core. Times are seconds.
-// A cache line serves one writer at a time, and reaches n readers after log2(n) moves.
+// Simulation models the timing of a Pool with KeepAwake on, on a machine where each thread has its own core. All times
+// are in seconds. In the model, a cache line serves one writer at a time, and reaches n readers after log2(n)
+// transfers.
 type Simulation struct {
 	Latencies
-	idle   []float64 // since when each thread polls
+	idle   []float64 // for each thread, the time at which it started to poll
 	asleep []bool
-	began  float64 // of the previous job
-	woken  float64 // when the last sleeper runs
+	began  float64 // start time of the previous job
+	woken  float64 // time at which the most recently woken thread starts to run
 }
 
-// NewSimulation returns a pool whose threads have just ended a job, at time 0.
+// NewSimulation returns a simulated pool whose threads have just finished a job at time 0.
 func NewSimulation(threads int, l Latencies) *Simulation {
 	return &Simulation{Latencies: l, idle: make([]float64, threads), asleep: make([]bool, threads)}
 }
 
-// simulatedGroup is a group during a job.
+// simulatedGroup is the state of one group of threads during a simulated job.
 type simulatedGroup struct {
 	span
 	parts, claimed int
-	counter        float64   // when the line of its counter is free
-	ends           []float64 // of its parts
+	counter        float64   // time at which the cache line of the group's counter is free again
+	ends           []float64 // finish times of the group's parts
 }
 
-// Run returns when a job ends that begins now. The job has at least two parts, which take the given times.
+// Run simulates a job that starts at the given time, and returns the time at which it ends. The slice holds the
+// duration of each part, and must have at least two elements.
 func (s *Simulation) Run(now float64, parts []float64) float64 {
 	groups := make([]simulatedGroup, groupCount(min(len(parts), len(s.idle))))
 	free := s.start(now, groups, len(parts))
@@ -47,7 +49,8 @@ func (s *Simulation) Run(now float64, parts []float64) float64 {
 		}
 		g := &groups[own]
 		g.counter = max(at, g.counter) + s.Line
-		free[thread] = g.counter + s.Line + parts[g.index(g.claimed)] // it reads the job, too
+		// The thread also has to read the job's description, which costs another cache line transfer.
+		free[thread] = g.counter + s.Line + parts[g.index(g.claimed)]
 		g.ends, g.claimed = append(g.ends, free[thread]), g.claimed+1
 	}
 	copy(s.idle, free)
@@ -65,7 +68,8 @@ func (s *Simulation) Run(now float64, parts []float64) float64 {
 	return max(end, free[0]+float64(s.Line*float64(len(groups)))) + 2*s.Line
 }
 
-// start publishes a job of n parts to the groups, and returns when each thread of these is ready to claim one.
+// start simulates publishing a job of n parts to the thread groups. It returns the time at which each thread of those
+// groups is ready to claim a part.
 func (s *Simulation) start(now float64, groups []simulatedGroup, n int) (free []float64) {
 	patience := pollTime.Seconds() * float64(helperPolls*len(s.idle))
 	for thread, idle := range s.idle {
@@ -79,7 +83,9 @@ func (s *Simulation) start(now float64, groups []simulatedGroup, n int) (free []
 		for thread := g.first; thread < g.first+g.size; thread++ {
 			at := max(now+float64(s.Line*float64(bits.Len(uint(g.size-1)))), s.idle[thread])
 			if s.asleep[thread] {
-				if s.woken <= now { // otherwise the thread before it wakes it
+				// The caller pays for the wake-up only if no earlier wake-up is in progress. Otherwise the previous
+				// thread wakes this one.
+				if s.woken <= now {
 					now += s.Futex
 				}
 				s.woken = max(s.woken, now) + s.Wake
@@ -92,7 +98,8 @@ func (s *Simulation) start(now float64, groups []simulatedGroup, n int) (free []
 	return free
 }
 
-// countDown returns when a counter has been changed at each of some times.
+// countDown simulates updates of a shared counter at the given times, and returns the time at which the last update
+// completes.
 func (s *Simulation) countDown(times []float64) (end float64) {
 	slices.Sort(times)
 	for _, at := range times {
@@ -101,7 +108,7 @@ func (s *Simulation) countDown(times []float64) (end float64) {
 	return end
 }
 
-// Delay makes the previous job, and the threads that worked on it, end later.
+// Delay postpones the end of the previous job by the given number of seconds, for all threads that worked on it.
 func (s *Simulation) Delay(by float64) {
 	for thread, idle := range s.idle {
 		if idle > s.began {
