@@ -1,8 +1,9 @@
-// Package jobtext turns the text of a job as lockstep stores it into a file for users.
+// Package jobtext converts a job from the text that lockstep stores internally into a file for users.
 //
-// The stored text is job.Spec.Canonical, followed by a [defaults.Mark]. Its spelling cannot change: model files and
-// checkpoints hash it, and workers of the previous release read it. A file for users states its version in a field,
-// and means the same in YAML 1.1, which PyYAML reads, and in YAML 1.2.
+// The stored text is the output of job.Spec.Canonical, followed by a comment with the job's version (a
+// [defaults.Mark]). Its spelling cannot change, because model files and checkpoints hash it and workers of the previous
+// release read it. A file for users states its version in a field instead. It also has the same meaning in YAML 1.1,
+// which PyYAML reads, and in YAML 1.2.
 package jobtext
 
 import (
@@ -14,8 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 )
 
-// File returns a stored job as a file for users. A resolved job of 0.8 or earlier keeps its mark, because the field
-// would resolve it again.
+// File converts the stored text of a job into a file for users, with a version field in place of the version comment. A
+// job that release 0.8 or earlier has resolved keeps the comment, because the field would cause defaults to be applied
+// again.
 func File(stored []byte) []byte {
 	mark := defaults.MarkOf(stored)
 	if mark.Version == 0 || mark.Version > defaults.Newest || mark.EndsDefaults() {
@@ -34,20 +36,21 @@ func File(stored []byte) []byte {
 }
 
 var (
-	// token matches a comment, a quoted text, or a plain scalar with the colon that makes it a key.
+	// token matches a YAML comment, a quoted string, or a plain scalar together with the colon that makes it a key.
 	token = regexp.MustCompile(`#.*|"(?:[^"\\]|\\.)*"|[\w/.+-]+:?`)
-	// literal matches the values other than text, as package job writes them.
+	// literal matches booleans, null and numbers, as package job writes them.
 	literal = regexp.MustCompile(`^(true|false|null|\.nan|-?\.inf|-?\d+(\.\d+)?(e[-+]\d+)?)$`)
-	// numberLike matches the words that some reader takes for a number or a date, and a few more.
+	// numberLike matches the plain scalars that some YAML parser reads as a number or a date. It also matches a few
+	// harmless ones.
 	numberLike = regexp.MustCompile(`^([\d.][\d_.eE+-]*|0[boxBOX][\da-fA-F_]+|\.(inf|Inf|INF|nan|NaN|NAN))$`)
 	// keyword matches the booleans and nulls of YAML 1.1.
 	keyword = regexp.MustCompile(`^([yYnN]|[yY]es|YES|[nN]o|NO|[oO]n|ON|[oO]ff|OFF|[tT]rue|TRUE|[fF]alse|FALSE|[nN]ull|NULL)$`)
-	// unportable matches the characters that YAML 1.1 takes for line breaks, or refuses.
+	// unportable matches the characters that YAML 1.1 treats as line breaks or rejects.
 	unportable = regexp.MustCompile(`[\x{2028}\x{2029}\x{FEFF}\x{FFFE}\x{FFFF}]`)
 )
 
-// Portable respells the scalars that the two versions of YAML read differently, in text that package job has written.
-// That package reads the same job from the result.
+// Portable rewrites the scalars that YAML 1.1 and YAML 1.2 read differently, so that both read the same values. The
+// text must have been written by package job, which parses the result into the same job.
 func Portable(text []byte) []byte {
 	return []byte(token.ReplaceAllStringFunc(string(text), portableToken))
 }
