@@ -14,7 +14,8 @@ const (
 	allowed   = "abcdefghijklmnopqrstuvwxyz0123456789-_.=/"
 )
 
-// Parse returns the set of the labels in some texts, each of which may list several, separated by commas.
+// Parse validates labels and returns them as a set, which is a sorted, comma-separated string. Each argument may list
+// several labels, separated by commas.
 func Parse(texts ...string) (string, error) {
 	var all []string
 	for _, label := range List(strings.Join(texts, ",")) {
@@ -41,7 +42,7 @@ func List(set string) []string {
 // Union returns the labels that are in either set.
 func Union(a, b string) string { return join(append(List(a), List(b)...)) }
 
-// Contains reports whether a set has all labels of another.
+// Contains reports whether a set of labels includes all of the required labels.
 func Contains(set, required string) bool {
 	if required == "" || required == set {
 		return true
