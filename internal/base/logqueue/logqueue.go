@@ -1,7 +1,9 @@
-// Package logqueue keeps a process from waiting for its log, as behind a stalled collector or a paused terminal.
+// Package logqueue keeps a process from blocking on its log output, for example when a log collector stalls or a
+// terminal is paused.
 //
-// Writes go into a bounded queue, which a goroutine empties. When the queue is full, the oldest lines are dropped, because
-// the last ones say why a process has ended. A notice with their number takes their place.
+// Writes go into a bounded queue, which a goroutine drains. When the queue is full, the oldest lines are dropped,
+// because the newest lines explain why a process has exited. A notice with the number of dropped lines is written in
+// their place.
 package logqueue
 
 import (
@@ -13,9 +15,9 @@ import (
 )
 
 const (
-	// maxBytes bounds the queue. That is several thousand lines.
+	// maxBytes is the capacity of the queue, which is enough for several thousand log lines.
 	maxBytes = 1 << 20
-	// tailBytes is what Flush keeps for an output that is too slow for the whole queue.
+	// tailBytes is the amount of recent output that Flush keeps if the destination is too slow to take the whole queue.
 	tailBytes = 4 << 10
 	// Flush counts polls instead of reading the clock, so a process that is starved of CPU time gets longer.
 	flushPolls = 500
@@ -26,13 +28,13 @@ const (
 type Writer struct {
 	out io.Writer
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	notice   func(lines int64) []byte
 	queue    [][]byte
 	size     int   // bytes in queue
-	draining bool  // the goroutine runs
-	dropped  int64 // lines
-	noticed  int64 // the part of dropped that notices have reported
+	draining bool  // whether the drain goroutine is running
+	dropped  int64 // total number of dropped lines
+	noticed  int64 // number of dropped lines that a notice has already reported
 }
 
 // New returns a queue in front of out. Call Flush before the process exits.
@@ -78,7 +80,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Flush waits until all is written, but only for about two seconds. Halfway it skips to the last lines.
+// Flush waits until the queue has been written, for at most about two seconds. After the first second it drops all but
+// the most recent lines.
 func (w *Writer) Flush() {
 	w.awaitDrain()
 
@@ -89,7 +92,7 @@ func (w *Writer) Flush() {
 	w.awaitDrain()
 }
 
-// awaitDrain waits until all is written, or for about a second.
+// awaitDrain waits until the queue has been written, for at most about a second.
 func (w *Writer) awaitDrain() {
 	for range flushPolls {
 		w.mu.Lock()
@@ -126,7 +129,7 @@ func (w *Writer) drain() {
 	w.draining = false
 }
 
-// trimLocked drops the oldest entries until the rest fits into limit bytes. The newest always stays.
+// trimLocked drops the oldest entries until the queue holds at most limit bytes. The newest entry is never dropped.
 func (w *Writer) trimLocked(limit int) {
 	for len(w.queue) > 1 && w.size > limit {
 		w.dropped += countLines(w.popLocked())
