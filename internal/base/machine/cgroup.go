@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// cgroups returns the directories, below root, of the control groups that limit this process for a
-// controller such as "memory": its own and all parents that are visible, of version 1 or 2.
+// cgroups returns the directories of the control groups that limit this process for a controller such as "memory". They
+// are the process's own group and all of its visible ancestors, in cgroup v1 or v2. All paths are prefixed with root.
 func cgroups(root, controller string) (dirs []string) {
 	for line := range strings.Lines(read(root, "proc/self/cgroup")) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -20,7 +20,8 @@ func cgroups(root, controller string) (dirs []string) {
 			wanted = ""
 		}
 		dir, top := cgroupMount(root, wanted)
-		// A container sees only the groups from top on. If its own is not among them, top still counts.
+		// A container sees only the subtree whose root is the group top. If the process's own group lies outside that
+		// subtree, the limits of top still apply.
 		group, _ := strings.CutPrefix(f[2]+"/", strings.TrimSuffix(top, "/")+"/")
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
 			if dirs = append(dirs, path.Join(root, dir, group)); group == "/" {
@@ -31,8 +32,8 @@ func cgroups(root, controller string) (dirs []string) {
 	return dirs
 }
 
-// cgroupMount returns where the groups of a controller of version 1 are mounted, or with "" those of
-// version 2, and which group that directory is.
+// cgroupMount returns the mount point of a cgroup v1 controller, or of the cgroup v2 hierarchy if the controller is "".
+// It also returns the control group that is mounted there.
 func cgroupMount(root, controller string) (dir, group string) {
 	dir, group = path.Join("sys/fs/cgroup", controller), "/"
 	for line := range strings.Lines(read(root, "proc/self/mountinfo")) {
@@ -54,7 +55,7 @@ func lists(withCommas, name string) bool {
 	return slices.Contains(strings.Split(withCommas, ","), name)
 }
 
-// least returns the lower of two limits, where 0 means none.
+// least returns the lower of two limits, where 0 means unlimited.
 func least(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return cmp.Or(a, b)

@@ -4,6 +4,5 @@ package machine
 
 import "time"
 
-// CPUTime returns the time of day, because the CPU time is not available
-// here.
+// CPUTime returns the wall-clock time, because this system does not provide the CPU time of a process.
 func CPUTime() time.Duration { return time.Duration(time.Now().UnixNano()) }

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ThreadTime returns how long the calling thread has run on a processor. The goroutine must be locked to it.
+// ThreadTime returns the CPU time of the calling thread. The goroutine must be locked to its thread.
 func ThreadTime() time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // both systems have this clock
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // This cannot fail: both Linux and macOS have this clock.
 	return time.Duration(t.Nano())
 }

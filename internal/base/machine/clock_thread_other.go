@@ -4,5 +4,5 @@ package machine
 
 import "time"
 
-// ThreadTime returns 0, because this system has no fine clock for the CPU time of a thread.
+// ThreadTime returns 0, because this system has no precise clock for the CPU time of a thread.
 func ThreadTime() time.Duration { return 0 }

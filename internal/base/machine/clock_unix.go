@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// CPUTime returns how long this process has run on a processor. Time in which
-// others use the processor does not count.
+// CPUTime returns the user and system CPU time that this process has consumed.
 func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

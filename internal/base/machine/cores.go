@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Threads returns the default number of compute threads: one per physical core that the process may use, within
-// GOMAXPROCS and CPU quotas. Efficiency cores count only if they make an operation faster. The variable GOMAXPROCS
-// takes precedence.
+// Threads returns the default number of compute threads: one per physical core that the process may use, limited by
+// GOMAXPROCS and CPU quotas. Efficiency cores count only if they make an operation faster. If the environment variable
+// GOMAXPROCS is set, its value is used instead.
 func Threads() int { return threadsOn(coreSpeeds()) }
 
 // CPUs returns the default number of threads for independent tasks, such as decoding images: one per logical CPU,
@@ -25,8 +25,9 @@ func threadsOn(speeds []int64) int {
 	return threadsFor(min(runtime.GOMAXPROCS(0), runtime.NumCPU()), coresBelow("/"), speeds)
 }
 
-// Running returns how many of an engine's threads have a goroutine. Those beyond the CPUs would only take turns.
-// The variable GOMAXPROCS takes precedence.
+// Running returns how many goroutines a tensor engine should start for the requested number of threads. It is at most
+// the number of CPUs, because further goroutines would only take turns. If the environment variable GOMAXPROCS is set,
+// that is the limit instead.
 func Running(threads int) int {
 	if os.Getenv("GOMAXPROCS") == "" {
 		threads = min(threads, runtime.NumCPU())
@@ -34,15 +35,17 @@ func Running(threads int) int {
 	return min(threads, runtime.GOMAXPROCS(0))
 }
 
-// minFinerSpeed is the speed, in percent, from which cutting operations finer pays. It lies between two common CPUs, so
-// that rounding decides for neither: 6 + 8 cores reach 144, and 8 + 12 reach 150.
+// minFinerSpeed is the break-even point for using efficiency cores, which requires splitting operations into smaller
+// parts. The combined speed must reach this percentage of the speed without them. The value lies between two common
+// CPUs, so that rounding decides for neither: 6 performance and 8 efficiency cores reach 144, while 8 and 12 reach 150.
 const minFinerSpeed = 147
 
-// threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
-// speeds (none if unknown). A single core keeps its SMT sibling.
+// threadsFor returns the best number of compute threads, given GOMAXPROCS, the CPU quota in cores (0 if there is none),
+// and the speed of each core (empty if unknown). A machine with a single core also uses its SMT sibling.
 //
-// With one part each, k threads are k times as fast as the slowest of their cores. More parts for the faster cores
-// must gain about a half, because small operations cannot be cut finer and then wait for a slow core.
+// If each thread gets one part of an operation, k threads are k times as fast as the slowest of their cores. Giving
+// more parts to the faster cores must gain about 50% to be worthwhile, because small operations cannot be split further
+// and then wait for a slow core.
 func threadsFor(procs int, quota int64, speeds []int64) int {
 	limit := int(least(int64(procs), quota))
 	if len(speeds) == 0 {
@@ -60,8 +63,9 @@ func threadsFor(procs int, quota int64, speeds []int64) int {
 	return min(max(best, 2), limit)
 }
 
-// Parts returns the number of equal parts that keeps some threads busy until an operation ends. On equal cores that is one
-// per thread. If the threads need efficiency cores, each faster core claims as many as it finishes while those compute one.
+// Parts returns the number of equal parts into which an operation should be split to keep the given number of threads
+// busy. If all cores are equally fast, that is one part per thread. If some threads run on efficiency cores, each
+// faster core gets as many parts as it finishes while an efficiency core computes one.
 func Parts(threads int) int {
 	if threads == 1 {
 		return 1
@@ -69,7 +73,8 @@ func Parts(threads int) int {
 	return partsFor(threads, coreSpeeds())
 }
 
-// partsFor implements Parts for cores of these speeds. The system is expected to use the fastest ones first.
+// partsFor implements Parts for cores with the given speeds. It assumes that the operating system uses the fastest
+// cores first.
 func partsFor(threads int, speeds []int64) (parts int) {
 	if threads > len(speeds) {
 		return threads
@@ -88,15 +93,15 @@ func fastest(k int, speeds []int64) []int64 {
 	return speeds[len(speeds)-k:]
 }
 
-// The speeds of cores, in the unit of Linux's cpu_capacity. That of an efficiency core is an estimate for
-// matrix products: half of the vector units, at two thirds of the clock rate.
+// These are the relative speeds of cores, in the unit of Linux's cpu_capacity. The value for an efficiency core is an
+// estimate for matrix products: it has half of the vector units, at two thirds of the clock rate.
 const (
 	performanceCore = 1024
 	efficiencyCore  = performanceCore / 3
 )
 
-// speedsBelow returns the speed of each physical core that the process may use, from the files of Linux below
-// root. It returns nil if they do not tell.
+// speedsBelow returns the speed of each physical core that the process may use. It reads /proc and /sys under the given
+// root directory, and returns nil if they lack the information.
 func speedsBelow(root string) []int64 { return speedsOf(root, usableCPUs(root)) }
 
 // usableCPUs returns the logical CPUs that are online and within the affinity of the process.
@@ -107,7 +112,7 @@ func usableCPUs(root string) []int64 {
 	return slices.DeleteFunc(cpuList(read(root, "sys/devices/system/cpu/online")), func(cpu int64) bool { return !slices.Contains(allowed, cpu) })
 }
 
-// speedsOf returns the speed of each physical core that has one of some logical CPUs.
+// speedsOf returns the speed of each physical core to which one of the given logical CPUs belongs.
 func speedsOf(root string, cpus []int64) (speeds []int64) {
 	atoms, seen := cpuList(read(root, "sys/devices/cpu_atom/cpus")), map[string]bool{}
 	for _, cpu := range cpus {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// coreSpeeds returns the speed of each physical core, or nil if the system does not tell.
+// coreSpeeds returns the relative speed of each physical core, or nil if the speeds are unknown.
 func coreSpeeds() []int64 {
 	all, err := unix.SysctlUint32("hw.physicalcpu")
 	if err != nil {

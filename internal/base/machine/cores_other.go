@@ -2,5 +2,6 @@
 
 package machine
 
-// coreSpeeds returns the speed of each physical core that the process may use, or nil if the system does not tell.
+// coreSpeeds returns the relative speed of each physical core that the process may use, or nil if the speeds are
+// unknown.
 func coreSpeeds() []int64 { return speedsBelow("/") }

@@ -13,32 +13,34 @@ import (
 )
 
 const (
-	// hangTimeout is how long one small write may take on a disk that is only slow.
+	// hangTimeout is the longest time that a small write may take before the disk counts as hung and not just slow.
 	hangTimeout = 30 * time.Second
 	probeEvery  = 10 * time.Second
 	checkEvery  = time.Second
-	// stopGrace is the time that a process with a hung disk gets for the parts of its shutdown that need none.
+	// stopGrace is how long a process with a hung disk may spend on shutting down. It allows the steps that need no
+	// disk to finish.
 	stopGrace = 20 * time.Second
 	probeFile = "probe"
 )
 
-// DiskWatch detects a hung disk, on which writes neither end nor fail. It times only small writes: its own
-// probes, and those of Begin. So a large file may take any time. It counts checks instead of reading the clock, so
-// the time during which the whole process was suspended does not count.
+// DiskWatch detects a hung disk, on which writes neither complete nor fail. It times only small writes, namely its own
+// probes and the writes announced with Begin, so writing a large file may take any time. It measures time by counting
+// its periodic checks, so time during which the whole process was suspended does not count.
 //
-// Set the fields before Run. The methods may be called from any goroutine.
+// Set the fields before calling Run. The methods may be called from any goroutine.
 type DiskWatch struct {
-	Dirs    []string      // each gets a file that is overwritten regularly
-	Timeout time.Duration // after which a write hangs; at least 30 s are used
+	Dirs    []string      // the directories to watch; a probe file in each is overwritten regularly
+	Timeout time.Duration // how long a write may take before the disk counts as hung; at least 30 s
 	Faults  Faults
 	NoSync  bool // for tests
-	// Also, if not nil, is called every second while the disk works, and must not block. Its error counts as a hang too.
+	// Also is an optional extra health check. It is called every second while the disk works, and must not block. An
+	// error from it is treated like a hung disk.
 	Also func() error
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	writes map[*pendingWrite]bool
 	err    error
-	hung   chan struct{} // see Hung; nil until it is needed
+	hung   chan struct{} // the channel that Hung returns; created on demand
 }
 
 type pendingWrite struct {
@@ -62,7 +64,8 @@ func (w *DiskWatch) Begin(dir string) (end func()) {
 	}
 }
 
-// Err returns an error that names the disk while that hangs, and otherwise the last result of Also.
+// Err returns an error that identifies the directory while its disk hangs. Otherwise it returns the latest result of
+// the Also check.
 func (w *DiskWatch) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -83,8 +86,8 @@ func (w *DiskWatch) hungLocked() chan struct{} {
 	return w.hung
 }
 
-// Run watches the disk while it calls work, which must return when ctx ends. A write cannot be interrupted, so
-// if the disk hangs then, Run returns an error and leaves work running.
+// Run calls work and watches the disk until work returns, which it must do when ctx ends. A hung write cannot be
+// interrupted. If the disk hangs during shutdown, Run therefore returns an error and leaves work running.
 func (w *DiskWatch) Run(ctx context.Context, work func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -113,7 +116,8 @@ func (w *DiskWatch) Run(ctx context.Context, work func() error) error {
 	}
 }
 
-// check ages the writes in progress, and returns the new result of Err.
+// check advances the age of the writes in progress by one check interval. It updates and returns the error that Err
+// reports.
 func (w *DiskWatch) check() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -145,16 +149,18 @@ func (w *DiskWatch) probe(ctx context.Context) {
 	for ctxtime.Sleep(ctx, probeEvery) == nil {
 		for _, dir := range w.Dirs {
 			end := w.Begin(dir)
-			_ = w.overwrite(filepath.Join(dir, probeFile)) // a write that fails does not hang
+			// Ignore the error: only a write that never returns counts as a hang.
+			_ = w.overwrite(filepath.Join(dir, probeFile))
 			if w.Faults.Disk != nil {
-				_ = ctxtime.Sleep(ctx, w.Faults.Disk()) // the loop notices the end
+				_ = ctxtime.Sleep(ctx, w.Faults.Disk()) // The loop condition handles cancellation.
 			}
 			end()
 		}
 	}
 }
 
-// overwrite writes one byte in place. That needs no commit of the file system's journal, which may wait for large files.
+// overwrite writes one byte in place and syncs it. An in-place write needs no commit of the file system's journal,
+// which could have to wait for large files.
 func (w *DiskWatch) overwrite(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

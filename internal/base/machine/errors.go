@@ -5,21 +5,22 @@ import (
 	"syscall"
 )
 
-// ErrorKind is a cause of failure for which the systems have different error codes. On Windows the package
-// syscall defines names such as ENOSPC too, but no call returns them.
+// ErrorKind is a portable classification of system errors, whose codes differ between operating systems. Comparing with
+// syscall.ENOSPC and the like is not enough: these constants exist on Windows too, but no system call returns them
+// there.
 type ErrorKind int
 
 // These are the kinds that callers react to.
 const (
 	OtherError   ErrorKind = iota
-	DiskFull               // or the user's quota is used up
-	TooManyLinks           // to one file: ext4 allows 65,000, and NTFS 1,024
-	Unreadable             // the disk has lost the data
-	FileBusy               // on Windows: the file may be open elsewhere, which prevents renaming and deleting it
-	InvalidName            // on Windows: no file can have that name, as with * or ? in it
+	DiskFull               // The disk is full, or the user's quota is used up.
+	TooManyLinks           // A file has too many hard links. ext4 allows 65,000, and NTFS 1,024.
+	Unreadable             // The disk has lost the data.
+	FileBusy               // Windows only: the file may be open elsewhere, which prevents renaming and deleting it.
+	InvalidName            // Windows only: the file name is not allowed, for example because it contains * or ?.
 )
 
-// KindOf returns the kind of an error of the system, which may be wrapped.
+// KindOf classifies a system error, which may be wrapped.
 func KindOf(err error) ErrorKind {
 	code, _ := errors.AsType[syscall.Errno](err)
 	switch code {

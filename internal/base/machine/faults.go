@@ -5,27 +5,28 @@ import (
 	"time"
 )
 
-// Faults makes a machine misbehave, for simulations. Functions that are nil do nothing.
+// Faults injects machine faults in simulations. A nil function injects nothing.
 type Faults struct {
-	// Clock returns how far the time of day is ahead.
+	// Clock returns the offset that is added to the wall-clock time.
 	Clock func() time.Duration
 	// Disk returns how much longer every write to disk takes.
 	Disk func() time.Duration
-	// Full reports whether the disk has no room for uploads, checkpoints and models.
+	// Full reports whether the disk has no space left for uploads, checkpoints and models.
 	Full func() bool
-	// LogFull reports whether it has no room for the Raft log.
+	// LogFull reports whether the disk has no space left for the Raft log.
 	LogFull func() bool
-	// Space returns the free and the total bytes of the disk, in place of the real ones.
+	// Space returns simulated values for the free and the total bytes of the disk.
 	Space func() (free, total int64)
-	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
+	// Memory returns a simulated memory limit for a worker in bytes, or 0 to use the real limit.
 	Memory func() int64
-	// Available returns the part of those that other programs leave it, or 0 if that is unknown.
+	// Available returns the simulated number of bytes of memory that other programs leave to a worker, or 0 if that is
+	// unknown.
 	Available func() int64
-	// Speed is the operations per second that a worker reports instead of measuring them, unless it is 0.
+	// Speed, if not 0, is the speed in operations per second that a worker reports instead of measuring it.
 	Speed float64
 }
 
-// Now returns the time of day.
+// Now returns the wall-clock time, including any simulated clock offset.
 func (f Faults) Now() time.Time {
 	if f.Clock == nil {
 		return time.Now()
@@ -49,14 +50,14 @@ func (f Faults) AvailableMemory() int64 {
 	return Available()
 }
 
-// Write takes the additional time of a write to disk.
+// Write sleeps for the simulated extra latency of a disk write.
 func (f Faults) Write() {
 	if f.Disk != nil {
 		time.Sleep(f.Disk())
 	}
 }
 
-// NoSpace returns the error of a write to a full disk while that is simulated, otherwise nil.
+// NoSpace returns ENOSPC while a full disk is being simulated, and nil otherwise.
 func (f Faults) NoSpace() error {
 	if f.Full != nil && f.Full() {
 		return syscall.ENOSPC

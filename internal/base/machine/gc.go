@@ -10,17 +10,18 @@ import (
 )
 
 const (
-	// By default Go lets garbage grow as large as the live heap. LimitHeap allows it garbageBytes, or
-	// minGCPercent of a large heap. Such a heap is mostly tensors, which the collector need not scan.
+	// By default, Go lets garbage grow as large as the live heap. LimitHeap allows only garbageBytes of garbage, or
+	// minGCPercent of the heap if that is more. A large heap consists mostly of tensors, which the collector need not
+	// scan.
 	garbageBytes = 24 << 20
 	minGCPercent = 5
-	// garbagePerGoroutine is allowed besides. Each collection scans every stack and what it points to, and a
-	// coordinator has several goroutines for each worker.
+	// garbagePerGoroutine is the additional garbage that is allowed for each goroutine. Every collection scans all
+	// stacks and what they point to, and a coordinator has several goroutines for each worker.
 	garbagePerGoroutine = 32 << 10
-	// outsideHeap is the part of the memory limit that is left for the program's code and the
-	// shared-memory regions of the ring.
+	// outsideHeap is the part of the memory limit that is reserved for the program's code and for the shared-memory
+	// regions of the all-reduce.
 	outsideHeap = 48 << 20
-	// heapInterval is the time between two looks at the live heap.
+	// heapInterval is the time between two measurements of the live heap.
 	heapInterval = 250 * time.Millisecond
 )
 
@@ -50,8 +51,9 @@ func LimitHeap(ctx context.Context, maxPercent int) {
 	}
 }
 
-// gcPercent returns the value of GOGC for a live heap of the given number of bytes. The garbage grows with the
-// bytes that a collection scans, or else work on a list of a million files would take quadratic time.
+// gcPercent returns the value of GOGC for a live heap of the given size in bytes. The allowed garbage grows with the
+// number of bytes that a collection has to scan. Otherwise processing a list of a million files would take quadratic
+// time.
 func gcPercent(live, scanned uint64, goroutines, maxPercent int) int {
 	garbage := max(garbageBytes, scanned/2) + uint64(goroutines)*garbagePerGoroutine
 	return max(int(min(100*garbage/max(live, 1), uint64(maxPercent))), minGCPercent)

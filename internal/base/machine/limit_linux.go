@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// systemLimit returns the bytes that ulimit -v leaves for data, or 0 if it sets no limit.
+// systemLimit returns the number of bytes that the address space limit (ulimit -v) leaves for data, or 0 if there is no
+// limit.
 func systemLimit() int64 {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_AS, &limit); err != nil || limit.Cur > math.MaxInt64 {

@@ -2,5 +2,5 @@
 
 package machine
 
-// systemLimit returns 0: the memory is unknown.
+// systemLimit returns 0, because the amount of memory is unknown on this system.
 func systemLimit() int64 { return 0 }

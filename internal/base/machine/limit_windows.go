@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// memoryStatus is the structure MEMORYSTATUSEX.
+// memoryStatus mirrors the Windows structure MEMORYSTATUSEX.
 type memoryStatus struct {
 	length        uint32
 	_             uint32

@@ -1,7 +1,8 @@
-// Package machine tells how much of this machine the process may use, finds free ports, classifies the errors
-// of its system, and simulates faults of machines for tests. On Linux it reads the limits of the machine, of the
-// control groups that containers and service managers set up, and of ulimit. It reads a few small files each
-// time. On macOS and Windows the only limit that it knows is the physical memory.
+// Package machine reports how much memory, CPU and disk space the process may use. It also finds free ports, classifies
+// system errors, and simulates machine faults for tests.
+//
+// On Linux it takes into account the hardware, ulimit, and the control groups that containers and service managers set
+// up. Each query reads a few small files. On macOS and Windows, the only limit that it detects is the physical memory.
 package machine
 
 import (
@@ -29,7 +30,8 @@ func Used() int64 {
 	return number(f[1]) * int64(os.Getpagesize())
 }
 
-// memoryBelow reads the files of Linux below root. A limit of 0 means none.
+// memoryBelow lowers a memory limit to the machine's memory and to the limits of the process's control groups. A limit
+// of 0 means unlimited. It reads /proc and /sys under the given root directory.
 func memoryBelow(root string, limit int64) int64 {
 	limit = least(limit, value(read(root, "proc/meminfo"), "MemTotal:")<<10)
 	for _, dir := range cgroups(root, "memory") {
@@ -37,17 +39,18 @@ func memoryBelow(root string, limit int64) int64 {
 		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
 			limit = least(limit, number(read(dir, file)))
 		}
-		// In version 1, this includes the parents that a container cannot see.
+		// In cgroup v1, this value includes the limits of parent groups that a container cannot see.
 		limit = least(limit, value(read(dir, "memory.stat"), "hierarchical_memory_limit"))
 	}
 	return limit
 }
 
-// Available returns how many bytes this process could hold now: what it holds, and what other programs leave
-// of the machine and of its control groups. File caches count as free. It returns 0 if that is unknown, as outside Linux.
+// Available returns how many bytes of memory this process could hold right now. That is its current usage plus the
+// memory that is still free, both on the machine and in its control groups. File caches count as free. Available
+// returns 0 if the amount is unknown, as it is outside Linux.
 func Available() int64 { return availableBelow("/") }
 
-// availableBelow reads the files of Linux below root.
+// availableBelow implements Available. It reads /proc and /sys under the given root directory.
 func availableBelow(root string) int64 {
 	info := read(root, "proc/meminfo")
 	total, free := value(info, "MemTotal:")<<10, value(info, "MemAvailable:")<<10
@@ -61,7 +64,7 @@ func availableBelow(root string) int64 {
 			continue
 		}
 		used, prefix := number(read(dir, "memory.current")), ""
-		if used == 0 { // version 1
+		if used == 0 { // Fall back to the files of cgroup v1.
 			used, prefix = number(read(dir, "memory.usage_in_bytes")), "total_"
 		}
 		stat := read(dir, "memory.stat")
@@ -74,8 +77,9 @@ func availableBelow(root string) int64 {
 // arenaBytes is the unit in which Go reserves address space for its heap.
 const arenaBytes = 64 << 20
 
-// usableSpace returns how much of a limit on the address space can hold data, or 0 if there is no limit. A Go
-// program reserves over 1 GB when it starts. mapped is the part of its address space that is or was in use.
+// usableSpace returns how much of an address space limit can hold data, or 0 if there is no limit. The difference
+// matters because a Go program reserves over 1 GB of address space at startup. The argument mapped is the amount of
+// address space that the runtime uses or has used.
 func usableSpace(root string, limit, mapped int64) int64 {
 	if limit == 0 {
 		return 0
@@ -84,14 +88,16 @@ func usableSpace(root string, limit, mapped int64) int64 {
 	return max(limit-reserved-arenaBytes, mapped, 1)
 }
 
-// goMemory returns the bytes in a memory class of runtime/metrics. The class "total" is what the runtime uses or can use again.
+// goMemory returns the number of bytes in a memory class of runtime/metrics. The class "total" covers all memory that
+// the runtime uses or can reuse.
 func goMemory(class string) int64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/" + class + ":bytes"}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64())
 }
 
-// value returns the number after the name that begins a line of text, or 0.
+// value finds the line of text that begins with the given name, and returns the number that follows the name. It
+// returns 0 if there is no such line.
 func value(text, name string) int64 {
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == name {
@@ -109,7 +115,7 @@ func read(path ...string) string {
 	return string(text)
 }
 
-// number returns 0 for "max" and for anything else that is not a positive number.
+// number parses a positive integer. It returns 0 for anything else, including the word "max".
 func number(text string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil {

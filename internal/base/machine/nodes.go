@@ -5,19 +5,20 @@ import (
 	"strconv"
 )
 
-// Node is a memory node (NUMA), such as a socket: the numbers of those of its logical CPUs that the process may use.
+// Node is a NUMA node, such as a socket. It lists the node's logical CPUs that the process may use.
 type Node []int64
 
-// Spread returns the memory node of each of a number of threads. Neighbors share a node, and nodes get threads in
-// proportion to their cores.
+// Spread assigns each of the given number of threads to a NUMA node. Consecutive threads share a node, and each node
+// gets threads in proportion to its cores.
 //
-// It returns nil if one node has a core for each thread, or if the threads take at most half of all cores, as those of
-// several local workers do. The system then places them better, because it knows the other programs.
+// It returns nil if a single node has enough cores for all threads, or if the threads need at most half of all cores,
+// as when several workers share a machine. In these cases the operating system places threads better, because it also
+// sees the other programs.
 func Spread(threads int) []Node { return spreadBelow("/", threads) }
 
-// spreadBelow implements Spread with the files of Linux below root.
+// spreadBelow implements Spread. It reads /proc and /sys under the given root directory.
 func spreadBelow(root string, threads int) []Node {
-	var owners []Node // of each usable core
+	var owners []Node // the NUMA node of each usable core
 	for _, node := range nodesBelow(root) {
 		cores := len(speedsOf(root, node))
 		if cores == 0 || cores >= threads {
@@ -36,7 +37,7 @@ func spreadBelow(root string, threads int) []Node {
 	return spread
 }
 
-// nodesBelow returns the nodes on which the process may run, or nil unless there are several.
+// nodesBelow returns the NUMA nodes on which the process may run, or nil if there are fewer than two.
 func nodesBelow(root string) (nodes []Node) {
 	const dir = "sys/devices/system/node"
 	online := cpuList(read(root, dir, "online"))

@@ -7,11 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Run calls f on the CPUs of the node, where Linux gives it the node's memory for the pages that it touches first.
-// If the system refuses, f runs anywhere. The calling goroutine must end afterwards, so that its thread does.
+// Run calls f on a thread that is pinned to the node's CPUs, so that Linux allocates the pages which f touches first on
+// this node. If pinning fails, f runs unpinned. The calling goroutine must exit afterwards, so that the pinned thread
+// exits too.
 func (n Node) Run(f func()) {
 	runtime.LockOSThread()
-	if unix.Gettid() == unix.Getpid() { // the main thread never ends, and its affinity counts as that of the process
+	// Never pin the main thread. It does not exit, and its affinity is reported as the affinity of the whole process.
+	if unix.Gettid() == unix.Getpid() {
 		defer runtime.UnlockOSThread()
 		var other sync.WaitGroup
 		other.Go(func() { n.Run(f) })

@@ -2,5 +2,5 @@
 
 package machine
 
-// Run calls f anywhere: only Linux reports memory nodes.
+// Run calls f without pinning it, because NUMA nodes are supported only on Linux.
 func (Node) Run(f func()) { f() }

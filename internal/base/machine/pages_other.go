@@ -2,5 +2,5 @@
 
 package machine
 
-// adviseLargePages does nothing: the system decides.
+// adviseLargePages does nothing outside Linux, where the choice of page size is left to the operating system.
 func adviseLargePages(_, _ uintptr) {}

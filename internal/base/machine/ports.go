@@ -19,7 +19,7 @@ func ReserveAddresses(n int) (addresses []string, release func(), err error) {
 	var locks []io.Closer
 	release = func() {
 		for _, lock := range locks {
-			_ = lock.Close() // nothing was sent
+			_ = lock.Close() // The socket was never used, so an error loses nothing.
 		}
 	}
 	for failures := 0; len(addresses) < n; {
@@ -55,8 +55,8 @@ func reserve(address string, reserved []string) (lock io.Closer, err error) {
 	return lock, nil
 }
 
-// withoutUDP reports whether an error of listening means that this process gets no UDP sockets: a sandbox
-// forbids them, or Wine lacks an option that Go sets on each.
+// withoutUDP reports whether an error from listening means that this process cannot open any UDP socket. That happens
+// if a sandbox forbids UDP, and under Wine, which lacks a socket option that Go always sets.
 func withoutUDP(err error) bool {
 	call, ok := errors.AsType[*os.SyscallError](err)
 	return errors.Is(err, os.ErrPermission) || ok && call.Syscall == "wsaioctl"

@@ -2,5 +2,5 @@
 
 package machine
 
-// diskSpace returns zeros: the space is unknown.
+// diskSpace returns zeros, because the disk space is unknown on this system.
 func diskSpace(string) (free, total int64) { return 0, 0 }

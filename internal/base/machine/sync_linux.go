@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// syncData syncs the content of a file, but not its times.
+// syncData flushes the content of a file to disk, but not its timestamps.
 func syncData(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }

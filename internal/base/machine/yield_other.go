@@ -2,5 +2,5 @@
 
 package machine
 
-// Yield does nothing: only on Linux does it let another thread run.
+// Yield does nothing on this system. On Linux it gives the CPU to another waiting thread.
 func Yield() {}
