@@ -1,5 +1,5 @@
-// Package number formats the numbers of results, which need not be finite: as short text for people, and as JSON
-// for programs.
+// Package number formats numeric results, including NaN and infinities, as short text for people and as JSON for
+// programs.
 package number
 
 import (
@@ -9,7 +9,8 @@ import (
 	"strconv"
 )
 
-// Text formats a loss, metric or prediction with about four significant digits, or up to twelve before the point. NaN means undefined.
+// Text formats a loss, metric or prediction with about four significant digits. Up to twelve digits before the decimal
+// point are printed in full. NaN is printed as "undefined".
 func Text(v float64) string {
 	switch a := math.Abs(v); {
 	case math.IsNaN(v):
@@ -26,8 +27,8 @@ func Text(v float64) string {
 	return strconv.FormatFloat(v, 'f', 4, 64)
 }
 
-// Exact formats a float of 32 or 64 bits with the digits that it takes to read it back. As in Python, only
-// numbers below 1e-4 or from 1e16 on have an exponent.
+// Exact formats a 32-bit or 64-bit float with just enough digits to parse back to the same value. As in Python, an
+// exponent is used only below 1e-4 and from 1e16 on.
 func Exact(v float64, bits int) string {
 	if a := math.Abs(v); a >= 1 && a < 1e16 {
 		return strconv.FormatFloat(v, 'f', -1, bits)
@@ -35,10 +36,10 @@ func Exact(v float64, bits int) string {
 	return strconv.FormatFloat(v, 'g', -1, bits)
 }
 
-// JSON is a float64 whose NaN and infinities, which JSON lacks, become null.
+// JSON is a float64 that marshals NaN and infinities as null, because JSON cannot represent them.
 type JSON float64
 
-// MarshalJSON writes null for what JSON lacks.
+// MarshalJSON writes the number, or null if it is NaN or infinite.
 func (n JSON) MarshalJSON() ([]byte, error) {
 	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
 		return []byte("null"), nil
@@ -55,7 +56,7 @@ func (n *JSON) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*float64)(n))
 }
 
-// All returns numbers as JSON.
+// All converts a slice of float64 values to the JSON type.
 func All(values []float64) []JSON {
 	all := make([]JSON, len(values))
 	for i, v := range values {
