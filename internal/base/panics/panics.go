@@ -12,14 +12,14 @@ import (
 // Error is a caught panic.
 type Error struct {
 	Value any    // the argument of panic
-	Stack []byte // of the goroutine that panicked
+	Stack []byte // the stack trace of the goroutine that panicked
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
 
-// Catch ends a panic and stores it in *err as an *Error. Use it as
-// `defer rescue.Catch(&err)` in a function with the named result err. If the panic was
-// caught before and passed on as an *Error, that one is kept, with its original stack.
+// Catch recovers from a panic and stores it in *err as an *Error. Use it as `defer panics.Catch(&err)` in a function
+// with the named result err. If the panic value is already an *Error, because it was caught and raised again, it is
+// kept with its original stack trace.
 func Catch(err *error) {
 	v := recover()
 	if v == nil {
