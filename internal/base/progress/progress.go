@@ -1,6 +1,6 @@
-// Package progress lets long work, such as reading a dataset, report through its context that it
-// advances. The caller can show the reports, and cancel work that stalls instead of limiting its
-// total time. Without a listener, a report costs one lookup in the context.
+// Package progress lets a long operation, such as reading a dataset, report its progress through its context. The
+// caller can display the reports, and can cancel an operation that stalls instead of limiting its total time. Without a
+// listener, a report costs one lookup in the context.
 package progress
 
 import (
@@ -13,8 +13,9 @@ import (
 // ErrStalled is the cause of a context that WithStallTimeout has canceled.
 var ErrStalled = errors.New("no progress")
 
-// Func receives what the work is doing, and how many of its items are done. total is 0 if it is
-// unknown. doing is empty for a report from Advance. It may be called concurrently.
+// Func is a listener for progress reports. It receives a description of the current activity, the number of finished
+// items, and the total number of items, which is 0 if unknown. The description is empty in a report from Advance. A
+// Func may be called concurrently.
 type Func func(doing string, done, total int64)
 
 type key struct{}
@@ -34,7 +35,7 @@ func Report(ctx context.Context, doing string, done, total int64) {
 	}
 }
 
-// Advance reports progress that has no count to show.
+// Advance reports that the work is making progress, without a description or a count.
 func Advance(ctx context.Context) { Report(ctx, "", 0, 0) }
 
 // WithStallTimeout returns a context that is canceled, with the cause ErrStalled, when nothing was
