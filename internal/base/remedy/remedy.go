@@ -1,9 +1,9 @@
-// Package remedy spells the job settings that messages recommend, so that users can paste them.
+// Package remedy formats the job settings that error messages and warnings recommend, so that users can paste them.
 //
-// The code that writes a message seldom knows how the job was given: it may run on a worker, and the
-// cluster stores its text for any client. So [Set] always writes the flag, in backquotes, which
-// needs no translation in logs, JSON, the web UI and older clients. The program that shows the message
-// then calls [Way.Spell]:
+// The code that writes a message seldom knows whether the job came from flags, a file or an API. It may run on a
+// worker, and the cluster stores the message for any client. [Set] therefore always writes a command-line flag in
+// backquotes, which needs no translation in logs, JSON, the web UI and older clients. The program that displays the
+// message then calls [Way.Spell] to convert the flag into the user's syntax:
 //
 //	Flag      `--set data.header=false`, quoted for a POSIX shell on every system
 //	Cmd       the same, quoted for cmd.exe
@@ -11,7 +11,7 @@
 //	Go        `Set: []string{"data.header=false"}`
 //	Python    `overrides={"data.header": False}`
 //
-// The Python client gets messages over gRPC, and translates them in _remedy.py. Both are tested
+// The Python client receives messages over gRPC, and translates them in _remedy.py. Both implementations are tested
 // against testdata/spellings.json.
 package remedy
 
@@ -22,19 +22,20 @@ import (
 	"unicode"
 )
 
-// Set returns the text by which a message recommends a value for the field at a path, such as
-// "data.header". The value is nil, a bool, a number, a string, [Verbatim], or a slice or map of those.
-// If the path or the value comes from the user, the text may contain % and must not be part of a format string.
+// Set returns the --set flag, in backquotes, with which a message recommends a value for a job field such as
+// "data.header". The value may be nil, a bool, a number, a string, [Verbatim], or a slice or map of those. If the path
+// or the value comes from the user, the result may contain % and must not be used in a format string.
 func Set(path string, value any) string {
 	return "`--set " + posixWord(path+"="+format(value)) + "`"
 }
 
-// SetInEdition is [Set] for a field that needs an edition, and so contradicts a stated edition 9.
+// SetInEdition is like [Set], for a field that requires a newer numerics edition. It also advises raising the edition,
+// because the field would conflict with a job that states edition 9.
 func SetInEdition(path string, value any, edition int) string {
 	return Set(path, value) + ", with " + Set("edition", edition) + " if the job states edition 9"
 }
 
-// Column is [Set] for the type of a table's column.
+// Column returns the --set flag with which a message recommends a type for a table column.
 func Column(name, columnType string) string {
 	special := func(r rune) bool { return r == '=' || r == '`' || r == '\\' || !unicode.IsPrint(r) }
 	if strings.ContainsFunc(name, special) || strings.HasSuffix(name, " ") {
@@ -47,23 +48,24 @@ const adjust = "repeat the command with `--machines %v --adjust`"
 
 var adjustHint = regexp.MustCompile(fmt.Sprintf(adjust, `\d+`))
 
-// Adjust returns the text by which a message recommends letting a plan change the settings that a job names.
+// Adjust returns the advice to repeat the command with --adjust, which allows the planner to change settings that the
+// job states explicitly.
 func Adjust(machines int) string { return fmt.Sprintf(adjust, machines) }
 
-// SpellAdjust replaces what [Adjust] has put into a message.
+// SpellAdjust replaces the advice that [Adjust] has put into a message with the given text.
 func SpellAdjust(message, advice string) string {
 	return adjustHint.ReplaceAllLiteralString(message, advice)
 }
 
-// Way is how the user has given a job.
+// Way is the way in which the user specified a job. It determines the syntax in which settings are recommended.
 type Way int
 
 // These are the ways to give a job.
 const (
-	Flag    Way = iota // flags, with or without a job file
-	JobFile            // a job file alone
-	Go                 // a lockstep.Job
-	Cmd                // flags, on Windows
+	Flag    Way = iota // command-line flags, with or without a job file
+	JobFile            // a job file without flags
+	Go                 // a lockstep.Job value in the Go API
+	Cmd                // command-line flags on Windows
 )
 
 var (
@@ -72,7 +74,8 @@ var (
 	plainKey = regexp.MustCompile(`^[\pL\d_.\[\]-]+$`)
 )
 
-// Spell rewrites the settings that [Set] has put into a message.
+// Spell rewrites the --set flags that [Set] has put into a message, using the syntax in which the user specified the
+// job.
 func (w Way) Spell(message string) string {
 	if w == Flag {
 		return message
@@ -97,5 +100,6 @@ func (w Way) Spell(message string) string {
 	})
 }
 
-// Words splits a message where a line may break: at white space outside its settings.
+// Words splits a message into words for line wrapping. A recommended --set flag is never split, even if it contains
+// spaces.
 func Words(message string) []string { return word.FindAllString(message, -1) }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Shell returns the way in which users of this system type flags.
+// Shell returns the Way whose quoting suits the shell of this operating system.
 func Shell() Way {
 	if runtime.GOOS == "windows" {
 		return Cmd
@@ -22,7 +22,8 @@ func ShellWord(s string) string {
 	return posixWord(s)
 }
 
-// ShellPath is [ShellWord] for a path that is a positional argument, which must not look like a flag.
+// ShellPath quotes a path for use as a positional argument. It works like [ShellWord], but puts ./ before a path that
+// would look like a flag.
 func ShellPath(path string) string {
 	if strings.HasPrefix(path, "-") {
 		path = "./" + path
@@ -40,12 +41,14 @@ func posixWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// beforeQuote matches the backslashes that stand before a quote, or before the closing one.
+// beforeQuote matches a run of backslashes before a double quote, or at the end of the string, where the closing quote
+// will follow.
 var beforeQuote = regexp.MustCompile(`(\\+)("|$)`)
 
-// cmdWord quotes for two parsers. The program splits its command line, and reads \" as a quote. Before that,
-// cmd.exe takes every quote for the start or the end of a string, and outside of those its operators need a caret.
-// No quotes keep it from expanding the %NAME% of a variable that is set.
+// cmdWord quotes an argument for a Windows command line, which is parsed twice. First, cmd.exe treats every double
+// quote as the start or end of a string, and its operators must be escaped with a caret outside strings. Then the
+// program splits the line into arguments, and reads \" as a literal quote. No quoting can keep cmd.exe from expanding
+// %NAME% if that variable is set.
 func cmdWord(s string) string {
 	if s != "" && !strings.ContainsAny(s, shellSyntax) {
 		return s
@@ -57,7 +60,9 @@ func cmdWord(s string) string {
 		parts[i] = carets.Replace(parts[i])
 	}
 	end := `"`
-	if len(parts)%2 == 0 { // or cmd.exe would take the rest of the line for a string
+	// After an odd number of inner quotes, the closing quote must be escaped. Otherwise cmd.exe would treat the rest of
+	// the line as a string.
+	if len(parts)%2 == 0 {
 		end = `^"`
 	}
 	return `"` + strings.Join(parts, `\"`) + end

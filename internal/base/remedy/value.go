@@ -47,5 +47,6 @@ func format(value any) string {
 	return fmt.Sprint(value)
 }
 
-// quote writes a string that YAML, Go and Python read alike. It escapes backquotes, which end a setting.
+// quote returns a string literal that means the same in YAML, Go and Python. It also escapes backquotes, because they
+// delimit a recommended setting in a message.
 func quote(text string) string { return strings.ReplaceAll(strconv.Quote(text), "`", `\x60`) }
