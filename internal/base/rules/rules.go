@@ -1,5 +1,6 @@
-// Package rules numbers the rules by which tables and chats are read and predictions are named. A stored model is
-// read by the rules of the release that wrote it, because its weights were fitted to that reading.
+// Package rules defines the versions of the rules for reading tables and chats and for labeling predictions. The input
+// of a stored model is always read by the rules of the release that trained it, because its weights were fitted to that
+// interpretation of the data.
 //
 //	version  releases
 //	1        up to 0.3
@@ -10,37 +11,41 @@
 //	6        from 0.8 on, for the jobs whose data it reads differently; it implies edition 10
 //	7        from 0.9 on, for the jobs whose chats it reads differently; it implies edition 11
 //
-// A job has version 5 unless data.rules names another. The job in a model file names its version,
-// unless the edition in its provenance implies it.
+// A job uses version 5 unless it sets data.rules. The job in a model file states its version, unless the numerics
+// edition in the model's provenance implies it.
 //
 // # Changing a reader
 //
-// If the old reader gave a usable result, add a version, and a method that says what it changes. The reader
-// asks that method and keeps both ways. Resolving writes the version into the new jobs that need it, with an edition that knows it.
-// A reader that failed, or gave values that were not in the file, is
-// simply corrected. TestStoredModelsPredictAsTheirRelease in internal/testing/e2e notices a change that lacks a version.
+// If the old reader gave a usable result, add a version and a method that describes the change. The reader keeps both
+// behaviors and calls that method to choose between them. New jobs that need the version get it when they are resolved,
+// together with an edition that supports it.
+//
+// A reader that failed, or returned values that were not in the file, is simply corrected.
+// TestStoredModelsPredictAsTheirRelease in internal/testing/e2e fails if a reader changes without a new version.
 package rules
 
 import "cmp"
 
-// Version is a set of rules. The zero value means Default.
+// Version identifies a set of rules for reading data. The zero value means Default.
 type Version int
 
 const (
 	// First is the oldest version.
 	First Version = 1
-	// Default is the version of a job that names none. It never changes, because resolved jobs rely on it.
+	// Default is the version of a job that does not set data.rules. It must never change, because stored jobs rely on
+	// it.
 	Default Version = 5
 	// NewestOfTables is the last version that has changed how tables are read.
 	NewestOfTables Version = 6
-	// Newest is the highest version that a job may name.
+	// Newest is the highest version that a job may request.
 	Newest Version = 7
-	// Unstated is the version of a model file that names none, and has no edition.
+	// Unstated is the version that is assumed for a model file that records neither a rules version nor a numerics
+	// edition.
 	Unstated Version = 2
 )
 
-// Stored returns the version of a model file. stated is data.rules of its job, and edition that of its
-// provenance; each is 0 if the file lacks it.
+// Stored returns the version of the data rules that a model file was trained with. The arguments are the data.rules
+// field of the model's job and the numerics edition in its provenance. Each is 0 if the file lacks it.
 func Stored(stated Version, edition int) Version {
 	const lastOfFirst, lastOfSecond, lastOfThird, lastOfFourth = 5, 6, 7, 8
 	switch {
@@ -64,84 +69,105 @@ func (v Version) since(first Version) bool { return cmp.Or(v, Default) >= first 
 // the file stores, such as nanoseconds in Parquet and days in Excel, and text such as "3 days" is not a number.
 func (v Version) DurationsInSeconds() bool { return v.since(2) }
 
-// DatesMayHaveZeros reports whether an Excel format such as hh:00 shows a date or a time. Otherwise its cells are numbers.
+// DatesMayHaveZeros reports whether an Excel cell format with literal zeros, such as hh:00, is recognized as a date or
+// time. Otherwise such cells are read as numbers.
 func (v Version) DatesMayHaveZeros() bool { return v.since(2) }
 
-// LooseCategories reports whether a word that differs from a category only by case or spaces is that category,
-// and whether categories that differ by invisible characters are one. Otherwise such a word is unknown, and
-// is matched only where an unknown word would be an error.
+// LooseCategories reports whether categorical values are matched loosely. A value then matches a category that differs
+// only in case or spaces, and categories that differ only in invisible characters are merged. Otherwise loose matching
+// is used only where an unknown value would be an error.
 func (v Version) LooseCategories() bool { return v.since(2) }
 
-// LabelsByLoss reports whether the loss and the last layer decide whether a target of type list is
-// predicted as labels with probabilities. Otherwise it always is.
+// LabelsByLoss reports whether the loss and the last layer determine how a target of type list is predicted. Otherwise
+// such a target is always predicted as labels with probabilities.
 func (v Version) LabelsByLoss() bool { return v.since(2) }
 
-// SumsByArithmetic reports whether rows that are sums of other rows are left out, whatever their label.
-// Otherwise only a last row is, if it begins with a word such as Total.
+// SumsByArithmetic reports whether a table row is dropped if it is the sum of other rows, whatever its label. Otherwise
+// only the last row can be dropped, and only if it begins with a word such as Total.
 func (v Version) SumsByArithmetic() bool { return v.since(3) }
 
-// TablesOfR reports whether the spaces and row names of R's write.table are recognized. Otherwise a header
-// that is shorter than the rows may be a title.
+// TablesOfR reports whether the output of R's write.table, with its space separators and row names, is recognized.
+// Otherwise a header that has fewer fields than the rows may be mistaken for a title.
 func (v Version) TablesOfR() bool { return v.since(3) }
 
-// LocalSpellings reports whether numbers may be written as $(12.50), $-, R$ 12,50, Rp 12.000 and 12.-, or as a
-// padded dash for 0; and times with months in many languages, as year and quarter or week, or as Unix times.
-// Otherwise these are invalid or missing, the number beside a year is a month, the serial dates of a series
-// are plain numbers, and $812 shows that $1,250 has decimals.
+// LocalSpellings reports whether regional and accounting notations are parsed. Numbers may then be written as $(12.50),
+// $-, R$ 12,50, Rp 12.000 or 12.-, and a padded dash means 0. Times may use month names in many languages, a year with
+// a quarter or week, or Unix time.
+//
+// Under older rules these values are invalid or missing. In addition, the number beside a year is always a month, the
+// serial dates of a time series are plain numbers, and a value such as $812 is taken as evidence that the comma in
+// $1,250 is a decimal separator.
 func (v Version) LocalSpellings() bool { return v.since(3) }
 
-// LooseSeries reports whether series whose names are one category, such as those that look alike, are one series.
+// LooseSeries reports whether time series are merged if their names count as the same category, for example because
+// they look identical.
 func (v Version) LooseSeries() bool { return v.since(3) }
 
-// UntrimmedTexts reports whether a pretrained tokenizer gets a text with the white space around it. Otherwise that is removed.
+// UntrimmedTexts reports whether a text is passed to a pretrained tokenizer with its leading and trailing white space.
+// Otherwise the text is trimmed first.
 func (v Version) UntrimmedTexts() bool { return v.since(3) }
 
-// ChatsAsInTransformers reports whether a chat template writes a null as None, applies map('upper') and sorts keys
-// without regard to case, and whether data in the Hermes style get their tools and tags once. Otherwise they get them twice.
+// ChatsAsInTransformers reports whether chat templates behave as in the Transformers library: null is written as None,
+// map('upper') is applied, and keys are sorted without regard to case. Conversations in the Hermes style then also get
+// their tools and tags only once, whereas older rules add them twice.
 func (v Version) ChatsAsInTransformers() bool { return v.since(3) }
 
-// FunctionsAreTools reports whether the "functions" of a conversation are its tools. Otherwise they are not read.
+// FunctionsAreTools reports whether the "functions" field of a conversation is read as its list of tools. Otherwise the
+// field is ignored.
 func (v Version) FunctionsAreTools() bool { return v.since(3) }
 
-// ChecksGuesses reports whether a guess must be plausible for its whole column. Otherwise Br01 is money, 24-Jan is in 2024, a name such as
-// date makes dates of any numbers in their range, 13 periods are weeks, vectors are tags, and a sum is left out even if it has its own id or date.
+// ChecksGuesses reports whether a guess about the meaning of a cell must be plausible for the whole column. Older rules
+// make these mistakes:
+//
+//   - Br01 is read as money, and 24-Jan as a date in 2024.
+//   - Any numbers in the range of dates become dates if the column has a name such as "date".
+//   - A year with 13 periods is read as weeks.
+//   - Vectors are read as tags.
+//   - A row that is the sum of other rows is dropped even if it has its own id or date.
 func (v Version) ChecksGuesses() bool { return v.since(4) }
 
-// ChatsAsInGeneration reports whether a text or prompt that is in the chat template already is a chat, and whether a
-// held-out conversation gets the system message and the template arguments of training. Otherwise the first gets a
-// second end token or template, and the second has only its own.
+// ChatsAsInGeneration reports whether chats are formatted as they are for text generation. A text or prompt that
+// already has the chat template's markup then counts as a chat, instead of getting a second end token or template. A
+// held-out conversation also gets the system message and the template arguments that were used in training, instead of
+// only its own.
 func (v Version) ChatsAsInGeneration() bool { return v.since(4) }
 
-// MembersAreColumns reports whether the members of a JSON object in a record are columns, such as customer.age.
-// Otherwise the object is one column of JSON text. With it, JSON cells get one spelling, and JSON strings may have decimal commas.
+// MembersAreColumns reports whether the members of a nested JSON object become columns of their own, such as
+// customer.age. Otherwise the object is one column of JSON text. The same rule normalizes the spelling of JSON cells,
+// and allows decimal commas in JSON strings.
 func (v Version) MembersAreColumns() bool { return v.since(5) }
 
-// NullsOfSQL reports whether \N, the NULL in exports of MySQL and PostgreSQL, is missing among numbers and in chats. Otherwise it is a word.
+// NullsOfSQL reports whether \N, which MySQL and PostgreSQL export for NULL, counts as a missing value in numeric
+// columns and in chats. Otherwise it is ordinary text.
 func (v Version) NullsOfSQL() bool { return v.since(5) }
 
-// ReviewsColumns reports whether inference finds lists of numbers such as 4,27, images in a subfolder, and short texts whose
-// words predict the target. Otherwise the first are decimals, and the others identifiers or categories.
+// ReviewsColumns reports whether column type inference detects lists of numbers such as 4,27, images in a subfolder,
+// and short texts whose words predict the target. Otherwise the lists are read as decimal numbers, and the image names
+// and texts as identifiers or categories.
 func (v Version) ReviewsColumns() bool { return v.since(5) }
 
-// KeysOfWholeTable reports whether the keys of all JSON files of a table decide its columns, whether the keys at all depths of an object
-// decide if it is a map, and whether the columns have a limit. Otherwise the first file decides, and each level of an object by itself.
+// KeysOfWholeTable reports whether the columns of a JSON table are derived from the keys of all of its files, up to a
+// limit on their number. Whether an object is a map is then decided from its keys at all depths. Otherwise the first
+// file determines the columns, and each level of an object is judged separately.
 func (v Version) KeysOfWholeTable() bool { return v.since(6) }
 
-// RecordsGaps reports whether a fit marks every column that has gaps as optional. Otherwise only an indicator shows them.
+// RecordsGaps reports whether every column with missing values in the training data is recorded as optional. Otherwise
+// only a missing-value indicator shows that a column had missing values.
 func (v Version) RecordsGaps() bool { return v.since(6) }
 
-// MasksOfOtherTools reports whether marks such as "train": false and "loss_weight": 0 take the loss from an answer.
-// Otherwise only "weight": 0 does.
+// MasksOfOtherTools reports whether flags such as "train": false and "loss_weight": 0 exclude a chat answer from the
+// loss. Otherwise only "weight": 0 does.
 func (v Version) MasksOfOtherTools() bool { return v.since(7) }
 
-// MessagesInStrings reports whether a prompt or completion that spells a list of messages, in JSON or as Python prints
-// it, is those messages. Otherwise it is the text of one message.
+// MessagesInStrings reports whether a prompt or completion string that contains a list of messages, in JSON or Python
+// syntax, is parsed into those messages. Otherwise the string is the text of a single message.
 func (v Version) MessagesInStrings() bool { return v.since(7) }
 
-// ChatsBeforeTheirText reports whether a record is a conversation if its "text" is empty or only repeats that, as in Alpaca.
-// Otherwise it is a document.
+// ChatsBeforeTheirText reports whether a record with both a conversation and a "text" field is read as a conversation
+// if the text is empty or only repeats the conversation, as in Alpaca. Otherwise the record is read as a plain
+// document.
 func (v Version) ChatsBeforeTheirText() bool { return v.since(7) }
 
-// MessagesMayQuoteMarkup reports whether a list of messages gets its template even if its question has the template's
-// markup. Otherwise that question counts as a formatted chat.
+// MessagesMayQuoteMarkup reports whether the chat template is applied to a list of messages even if the question
+// contains the template's own markup. Otherwise such a question is treated as a chat that is already formatted.
 func (v Version) MessagesMayQuoteMarkup() bool { return v.since(7) }
