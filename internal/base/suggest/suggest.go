@@ -1,11 +1,11 @@
-// Package suggest finds the word that a user most likely meant, for the "did you
-// mean" at the end of a message.
+// Package suggest finds the word that a user most likely meant, for the "did you mean" at the end of a message.
 //
-// A word is near if at most a third of its letters (one at least) must be
-// inserted, removed, replaced or swapped with their neighbour to get there, and one stays;
-// capitals, blanks, _ and - do not count. Failing that, a word is near that
-// begins with it, that it begins with, or that it abbreviates ("lr" and
-// "learning_rate"). The cost is the product of the lengths for each word known.
+// A known word is a close match if its edit distance from the typed word is at most a third of the typed word's length,
+// or 1 for short words. An edit inserts, removes or replaces a letter, or swaps two adjacent letters. At least one
+// letter must remain unchanged. Case, spaces, underscores and hyphens are ignored.
+//
+// If no word is that close, a word also matches if one of the two is a prefix or an abbreviation of the other, as with
+// "lr" and "learning_rate". Each comparison takes time proportional to the product of the two lengths.
 package suggest
 
 import (
@@ -15,11 +15,11 @@ import (
 	"unicode"
 )
 
-// maxTyped is the length in bytes beyond which a word is not compared letter by letter.
+// maxTyped is the length in bytes of the longest word for which edit distances are computed.
 const maxTyped = 256
 
-// DidYouMean is `; did you mean "x"?` for the nearest of the known words, or
-// nothing if none is near.
+// DidYouMean returns `; did you mean "x"?`, where x is the known word that is closest to the given word. It returns ""
+// if no known word is close.
 func DidYouMean(word string, known []string) string {
 	if near := Word(word, known); near != "" {
 		return fmt.Sprintf("; did you mean %q?", near)
@@ -27,14 +27,15 @@ func DidYouMean(word string, known []string) string {
 	return ""
 }
 
-// Word returns the nearest of the known words, the first of equals, or "" if none
-// is near.
+// Word returns the known word that is closest to the given word, or "" if none is close. In a tie, the first word wins.
 func Word(word string, known []string) string {
 	word = fold(word)
 	best, least := "", max(len(word)/3, 1)+1
 	for _, k := range known {
 		f := fold(k)
-		if len(word) > maxTyped || max(len(word)-len(f), len(f)-len(word)) >= least { // a lower bound on the edit distance, which is slow for long texts
+		// The edit distance is slow to compute for long texts. The difference in length is a lower bound on it, and
+		// rules out most words.
+		if len(word) > maxTyped || max(len(word)-len(f), len(f)-len(word)) >= least {
 			continue
 		}
 		if d := distance(word, f); d < least && d < len(word) {
@@ -52,7 +53,7 @@ func Word(word string, known []string) string {
 	return ""
 }
 
-// fold takes away what people write differently.
+// fold converts a word to lower case and removes its underscores, hyphens and spaces.
 func fold(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '_' || r == '-' || r == ' ' {
@@ -62,8 +63,8 @@ func fold(s string) string {
 	}, s)
 }
 
-// abbreviates reports whether short has at least two letters, begins like
-// long and has its letters in the order of long.
+// abbreviates reports whether the first word is an abbreviation of the second. It must be a subsequence with at least
+// two letters and the same first letter.
 func abbreviates(short, long string) bool {
 	if len(short) < 2 || len(long) < len(short) || short[0] != long[0] {
 		return false
@@ -78,8 +79,8 @@ func abbreviates(short, long string) bool {
 	return true
 }
 
-// distance returns the number of letters to insert, remove, replace or swap with
-// their neighbour to make a into b (optimal string alignment).
+// distance returns the edit distance between two strings (optimal string alignment). An edit inserts, removes or
+// replaces a letter, or swaps two adjacent letters.
 func distance(a, b string) int {
 	var before []int
 	row := make([]int, len(b)+1)
@@ -104,7 +105,7 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// Shortened joins the first of some words.
+// Shortened joins up to eight words with commas, and appends the number of words that it left out.
 func Shortened(words []string) string {
 	const most = 8
 	if len(words) > most {
@@ -113,8 +114,8 @@ func Shortened(words []string) string {
 	return strings.Join(words, ", ")
 }
 
-// Hint completes a message about an unknown word: with the nearest known word, or with
-// all of them if none is near.
+// Hint returns the ending for a message about an unknown word. It suggests the closest known word, or lists all known
+// words if none is close.
 func Hint(word string, known []string) string {
 	if near := DidYouMean(word, known); near != "" {
 		return near
