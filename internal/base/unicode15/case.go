@@ -6,8 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// caseRange maps the runes lo to hi to upper and to lower case, by adding a delta. The delta unicode.UpperLower
-// means that the two cases alternate.
+// caseRange describes the case mapping of the runes from lo to hi. Adding delta[0] gives upper case, and adding
+// delta[1] gives lower case. The special delta unicode.UpperLower means that upper-case and lower-case letters
+// alternate in the range.
 type caseRange struct {
 	lo, hi rune
 	delta  [2]rune
@@ -31,7 +32,7 @@ func toCase(which, r rune) rune {
 	return r
 }
 
-// LowerRune replaces unicode.ToLower.
+// LowerRune is unicode.ToLower with the tables of Unicode 15.0.
 func LowerRune(r rune) rune {
 	if r > unicode.MaxASCII {
 		return toCase(unicode.LowerCase, r)
@@ -42,10 +43,11 @@ func LowerRune(r rune) rune {
 	return r
 }
 
-// UpperRune replaces unicode.ToUpper.
+// UpperRune is unicode.ToUpper with the tables of Unicode 15.0.
 func UpperRune(r rune) rune { return toCase(unicode.UpperCase, r) }
 
-// SimpleFold replaces unicode.SimpleFold: it returns the next rune in the cycle of those that equal r under case folding.
+// SimpleFold is unicode.SimpleFold with the tables of Unicode 15.0. It cycles through the runes that are equivalent
+// under case folding.
 func SimpleFold(r rune) rune {
 	if r <= unicode.MaxASCII {
 		return unicode.SimpleFold(r)
@@ -59,7 +61,7 @@ func SimpleFold(r rune) rune {
 	return UpperRune(r)
 }
 
-// ToLower replaces strings.ToLower.
+// ToLower is strings.ToLower with the tables of Unicode 15.0.
 func ToLower(s string) string {
 	if isASCII(s) {
 		return strings.ToLower(s)
@@ -67,7 +69,7 @@ func ToLower(s string) string {
 	return strings.Map(LowerRune, s)
 }
 
-// ToUpper replaces strings.ToUpper.
+// ToUpper is strings.ToUpper with the tables of Unicode 15.0.
 func ToUpper(s string) string {
 	if isASCII(s) {
 		return strings.ToUpper(s)
@@ -75,7 +77,7 @@ func ToUpper(s string) string {
 	return strings.Map(UpperRune, s)
 }
 
-// EqualFold replaces strings.EqualFold. It is fastest if b is ASCII.
+// EqualFold is strings.EqualFold with the tables of Unicode 15.0. It is fastest if the second string is ASCII.
 func EqualFold(a, b string) bool {
 	if isASCII(b) {
 		return strings.EqualFold(a, b)

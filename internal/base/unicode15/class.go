@@ -1,11 +1,13 @@
-// Package unicode15 reads text by Unicode 15.0, with the results of Go 1.26, whichever Go builds it.
+// Package unicode15 classifies, folds and normalizes text according to Unicode 15.0. It gives the same results as Go
+// 1.26, whichever Go version builds it.
 //
-// The standard library and golang.org/x/text follow the Unicode version of the toolchain, so a character that was
-// unassigned may become a letter or a mark. That would change words, tokens and categories, and with them the model
-// file. Code that reads data uses this package instead, which internal/testing/arch enforces.
+// The standard library and golang.org/x/text follow the Unicode version of the toolchain, so an unassigned character
+// may later become a letter or a mark. That would change words, tokens and categories, and with them the model file.
+// Code that reads data must therefore use this package, which a test in internal/testing/arch enforces.
 //
 // White space, control characters and the rest of Latin-1 are left to the standard library, so strings.Fields and
-// strings.TrimSpace are safe; package selftest checks them. Any other rune costs a binary search, as it does there.
+// strings.TrimSpace are safe to use. Package selftest checks their results. Any other rune costs a binary search, as it
+// does in the standard library.
 package unicode15
 
 import (
@@ -96,7 +98,8 @@ func IsPrint(r rune) bool {
 	return unicode.In(r, L, M, N, P, S)
 }
 
-// Quote replaces strconv.Quote where the result is stored.
+// Quote is like strconv.Quote, but also escapes the runes that are not printable in Unicode 15.0. Use it wherever the
+// result is stored.
 func Quote(s string) string {
 	quoted := strconv.Quote(s)
 	if isASCII(quoted) {

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Form is a normalization form. It needs no tables of its own: Unicode guarantees that a text of assigned characters
-// is normalized alike by all later versions. So it is enough to hide the unassigned ones from package norm.
+// Form is a Unicode normalization form that is fixed to Unicode 15.0. It needs no tables of its own, because Unicode
+// guarantees that later versions normalize already assigned characters in the same way. It is therefore enough to hide
+// the code points that were unassigned in 15.0 from package norm.
 type Form norm.Form
 
 // These are the normalization forms.
@@ -24,7 +25,8 @@ const (
 	NFKD = Form(norm.NFKD)
 )
 
-// newerTables says that golang.org/x/text knows characters that must be hidden from it.
+// newerTables is true if golang.org/x/text uses a later Unicode version than 15.0, so that newer characters must be
+// hidden from it.
 const newerTables = norm.Version != "15.0.0"
 
 // String returns the normalized text.
@@ -43,7 +45,7 @@ func (f Form) Reader(r io.Reader) io.Reader {
 	return newFormReader(norm.Form(f), r)
 }
 
-// QuickCheck reports whether s is certainly normalized. It may be so without passing this check.
+// QuickCheck reports whether s is certainly normalized. A string that fails the check may still be normalized.
 func (f Form) QuickCheck(s string) bool {
 	if newerTables {
 		s = mask(s)
@@ -121,11 +123,11 @@ func mapRuns(s string, assigned, unassigned func(string) string) string {
 	}
 }
 
-// formReader is mapAssigned for a stream.
+// formReader normalizes a stream, and passes code points that are unassigned in Unicode 15.0 through unchanged.
 type formReader struct {
 	form    norm.Form
 	run     *runReader
-	current io.Reader // the unassigned code point before the run, and the normalized run
+	current io.Reader // yields the last unassigned code point, followed by the normalized text up to the next one
 }
 
 func newFormReader(form norm.Form, r io.Reader) *formReader {
@@ -144,11 +146,12 @@ func (r *formReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// runReader reads up to the next unassigned code point. It then returns io.EOF until that field is cleared.
+// runReader reads up to the next unassigned code point. It then returns io.EOF until the caller clears the unassigned
+// field.
 type runReader struct {
 	source                *bufio.Reader
-	run, unassigned, rest string // taken from source, in this order
-	err                   error  // of source
+	run, unassigned, rest string // consecutive pieces of text that were read from source but not yet returned
+	err                   error  // the error from reading source
 }
 
 func (r *runReader) Read(p []byte) (int, error) {
@@ -170,7 +173,7 @@ func (r *runReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill takes a buffer of whole runes from the source.
+// fill reads the next buffer from the source, and stops before an incomplete rune.
 func (r *runReader) fill() {
 	chunk, err := r.source.Peek(r.source.Size())
 	end := len(chunk)
@@ -181,5 +184,5 @@ func (r *runReader) fill() {
 	}
 
 	r.rest, r.err = string(chunk[:end]), err
-	_, _ = r.source.Discard(end) // they are buffered
+	_, _ = r.source.Discard(end) // This cannot fail, because the bytes are already buffered.
 }

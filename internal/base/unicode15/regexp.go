@@ -8,15 +8,16 @@ import (
 	"unicode"
 )
 
-// patternToken finds quoted text, Unicode classes, other escapes and the opening of a bracket. Within
-// brackets, bracketToken finds classes, escapes and the end.
+// These patterns tokenize a regular expression. Outside brackets, patternToken finds quoted text, Unicode classes,
+// other escapes and an opening bracket. Inside brackets, bracketToken finds classes, escapes and the closing bracket.
 var (
 	patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP](?:\{.*?\}|.)|\\.|\[\^?\]?`)
 	bracketToken = regexp.MustCompile(`(?s)\[:\^?[a-z]+:\]|\\[pP](?:\{.*?\}|.)|\\.|\]`)
 )
 
-// Compile replaces regexp.Compile. It spells out classes such as \pL and \p{Han} as ranges, so matching is as fast.
-// The flag (?i) still folds by the tables of the toolchain: use it only for Latin-1.
+// Compile is regexp.Compile with the character classes of Unicode 15.0. It expands classes such as \pL and \p{Han} into
+// explicit ranges, so matching is just as fast. The flag (?i) still uses the toolchain's case tables, so use it only
+// for Latin-1.
 func Compile(pattern string) (*regexp.Regexp, error) {
 	if _, err := syntax.Parse(pattern, syntax.Perl); err != nil {
 		return nil, err
@@ -49,7 +50,8 @@ func Compile(pattern string) (*regexp.Regexp, error) {
 
 // MustCompile is Compile for a constant pattern. It panics if the pattern is invalid.
 func MustCompile(pattern string) *regexp.Regexp {
-	if unicode.Version == "15.0.0" { // spelling out the classes adds milliseconds to the start of a program
+	// Skip the expansion if the toolchain has the right tables, because it adds milliseconds to the program's startup.
+	if unicode.Version == "15.0.0" {
 		return regexp.MustCompile(pattern)
 	}
 
@@ -60,7 +62,8 @@ func MustCompile(pattern string) *regexp.Regexp {
 	return re
 }
 
-// expandClass returns what replaces a class such as \pL or \P{^Han}, or "" if the class is unknown.
+// expandClass returns the explicit character ranges for a Unicode class such as \pL or \P{^Han}, or "" if the class is
+// unknown.
 func expandClass(token string, inBrackets bool) string {
 	name, caret := strings.CutPrefix(strings.Trim(token[2:], "{}"), "^")
 	negated := caret != (token[1] == 'P')
@@ -85,7 +88,7 @@ func expandClass(token string, inBrackets bool) string {
 	}
 }
 
-// rangesOf spells out a table or its complement, for use in brackets.
+// rangesOf formats a range table, or its complement, as the content of a bracket expression in a regular expression.
 func rangesOf(table *unicode.RangeTable, complement bool) string {
 	var bounds []int64 // the start and the exclusive end of each range
 	add := func(lo, hi, stride int64) {
