@@ -1,31 +1,33 @@
-// Package drift describes the columns that have changed in new records as a whole, such as the year after New Year.
-// Package dataset finds them, and anomaly scores leave them out. They pass between the two without an exported field.
+// Package drift describes table columns whose values have shifted in new data as a whole, such as a year column after
+// New Year. Package dataset detects these columns, and anomaly scoring leaves them out. This package lets a record
+// carry the information from one to the other without an exported field.
 package drift
 
-// Change is a column that is unlike the training set in most records of a stream.
+// Change describes a column whose values differ from the training set in most records of a stream.
 type Change struct {
 	Column string
-	// Example is a new value; "" if the values are missing or Later.
+	// Example is one of the column's new values. It is "" if the values are missing, or if Later is true.
 	Example string
-	// Rows counts the records that have changed, and Of all that could be read.
+	// Rows is the number of records that show the change, and Of is the total number of readable records.
 	Rows, Of int64
-	// Later says that the column has dates, which only go on after those of the training set.
+	// Later is true if the column holds dates that simply continue after the dates of the training set.
 	Later bool
 }
 
 // IsMissing reports whether the change is that the values are missing.
 func (c Change) IsMissing() bool { return c.Example == "" && !c.Later }
 
-// Changes holds the changes of one record, and is embedded in it.
+// Changes holds the column changes that are attached to one record. It is embedded in the record's type.
 type Changes struct{ shared, reported []Change }
 
-// New returns the changes of a record. It has those of shared. The first valid record of a stream
-// reports all, whether it has them or not.
+// New returns the column changes to attach to a record. The list shared holds the changes that this record itself
+// shows. The list reported is set on the first valid record of a stream, and holds all changes of the stream, whether
+// or not that record shows them.
 func New(shared, reported []Change) Changes { return Changes{shared, reported} }
 
 func (c Changes) lists() (shared, reported []Change) { return c.shared, c.reported }
 
-// Of returns what New was given for a record.
+// Of returns the two lists of column changes that were attached to a record with New.
 func Of(record interface{ lists() (_, _ []Change) }) (shared, reported []Change) {
 	return record.lists()
 }
