@@ -1,9 +1,9 @@
-// Package entity finds the entities in a sequence of tags such as B-PER I-PER O, as seqeval does in its
-// default mode, which is that of conlleval.
+// Package entity finds the named entities in a sequence of tags such as B-PER I-PER O. It matches the default mode of
+// seqeval, which follows conlleval.
 //
-// One rule serves IOB1, IOB2, IOE and IOBES, and tags that are valid in none of them: a word continues
-// the entity of the word before it if that has the prefix B or I, its own is I or E, and both have the
-// same type. The prefixes L and U of BILOU, which that mode of seqeval lacks, count as E and S.
+// One rule covers IOB1, IOB2, IOE and IOBES, as well as sequences that are valid in none of them. A word continues the
+// previous word's entity if the previous prefix is B or I, its own prefix is I or E, and both tags have the same type.
+// The BILOU prefixes L and U, which seqeval's default mode lacks, are treated as E and S.
 package entity
 
 import "strings"
@@ -11,11 +11,12 @@ import "strings"
 // Tag is a parsed tag. The zero Tag is O, a word outside all entities.
 type Tag struct {
 	prefix byte
-	// Type is that of the entity; "_" if the tag is a prefix alone.
+	// Type is the entity type, such as PER. It is "_" if the tag consists only of a prefix.
 	Type string
 }
 
-// Parse parses the names of all tags. It returns nil unless they mark entities, as parts of speech do not.
+// Parse parses the names of a tag set. It returns nil if the tags do not mark entities, for example if they are
+// part-of-speech tags.
 func Parse(names []string) []Tag {
 	tags, marks := make([]Tag, len(names)), false
 	for i, name := range names {
@@ -40,7 +41,7 @@ func (t Tag) Continues(before Tag) bool {
 	return (before.prefix == 'B' || before.prefix == 'I') && (t.prefix == 'I' || t.prefix == 'E' || t.prefix == 'L') && t.Type == before.Type
 }
 
-// Span is an entity of the words from Start to End, exclusive.
+// Span is an entity that covers the words from index Start up to, but not including, End.
 type Span struct {
 	Type       string
 	Start, End int
@@ -60,13 +61,13 @@ func Spans(sentence []Tag) (spans []Span) {
 	return spans
 }
 
-// Counter counts the entities of sentences word by word, without memory. An entity is correct if it is
-// predicted with its type, its first word and its last.
+// Counter counts actual, predicted and correct entities word by word, in constant memory. A predicted entity is correct
+// if its type, first word and last word all match an actual entity.
 type Counter struct {
 	Actual, Predicted, Correct int
 
-	actual, predicted Tag  // of the last word
-	agree             bool // it is in two entities of one type that began together
+	actual, predicted Tag  // the tags of the previous word
+	agree             bool // whether the previous word is in an actual and a predicted entity with the same type and start
 }
 
 // Add adds the next word.
