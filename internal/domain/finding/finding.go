@@ -1,5 +1,6 @@
-// Package finding describes what one package finds in a job or its data, and another reacts to. Code decides by the
-// kind of a finding, and its sentence is rendered last, so rewording it changes no decision.
+// Package finding defines structured warnings and errors about a job or its data, which one package reports and another
+// reacts to. Code must branch on the Kind of a finding and never on its text, so that rewording a message cannot change
+// behavior.
 package finding
 
 import (
@@ -7,52 +8,54 @@ import (
 	"strings"
 )
 
-// Kind names the cause of a finding. It is an error, for errors.Is, and a value in JSON.
+// Kind identifies the cause of a finding. It implements error, so that it works with errors.Is, and it also appears in
+// JSON output.
 type Kind string
 
 // Error returns the name of the kind.
 func (k Kind) Error() string { return string(k) }
 
-// The kinds that explain the type of a column.
+// These kinds explain why a column was given its type.
 const (
 	Constant   Kind = "constant"
-	Codes      Kind = "codes"      // numbers that are categories
-	Quantities Kind = "quantities" // numbers with a unit
+	Codes      Kind = "codes"      // The numbers are codes for categories.
+	Quantities Kind = "quantities" // The numbers are followed by a unit.
 	RowNumbers Kind = "row_numbers"
 )
 
-// The kinds of warnings. Each note on how a file was read has a further one.
+// These are the kinds of warnings. In addition, each note about how a file was read has a kind of its own.
 const (
 	Leak       Kind = "leak"
-	Suspect    Kind = "suspect" // the column should perhaps be ignored
+	Suspect    Kind = "suspect" // The column should perhaps be ignored.
 	Spellings  Kind = "spellings"
-	Lookalike  Kind = "lookalike"   // the column is almost numbers or dates
-	Invalid    Kind = "invalid"     // some values are not of the column's type
-	LeftOut    Kind = "left_out"    // files are not read
-	Ambiguous  Kind = "ambiguous"   // files may belong to another split
-	Unlabeled  Kind = "unlabeled"   // rows are left out for the label -1
-	NoTarget   Kind = "no_target"   // rows lack the target
-	StartModel Kind = "start_model" // the model that the job starts from may spoil its results
-	NewGap     Kind = "new_gap"     // a new record lacks a value that every training record had
-	Emptied    Kind = "emptied"     // nearly all new records so far lack a value that training records may have lacked too
-	Empty      Kind = "empty"       // an input has no value in any training row
-	Useless    Kind = "useless"     // an input tells nothing, so the remedy is to ignore it
+	Lookalike  Kind = "lookalike"   // The column almost parses as numbers or dates.
+	Invalid    Kind = "invalid"     // Some values are not of the column's type.
+	LeftOut    Kind = "left_out"    // Some files are not read.
+	Ambiguous  Kind = "ambiguous"   // Some files may belong to another split.
+	Unlabeled  Kind = "unlabeled"   // Rows with the label -1 are skipped.
+	NoTarget   Kind = "no_target"   // Some rows have no target value.
+	StartModel Kind = "start_model" // The model that the job starts from may spoil its results.
+	NewGap     Kind = "new_gap"     // A new record lacks a value that every training record had.
+	Emptied    Kind = "emptied"     // Nearly all new records so far lack a value that was optional in training.
+	Empty      Kind = "empty"       // An input column is empty in all training rows.
+	Useless    Kind = "useless"     // An input column carries no information, and should be ignored.
 )
 
-// The kinds of errors.
+// These are the kinds of errors.
 const (
 	NoColumn Kind = "no_column"
-	Checksum Kind = "checksum" // a file lacks the checksum that its job requires
+	Checksum Kind = "checksum" // A file does not match the checksum in the job.
 )
 
-// Place is what a finding concerns.
+// Place identifies the part of a job or its data that a finding is about.
 type Place struct {
-	Field  string // of the job, such as data.test.path
+	Field  string // the path of a job field, such as data.test.path
 	Split  string // train, validation or test
 	Column string
 }
 
-// At returns the place of a field of the job.
+// At returns the Place for the path of a job field. It derives the column or split from the path, if the path contains
+// one.
 func At(field string) Place {
 	p := Place{Field: field}
 	if column, ok := strings.CutPrefix(field, "data.columns."); ok {
@@ -73,7 +76,7 @@ type Finding struct {
 	Problem, Remedy string
 }
 
-// Error returns the sentence.
+// Error returns the problem, followed by the remedy if there is one.
 func (f Finding) Error() string {
 	if f.Remedy == "" {
 		return f.Problem
@@ -84,7 +87,7 @@ func (f Finding) Error() string {
 // Is reports whether target is the kind of the finding.
 func (f Finding) Is(target error) bool { return f.Kind != "" && target == error(f.Kind) }
 
-// Of returns the finding or the kind in the tree of an error about a field.
+// Of extracts the Finding, or at least its Kind, from an error chain, and attributes it to the given job field.
 func Of(err error, field string) Finding {
 	f, ok := errors.AsType[Finding](err)
 	if !ok {
@@ -94,7 +97,8 @@ func Of(err error, field string) Finding {
 	return f
 }
 
-// OfChecksum returns the finding for something that has another checksum than its job requires. more continues the remedy.
+// OfChecksum returns the finding for data whose checksum differs from the checksum in the job. The last argument is
+// appended to the remedy.
 func OfChecksum(subject, has, required, more string) Finding {
 	return Finding{Kind: Checksum, Problem: subject + " the checksum " + has + ", but the job requires " + required, Remedy: "restore the original, or remove sha256" + more}
 }
