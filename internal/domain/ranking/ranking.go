@@ -8,11 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// Cutoff is the length of the lists that metrics measure.
+// Cutoff is the number of top-ranked items on which recall and nDCG are measured.
 const Cutoff = 10
 
-// Top fills dst with the indexes of the highest scores, the highest first, and returns the part that
-// it filled. Of equal scores the lower index comes first.
+// Top fills dst with the indexes of the highest scores in descending order of score, and returns the filled part of
+// dst. In a tie, the lower index comes first.
 func Top(dst []int32, scores []float32) []int32 {
 	n := 0
 	for i, s := range scores {
@@ -29,7 +29,7 @@ func Top(dst []int32, scores []float32) []int32 {
 	return dst[:n]
 }
 
-// Relevant returns a list without its padding, which repeats the first item.
+// Relevant strips the padding from a list of relevant items. Such a list is padded by repeating its first item.
 func Relevant(padded []int32) []int32 {
 	if n := slices.Index(padded[1:], padded[0]); n >= 0 {
 		return padded[:n+1]
@@ -37,7 +37,7 @@ func Relevant(padded []int32) []int32 {
 	return padded
 }
 
-// Recall returns the fraction of the relevant items that top has.
+// Recall returns the fraction of the relevant items that appear in the top-ranked list.
 func Recall(top, relevant []int32) float64 {
 	hits := 0
 	for _, item := range top {
@@ -48,11 +48,11 @@ func Recall(top, relevant []int32) float64 {
 	return float64(hits) / float64(len(relevant))
 }
 
-// NDCG returns the normalized discounted cumulative gain of top, with a gain of 1 for each relevant item.
+// NDCG returns the normalized discounted cumulative gain of a ranked list, with a gain of 1 for each relevant item.
 func NDCG(top, relevant []int32) float64 {
 	var gain, ideal float64
 	for i, item := range top {
-		discount := 1 / detmath.Log(float64(i+2)) // the base of the logarithm cancels
+		discount := 1 / detmath.Log(float64(i+2)) // The base of the logarithm cancels out in the ratio.
 		if slices.Contains(relevant, item) {
 			gain += discount
 		}
