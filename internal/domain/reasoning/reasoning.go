@@ -1,5 +1,5 @@
-// Package reasoning knows how language models mark the thinking block before an answer. Chat templates and the scores
-// of answers share it.
+// Package reasoning recognizes the markers with which language models delimit the thinking block before an answer. It
+// is used both by chat templates and for scoring answers.
 package reasoning
 
 import "strings"
@@ -7,10 +7,11 @@ import "strings"
 // Marks delimit a thinking block.
 type Marks struct {
 	Start, End string
-	Gap        string // between End and the answer
+	Gap        string // the text between the End marker and the answer
 }
 
-// MarksIn returns the marks of Gemma 4 if a text has one of them, and otherwise the usual ones.
+// MarksIn returns the thinking markers of Gemma 4 if the text contains one of them. Otherwise it returns the usual
+// <think> and </think>.
 func MarksIn(text string) Marks {
 	if gemma := (Marks{"<|channel>thought", "<channel|>", ""}); strings.Contains(text, gemma.Start) || strings.Contains(text, gemma.End) {
 		return gemma
@@ -18,8 +19,9 @@ func MarksIn(text string) Marks {
 	return Marks{"<think>", "</think>", "\n\n"}
 }
 
-// Strip returns what follows the thinking block of a generated answer; nothing if the block never ends.
-// prompt is the end of the text before the answer, which may have opened the block, or "".
+// Strip removes the thinking block from a generated answer. It returns "" if the block never ends. The prompt is the
+// end of the text before the answer, and may be empty. It is needed because the block may already have been opened
+// there.
 func Strip(prompt, answer string) string {
 	if start := MarksIn(prompt).Start; strings.HasSuffix(strings.TrimSpace(prompt), start) {
 		answer = start + answer
