@@ -1,16 +1,18 @@
-// Package bitpack stores integers in as few bits as each block of them needs.
+// Package bitpack compresses vectors of integers by storing each block of 64 in as few bits as it needs.
 //
-// A block of 64 numbers drops the high bits that only repeat the sign, and the low bits that are 0 in all of them:
+// A block omits the high bits that only repeat the sign, and the low bits that are 0 in all of its numbers. Each
+// remaining bit position is stored as a bit plane, a 64-bit word with that bit of every number. A block's header has
+// one of three forms:
 //
 //	width 1 to 32       1 byte, then width bit planes of 8 bytes
 //	128 + width, shift  2 bytes, then the planes; the numbers are multiples of 2^shift
 //	0, n                n blocks of zeros; n is a varint
 //
-// The encoding is lossless, so partial sums can be packed on their way through an all-reduce without a
-// change to the result. Only [Round] loses bits.
+// The encoding is lossless, so partial sums can be packed on their way through an all-reduce without changing the
+// result. Only [Round] loses bits.
 //
-// The kernels for SIMD (kernels.go) give the same bytes and numbers as the portable Go (planes.go).
-// BenchmarkCodec measures them.
+// The SIMD kernels (kernels.go) produce the same bytes and numbers as the portable Go code (planes.go). BenchmarkCodec
+// measures both.
 package bitpack
 
 import (
@@ -18,13 +20,14 @@ import (
 	"errors"
 )
 
-// Block is the number of integers that share a width. The last block of a vector is padded with zeros.
+// Block is the number of integers that are packed with the same bit width. The last block of a vector is padded with
+// zeros.
 const Block = 64
 
-// shifted marks a width that a shift follows.
+// shifted is the flag in a block's width byte that indicates that a shift byte follows.
 const shifted = 128
 
-// ErrCorrupt means that bytes are not the encoding of a vector of the expected length.
+// ErrCorrupt means that the input is not a valid encoding of a vector of the expected length.
 var ErrCorrupt = errors.New("not a vector of packed integers")
 
 // Append appends the encoding of v to dst. That takes at most 2+4*Block bytes for each block.
@@ -49,7 +52,7 @@ func Append(dst []byte, v []int32) []byte {
 	return appendZeros(dst, zeros)
 }
 
-// appendBlock appends a block that is not zero.
+// appendBlock appends the header and the bit planes of a block that is not all zeros.
 func appendBlock(dst []byte, b *[Block]int32, top, shift int) []byte {
 	if shift == 0 {
 		dst = append(dst, byte(top))
@@ -72,7 +75,7 @@ func Decode(v []int32, src []byte) (rest []byte, err error) {
 	return Add(v, src)
 }
 
-// Add is Decode, but adds the numbers to those in v. Sums wrap around.
+// Add decodes a vector like Decode, but adds it to v instead of overwriting v. Sums wrap around on overflow.
 func Add(v []int32, src []byte) (rest []byte, err error) {
 	var terms [Block]int32
 	for v, src = addRun(v, src); len(v) > 0; v, src = addRun(v, src) {
@@ -99,7 +102,7 @@ func Add(v []int32, src []byte) (rest []byte, err error) {
 	return src, nil
 }
 
-// decodeBlock reads a block that is not zero from at least two bytes.
+// decodeBlock decodes a block that is not all zeros. The input must have at least two bytes.
 func decodeBlock(b *[Block]int32, src []byte) (rest []byte, err error) {
 	width, shift, src := int(src[0]), 0, src[1:]
 	if width >= shifted {
@@ -112,7 +115,8 @@ func decodeBlock(b *[Block]int32, src []byte) (rest []byte, err error) {
 	return src[8*width:], nil
 }
 
-// first returns the first block of v. If that is incomplete, it is a copy in padded, which must be zero.
+// first returns the first block of the vector. If the vector is shorter than a block, it is copied into the padded
+// buffer, which must be all zeros.
 func first(v []int32, padded *[Block]int32) *[Block]int32 {
 	if len(v) >= Block {
 		return (*[Block]int32)(v)
@@ -121,7 +125,8 @@ func first(v []int32, padded *[Block]int32) *[Block]int32 {
 	return padded
 }
 
-// Width returns the number of bits, with the sign, that the first block of v needs. It is 0 for zeros.
+// Width returns the number of bits, including the sign bit, that the numbers in the first block of v need. It returns 0
+// if they are all zero.
 func Width(v []int32) int {
 	var padded [Block]int32
 	top, _ := span(first(v, &padded))

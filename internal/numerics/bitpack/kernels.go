@@ -7,22 +7,23 @@ import (
 	"slices"
 )
 
-// kernel is the argument of the SIMD kernels. All fields have 8 bytes.
+// kernel holds the arguments and results of the SIMD kernels. Every field is 8 bytes wide.
 type kernel struct {
-	block  *[Block]int32 // the first one
-	blocks int           // how many there are; the kernel leaves the number that it has not done
-	bytes  *byte         // the encoding
-	room   int           // its length; the kernel leaves the length of the rest
-	random uint64        // roundPortable's generator
-	low    uint64        // roundPortable's mask
+	block  *[Block]int32 // the first block to process
+	blocks int           // the number of blocks; on return, the number that remain unprocessed
+	bytes  *byte         // the start of the encoded bytes
+	room   int           // the length of the byte buffer; on return, the length that remains
+	random uint64        // the state of the random number generator for stochastic rounding
+	low    uint64        // the mask of the low bits that rounding clears
 
-	changes, set uint64 // the results of spanKernel: see spanPortable
+	changes, set uint64 // the results of spanKernel, which are the same as those of spanPortable
 }
 
-// kernelRoom is the room in which packKernel writes any block. Kernels always read and write eight planes at once.
+// kernelRoom is the number of free bytes that packKernel needs to write any block. It exceeds the encoded size because
+// the kernels always read and write eight bit planes at once.
 const kernelRoom = 2 + 5*Block
 
-// span returns the bits of a block that hold information: from shift to top, exclusive.
+// span returns the range of bit positions that carry information in a block, from shift up to, but not including, top.
 func span(b *[Block]int32) (top, shift int) {
 	k := kernel{block: b}
 	if simd() {
@@ -33,8 +34,8 @@ func span(b *[Block]int32) (top, shift int) {
 	return bits.Len32(uint32(k.changes | k.changes>>32)), bits.TrailingZeros32(uint32(k.set | k.set>>32))
 }
 
-// appendRun appends whole blocks of v with the kernel, and returns the numbers after them. It stops
-// at a block of zeros, and when dst must grow again.
+// appendRun packs whole blocks with the SIMD kernel, and returns the extended buffer and the numbers that remain. It
+// stops at a block of zeros, or when the buffer has to grow again.
 func appendRun(dst []byte, v []int32) ([]byte, []int32) {
 	dst = slices.Grow(dst, kernelRoom)
 	spare := dst[len(dst):cap(dst)]
@@ -43,8 +44,9 @@ func appendRun(dst []byte, v []int32) ([]byte, []int32) {
 	return dst[:cap(dst)-k.room], v[(len(v)/Block-k.blocks)*Block:]
 }
 
-// addRun adds whole blocks with the kernel, and returns what is left of both slices. It stops
-// at zeros, at a header that is not valid, and at planes that end less than Block bytes before src does.
+// addRun decodes whole blocks with the SIMD kernel and adds them to the vector. It returns the unprocessed rest of both
+// slices. It stops at a run of zero blocks, at an invalid header, and at a block that ends less than Block bytes before
+// the end of the input.
 func addRun(v []int32, src []byte) ([]int32, []byte) {
 	if !simd() || len(v) < Block || len(src) < Block {
 		return v, src

@@ -5,15 +5,17 @@ import (
 	"unsafe"
 )
 
-// A bit plane holds one bit of all numbers of a block. Eight planes are made at once: the same byte of every
-// number is gathered into eight words, whose bits are then transposed. All loops work on two numbers at once.
+// A bit plane is a 64-bit word that holds one bit position of all numbers in a block. The code builds eight planes at
+// once: it gathers the same byte of every number into eight words, and then transposes their bits. All loops process a
+// pair of 32-bit numbers in one uint64.
 
-// both repeats a constant in the halves of a pair.
+// both is the factor that copies a 32-bit constant into both halves of a uint64.
 const both = 1<<32 + 1
 
 func pairs(b *[Block]int32) *[Block / 2]uint64 { return (*[Block / 2]uint64)(unsafe.Pointer(b)) }
 
-// spanPortable returns the bits that differ from the one below in any pair, and those that are 1 in any.
+// spanPortable scans a block, two numbers per word, and returns two bit masks. The first marks the bits that differ
+// from the next lower bit in some word. The second marks the bits that are 1 in some word.
 func spanPortable(b *[Block]int32) (changes, set uint64) {
 	p := pairs(b)
 	for i := range 8 {
@@ -24,7 +26,8 @@ func spanPortable(b *[Block]int32) (changes, set uint64) {
 	return changes, set
 }
 
-// appendPlanes appends the planes from shift to top, exclusive, in groups of eight from the top.
+// appendPlanes appends the bit planes for the bit positions from shift up to, but not including, top. It writes them in
+// groups of eight, starting with the highest group.
 func appendPlanes(dst []byte, b *[Block]int32, top, shift int) []byte {
 	const mask = 0xff * both
 	for p := pairs(b); top > shift; top -= 8 {
@@ -50,11 +53,14 @@ func readPlanes(b *[Block]int32, src []byte, top, shift int) {
 		for i := range t[:top-from] {
 			t[i], src = binary.LittleEndian.Uint64(src), src[8:]
 		}
-		if signed { // to add and remove a bias extends the sign, without a carry between the halves
+		// Flip the sign bit here, so that adding and removing a bias below sign-extends both numbers of a pair without
+		// a carry between them.
+		if signed {
 			t[top-from-1] = ^t[top-from-1]
 		}
 		transpose(&t)
-		up, bias := uint64(1)<<from, uint64(1<<31-1<<(top-1))*both // a product is faster than a variable shift
+		// Multiplying by up is faster than shifting by a variable amount.
+		up, bias := uint64(1)<<from, uint64(1<<31-1<<(top-1))*both
 		for i, x := range &t {
 			w, x, y, z := x&mask*up, x>>8&mask*up, x>>16&mask*up, x>>24&mask*up
 			if signed {
@@ -83,7 +89,7 @@ func transpose(t *[8]uint64) {
 	t[3], t[7] = swap(d, h, 4, fours)
 }
 
-// swap exchanges the bits of y under a mask with those of x that are a distance higher.
+// swap exchanges the bits of y that the mask selects with the bits of x that lie distance positions higher.
 func swap(x, y uint64, distance uint, mask uint64) (uint64, uint64) {
 	differ := (x>>distance ^ y) & mask
 	return x ^ differ<<distance, y ^ differ

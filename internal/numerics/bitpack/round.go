@@ -2,11 +2,12 @@ package bitpack
 
 import "math/bits"
 
-// Round rounds every block of v to multiples of the smallest power of two with which it packs into a width
-// of 2 to 32 bits. The magnitude of the numbers must be at most 2^30, or the result may wrap around.
+// Round quantizes a vector in place, so that every block packs into the given width of 2 to 32 bits. Each block is
+// rounded to multiples of the smallest power of two that achieves this. The magnitude of the numbers must be at most
+// 2^30, or the result may wrap around.
 //
-// The rounding is stochastic, and so unbiased. Its random numbers are a hash of the block, so the result
-// is the same wherever a block is rounded. Rounding it again changes nothing.
+// The rounding is stochastic, and therefore unbiased. Its random numbers are seeded with a hash of the block, so every
+// machine rounds a block in the same way. Rounding a block again changes nothing.
 func Round(v []int32, width int) {
 	var padded [Block]int32
 	for ; len(v) > 0 && width < 32; v = v[min(Block, len(v)):] {
@@ -16,13 +17,14 @@ func Round(v []int32, width int) {
 	}
 }
 
-// The constants of the generator wyrand.
+// These are the constants of the wyrand random number generator.
 const (
 	increment = 0xa0761d6478bd642f
 	key       = 0xe7037ed1a0b428db
 )
 
-// roundBlock drops some low bits, or one more if rounding up could exceed the width.
+// roundBlock stochastically rounds away the given number of low bits. It drops one more bit if rounding up could
+// overflow the width.
 func roundBlock(b []int32, drop, width int) {
 	var largest int32
 	var random uint64
@@ -40,7 +42,8 @@ func roundBlock(b []int32, drop, width int) {
 	}
 }
 
-// roundPortable adds random bits under a mask, and then clears those bits.
+// roundPortable implements stochastic rounding in plain Go. It adds a random value to the low bits that the mask
+// selects, and then clears those bits.
 func roundPortable(b []int32, random uint64, low int32) {
 	for i, x := range b {
 		random += increment
