@@ -1,10 +1,9 @@
-// Package detmath computes elementary functions deterministically: results are bit-identical
-// on every machine. Those of package math differ in their last bits from one CPU to
-// another, so a model that depended on them would, too.
+// Package detmath computes elementary functions with results that are bit-identical on every machine. The results of
+// package math differ in their last bits from one CPU to another, so a model that depended on them would differ too.
 //
-// The functions use only operations that IEEE 754 rounds alike everywhere, and
-// round every product by itself: a compiler may otherwise fuse it into a sum. They
-// cost 20 to 40 ns, several times as much as those of package math.
+// The functions use only operations whose rounding IEEE 754 fully specifies. Every product is rounded explicitly,
+// because the compiler could otherwise emit a fused multiply-add. A call takes 20 to 40 ns, several times as long as in
+// package math.
 package detmath
 
 import "math"
@@ -12,21 +11,21 @@ import "math"
 // Exp returns e^x with a relative error below 2e-15.
 func Exp(x float64) float64 {
 	if math.IsNaN(x) || x > 709.78 || x < -745.2 {
-		return math.Exp(x) // NaN, +Inf or 0 everywhere
+		return math.Exp(x) // The result is NaN, +Inf or 0 on every machine.
 	}
 	k := math.RoundToEven(x / math.Ln2)
-	const high, low = 0x1.62e42feep-1, 0x1.a39ef35793c76p-33 // ln 2; k*high is exact
+	const high, low = 0x1.62e42feep-1, 0x1.a39ef35793c76p-33 // ln 2 is split into two parts, so that k*high is exact.
 	r := (x - float64(k*high)) - float64(k*low)
 	sum, term := 1.0, 1.0
-	for n := 1.0; n <= 14; n++ { // the next term is less than half a unit in the last place
+	for n := 1.0; n <= 14; n++ { // The next term of the series would be below half a unit in the last place.
 		term = float64(term*r) / n
 		sum += term
 	}
 	return math.Ldexp(sum, int(k))
 }
 
-// Log returns the natural logarithm of a positive x. Its error is below 1e-15, or
-// below 1e-15 of the logarithm if that is above 1.
+// Log returns the natural logarithm of a positive x. The absolute error is below 1e-15 for results up to 1, and the
+// relative error is below 1e-15 for larger results.
 func Log(x float64) float64 {
 	m, e := math.Frexp(x)
 	if m < math.Sqrt2/2 {
@@ -65,7 +64,7 @@ func CosPi(x float64) float64 {
 	}
 }
 
-// series returns the cosine (first 0) or the sine (first 1) of a by its Taylor series.
+// series evaluates the Taylor series of cos(a) if first is 0, and of sin(a) if first is 1.
 func series(a float64, first int) float64 {
 	term, sum := 1.0, 0.0
 	if first == 1 {
@@ -81,7 +80,7 @@ func series(a float64, first int) float64 {
 // Sin returns the sine. Its error is below 1e-15 for |x| up to a million, and below 1e-16 |x| beyond.
 func Sin(x float64) float64 { return shiftedSine(x, 0) }
 
-// Cos returns the cosine, with the error of Sin.
+// Cos returns the cosine of x, with the same error bounds as Sin.
 func Cos(x float64) float64 { return shiftedSine(x, 1) }
 
 // shiftedSine returns sin(x + quarters*pi/2).
@@ -93,11 +92,12 @@ func shiftedSine(x float64, quarters int) float64 {
 		return math.NaN()
 	}
 	k := math.RoundToEven(x * (2 / math.Pi))
-	const high = 0x1.921fb544p0 // k*high is exact
+	const high = 0x1.921fb544p0 // The leading bits of pi/2, few enough that k*high is exact.
 	r := (x - float64(k*high)) - float64(k*(math.Pi/2-high))
 	quarters += int(k)
 	square, sum, odd := float64(r*r), 1.0, 1-quarters&1
-	for n := 16 + odd; n > 1; n -= 2 { // Horner's scheme, whose divisions do not wait for each other
+	// Evaluate the Taylor series with Horner's scheme. The divisions do not depend on each other, so they can overlap.
+	for n := 16 + odd; n > 1; n -= 2 {
 		sum = 1 - float64(square/float64(n*(n-1))*sum)
 	}
 	if odd == 1 {
