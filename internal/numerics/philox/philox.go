@@ -1,38 +1,38 @@
-// Package philox is the one source of randomness: Philox4x32-10, a generator
-// without state. A draw is a function of where it is used, so nothing has to be
-// saved, sent or replayed, and it does not matter who draws.
+// Package philox implements Philox4x32-10, a counter-based random number generator, which is the only source of
+// randomness in training. Each random number is a pure function of the place where it is used. No generator state has
+// to be saved, sent or replayed, and every worker computes the same numbers.
 //
 // # Terms
 //
 //	purpose  what the numbers are for: shuffling, dropout of layer 3, …
-//	stream   all draws for one (seed, purpose, epoch, step, lane)
+//	lane     one of a job's fixed slices of every batch
+//	stream   all random numbers for one (seed, purpose, epoch, step, lane)
 //	index    the position of a 32-bit word in its stream
 //
 // # Cost
 //
-// One Block is 10 rounds of two 32x32->64 bit multiplications and gives four
-// words: about 0.7 GB/s on one core in plain Go.
+// One Block takes 10 rounds of two 32x32->64 bit multiplications and yields four words. That is about 0.7 GB/s on one
+// core in plain Go.
 //
-// Source: J. Salmon, M. Moraes, R. Dror, D. Shaw, "Parallel random numbers: as
-// easy as 1, 2, 3", SC 2011.
+// Source: J. Salmon, M. Moraes, R. Dror, D. Shaw, "Parallel random numbers: as easy as 1, 2, 3", SC 2011.
 package philox
 
 import "math/bits"
 
-// Purpose keeps streams with the same coordinates apart. The low 16 bits are
-// free for a part of the purpose, such as the number of a layer.
+// Purpose identifies what random numbers are used for, so that different uses get independent streams for the same seed
+// and step. The low 16 bits are free for an index, such as the number of a layer.
 type Purpose uint32
 
-// The purposes in use. A value never changes: it is part of every result.
+// These are the purposes in use. Their values must never change, because every training result depends on them.
 const (
 	Shards  Purpose = 1 << 16 // order of the shards of an epoch
-	Window  Purpose = 2 << 16 // order of the records inside a lane's window
-	Init    Purpose = 3 << 16 // initial values; low bits: number of the parameter
-	Dropout Purpose = 4 << 16 // masks; low bits: number of the layer
-	Augment Purpose = 5 << 16 // augmentation; low bits: its number
-	Noise   Purpose = 6 << 16 // noise fed to a network; low bits: its number
-	Tokens  Purpose = 7 << 16 // which tokens continue a text
-	Round   Purpose = 8 << 16 // rounding of gradients to few bits
+	Window  Purpose = 2 << 16 // order of the records within a shuffle window
+	Init    Purpose = 3 << 16 // weight initialization; the low bits hold the parameter's index
+	Dropout Purpose = 4 << 16 // dropout masks; the low bits hold the layer's index
+	Augment Purpose = 5 << 16 // data augmentation; the low bits hold the augmentation's index
+	Noise   Purpose = 6 << 16 // noise that is fed to a network; the low bits hold the noise source's index
+	Tokens  Purpose = 7 << 16 // sampling of tokens in text generation
+	Round   Purpose = 8 << 16 // stochastic rounding of quantized gradients
 	Records Purpose = 9 << 16 // order of the records of a preshuffled split
 )
 
@@ -41,7 +41,7 @@ const (
 	weyl0, weyl1 = 0x9E3779B9, 0xBB67AE85
 )
 
-// Block returns the Philox4x32-10 function.
+// Block computes the Philox4x32-10 function, which maps a key and a counter to four random words.
 func Block(key [2]uint32, ctr [4]uint32) [4]uint32 {
 	k0, k1 := key[0], key[1]
 	c0, c1, c2, c3 := ctr[0], ctr[1], ctr[2], ctr[3]
@@ -64,31 +64,30 @@ type Stream struct {
 	Step [2]uint32
 }
 
-// New returns the stream of the given coordinates. What a purpose does not
-// depend on (such as a lane) is 0.
+// New returns the random stream for the given seed, purpose and position in the training. Pass 0 for any coordinate on
+// which the purpose does not depend.
 func New(seed uint64, purpose Purpose, epoch, step, lane int) Stream {
 	k := Block([2]uint32{uint32(seed), uint32(seed >> 32)}, [4]uint32{uint32(purpose), uint32(epoch), 0, 0})
 	return Stream{Key: [2]uint32{k[0], k[1]}, Step: [2]uint32{uint32(step), uint32(lane)}}
 }
 
-// Block returns words 4b to 4b+3.
+// Block returns the four words of the stream at indexes 4b to 4b+3.
 func (s Stream) Block(b uint64) [4]uint32 {
 	return Block(s.Key, [4]uint32{uint32(b), uint32(b >> 32), s.Step[0], s.Step[1]})
 }
 
-// Uint32 returns word i.
+// Uint32 returns the random word at index i of the stream.
 func (s Stream) Uint32(i uint64) uint32 {
 	return s.Block(i / 4)[i%4]
 }
 
-// Float32 returns word i as a number in [0, 1) with 24 random bits.
+// Float32 converts the stream's word at index i into a number in [0, 1) with 24 random bits.
 func (s Stream) Float32(i uint64) float32 {
 	return float32(float32(s.Uint32(i)>>8) * 0x1p-24)
 }
 
-// Shuffle permutes n things by Fisher and Yates, calling swap(i, j) with j <= i.
-// Step i uses word i of the stream; the bias of the multiply-shift reduction is
-// below n/2^32.
+// Shuffle permutes n elements with the Fisher-Yates algorithm, calling swap(i, j) with j <= i. Step i uses word i of
+// the stream. The bias of the multiply-shift reduction is below n/2^32.
 func (s Stream) Shuffle(n int, swap func(i, j int)) {
 	var block [4]uint32
 	for i := n - 1; i > 0; i-- {
