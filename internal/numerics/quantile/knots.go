@@ -1,10 +1,12 @@
-// Package quantile defines the rank of a number among quantiles, for the encoder of tables and for its ONNX export.
+// Package quantile defines the quantile transform that both the table encoder and its ONNX export use.
 //
-// The quantiles lie at equal steps from 0 to 1, and the distinct ones are the knots. A rank is linear between
-// two knots, and constant beyond the first and the last. Finding the knots takes one pass over the quantiles.
+// The input is a list of quantiles at equally spaced probabilities from 0 to 1. Their distinct values are called knots.
+// The transform maps a number to a rank that is linear between two knots, and constant before the first knot and after
+// the last. Finding the knots takes one pass over the quantiles.
 package quantile
 
-// Knots returns the distinct ones of ascending quantiles at equal steps, and their ranks from 0 to 1. Equal quantiles get their mean rank.
+// Knots removes the duplicates from an ascending list of equally spaced quantiles. It returns the distinct values and
+// the rank of each, from 0 to 1. A repeated value gets the mean of its ranks.
 func Knots(quantiles []float64) (knots, ranks []float64) {
 	first := 0
 	for i, v := range quantiles {
