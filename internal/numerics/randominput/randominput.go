@@ -1,4 +1,5 @@
-// Package randominput draws fixed records, to run a network without data. They choose outlier channels, so they are part of the numerics.
+// Package randominput generates fixed pseudo-random records, so that a network can be run without data. The outlier
+// channels of quantized layers are chosen with these records, so changing them would change training results.
 package randominput
 
 import (
@@ -6,10 +7,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// MaxLength bounds a sequence of variable length.
+// MaxLength is the maximum length of a generated variable-length sequence.
 const MaxLength = 64
 
-// Column converts to nn.Column.
+// Column has the same fields as nn.Column, so that callers can convert it to that type.
 type Column struct {
 	F32     []float32
 	I32     []int32
@@ -17,7 +18,8 @@ type Column struct {
 	Mask    []float32
 }
 
-// Draw returns one input of a record: ids below tokens or, if that is 0, numbers from 0 to 1.
+// Draw generates the values of one network input for one pseudo-random record. If tokens is positive, the values are
+// token ids below that number. Otherwise they are floats between 0 and 1.
 func Draw(record, input int, shape []int, tokens int, variable bool) (c Column) {
 	size := shapes.Size(shape)
 	if variable {
