@@ -1,14 +1,15 @@
-// Package defaults has the table of the versions of jobs, and the record of what a job has got from its version.
-// Package resolve applies them.
+// Package defaults defines the versioned default settings of jobs, and records where each setting of a job came from.
+// Package resolve applies the defaults. A job whose settings have all been filled in is called resolved.
 //
-// A version is named after its release, in the field version of a job. It decides the job's defaults, its rules for
-// data, and its edition. A new job gets the newest version. A search and a resolved job keep the one that they began with.
+// Every job has one version, which is named after a release and stated in the job's version field. The version selects
+// the job's defaults, its rules for reading data (package rules) and its numerics version (package edition). A new job
+// gets the newest version. A hyperparameter search and a resolved job keep the version that they started with.
 //
 // # Changing a default
 //
-// Give its field of [Table] another value in the newest version, or in a new version if that one is released. A
-// default that is still a constant first becomes a field, with its old value in the first version.
-// TestJobsResolveAsInTheirRelease in internal/resolve notices a change that lacks a version.
+// Change the default's field of [Table] in the newest version, or add a version if the newest is already released. If
+// the default is still a constant, first make it a field, with the old value in the first version.
+// TestJobsResolveAsInTheirRelease in internal/resolve fails if a default changes without a new version.
 package defaults
 
 import (
@@ -18,12 +19,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// Version is a set of defaults. The zero value means Newest.
+// Version identifies the set of job defaults of one release. The zero value means Newest.
 type Version int
 
-// The versions, by the release that has them.
+// Each version is named after the release that introduced it.
 const (
-	Release06 Version = 1 + iota // and all earlier ones
+	Release06 Version = 1 + iota // also covers all releases before 0.6
 	Release07
 	Release08
 	Release09
@@ -36,93 +37,116 @@ const (
 // Releases returns the names of the versions, from Release06 on.
 func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11"} }
 
-// Release returns the name of a version. One that this program does not know counts as Newest.
+// Release returns the name of the version, such as "0.9". A version that is too new for this program is treated as
+// Newest.
 func (v Version) Release() string { return Releases()[min(cmp.Or(v, Newest), Newest)-Release06] }
 
 // Table holds the defaults that may differ between versions.
 type Table struct {
-	// Edition has the numerics of the version. A job that a lower edition computes alike gets that, and so runs on older workers.
+	// Edition is the numerics version for jobs of this version. If a lower edition gives the same results for a job,
+	// the job gets the lower edition, so that it can run on older workers.
 	Edition int
-	// NormalForm gives one text, and so one hash, to all resolved jobs with equal settings. Otherwise they keep their spelling.
+	// NormalForm normalizes the text of a resolved job, so that jobs with equal settings have the same text and the
+	// same hash. Otherwise a job keeps the spelling that its author used.
 	NormalForm bool
 
-	// DataRules is data.rules. A job gets a version above rules.Default only if its data need it.
+	// DataRules is the default of data.rules, the version of the rules for reading data. A job gets a version above
+	// rules.Default only if its data need it.
 	DataRules rules.Version
-	// TestFraction and ValidationFraction are held out of the data of an automatic job.
+	// TestFraction and ValidationFraction are the fractions of the data that an automatically configured job holds out
+	// for testing and for validation.
 	TestFraction, ValidationFraction float64
-	// StratifiesValidation keeps the proportions of classes in that validation split, as in the test split.
+	// StratifiesValidation preserves the class proportions in the held-out validation split, as in the test split.
 	StratifiesValidation bool
-	// TestsAllColumns also ignores useless texts and paths of files, and keeps columns that matter only together.
-	// Otherwise only identifiers and rare categories are tested against the target, each alone.
+	// TestsAllColumns widens the search for useless input columns. Text columns and file paths can be ignored too, and
+	// columns that predict the target only in combination are kept. Otherwise only identifiers and rare categories are
+	// tested against the target, one column at a time.
 	TestsAllColumns bool
-	// RegularizesTexts keeps a useless text from harming the default model of a table. Texts are then not tested against the
-	// target, and phrases with recurring words are texts too.
+	// RegularizesTexts regularizes the text columns in the default model for a table, so that a useless text cannot
+	// harm the model. Text columns are then not tested against the target, and a column of phrases with recurring words
+	// also counts as text.
 	RegularizesTexts bool
-	// KeepsRepeatedPhrases makes a text of a category of phrases that would be ignored for its rare values.
+	// KeepsRepeatedPhrases reads a categorical column of phrases as text if it would otherwise be ignored because its
+	// values are rare.
 	KeepsRepeatedPhrases bool
-	// GrowsInputs sets start.grow for a table with values that its start model cannot tell apart.
+	// GrowsInputs sets start.grow if a table has values that the job's starting model cannot distinguish.
 	GrowsInputs bool
-	// RecordsZones sets data.zones for the dates of an automatic job's table.
+	// RecordsZones sets data.zones, the time zones of a table's dates, in an automatically configured job.
 	RecordsZones bool
-	// SuitsWideTables sets data.other_columns for many columns, a linear model if they have few rows, and
-	// data.compact for many categories.
+	// SuitsWideTables adapts the defaults to tables with many columns. It sets data.other_columns, chooses a linear
+	// model if there are few rows, and sets data.compact if there are many categories.
 	SuitsWideTables bool
-	// Preshuffles sets preshuffle for training data that exceed a shuffle window.
+	// Preshuffles turns on the preshuffle setting if the training data are larger than one shuffle window.
 	Preshuffles bool
-	// MeasuresBitDepth sets bit_depth for dim 16-bit images.
+	// MeasuresBitDepth sets bit_depth for 16-bit images that use only the lower part of their value range.
 	MeasuresBitDepth bool
-	// MeasuresBlackLevel sets black_level for 16-bit images with an offset.
+	// MeasuresBlackLevel sets black_level for 16-bit images whose pixel values have a constant offset.
 	MeasuresBlackLevel bool
-	// ChecksLabels sets decoder and skip_unlabeled for the classes that need them.
+	// ChecksLabels examines the class labels in the data, and sets the decoder and skip_unlabeled options if the labels
+	// require them.
 	ChecksLabels bool
-	// MeasuresChats raises data.length for conversations that do not fit the usual one.
+	// MeasuresChats raises data.length if the conversations do not fit into the default sequence length.
 	MeasuresChats bool
 
-	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
+	// TunesMuon chooses a learning rate, running averages and a schedule for the Muon optimizer if the job sets no
+	// learning rate.
 	TunesMuon bool
-	// CalibratesClasses gives a temperature to classifiers that tend to be overconfident.
+	// CalibratesClasses turns on temperature scaling for the kinds of classifiers that tend to be overconfident.
 	CalibratesClasses bool
 
 	// Mixed allows mixed precision as a default.
 	Mixed bool
-	// LimitsMixed keeps it to six families of models and to steps of many tokens, instead of probing the weights.
+	// LimitsMixed chooses mixed precision only for six model families, and only if a step has many tokens. Otherwise a
+	// probe of the model's weights decides.
 	LimitsMixed bool
-	// SkipsUnreadPositions gives edition 10 also to a job without outlier channels, if edition.UnreadPositions touches it.
+	// SkipsUnreadPositions gives numerics edition 10 to a mixed-precision job with sequence pooling, so that it skips
+	// the positions that the pooling never reads (see edition.UnreadPositions). Otherwise only jobs with outlier
+	// channels get that edition.
 	SkipsUnreadPositions bool
 
-	// PlansStripes lets a plan count the cores that sum quantized gradients on links above 1 Gbit/s.
+	// PlansStripes lets the multi-machine planner, which adapts the settings of a job to a cluster, assume that several
+	// cores add up quantized gradients in parallel on links faster than 1 Gbit/s.
 	PlansStripes bool
 
-	// PlansStages lets it count them on slower links too, and count the overlap of Muon's all-gather with its iterations.
+	// PlansStages lets the multi-machine planner assume that several cores add up quantized gradients on slower links
+	// too, and that the all-gather of the Muon optimizer overlaps with its iterations.
 	PlansStages bool
 
-	// PlansPowersOfTwo lets a plan for any number of machines try the powers of two below it.
+	// PlansPowersOfTwo lets the multi-machine planner also try the powers of two below the requested number of
+	// machines.
 	PlansPowersOfTwo bool
 
-	// PlansCounters lets a plan with a larger batch also adjust patience, lr_decay and what depends on a summed loss, and keep enough steps.
+	// PlansCounters applies when the multi-machine planner enlarges the batch. The planner then also adjusts patience,
+	// lr_decay and the settings that depend on a summed loss, and makes sure that enough steps remain.
 	PlansCounters bool
 
-	// PlansLanes lets a plan give each machine several lanes, so that the others can divide those of a missing one.
+	// PlansLanes lets the multi-machine planner give each machine several lanes (slices of the batch). If a machine
+	// goes missing, its lanes can then be divided among the remaining machines.
 	PlansLanes bool
 
-	// PlansFineTuning lets a plan for full fine-tuning choose int4 gradients, and Muon with a larger batch.
+	// PlansFineTuning lets the multi-machine planner choose int4 gradients, and Muon with a larger batch, for full
+	// fine-tuning.
 	PlansFineTuning bool
 
-	// PlansLastEpoch keeps a job with batch_norm from stopping early while its plan has raised the learning rate.
+	// PlansLastEpoch keeps a job with batch_norm from stopping early while the learning rate that the multi-machine
+	// planner has raised is in effect.
 	PlansLastEpoch bool
 
-	// PlansSpeeds lets "machines: all" name the speeds of uneven workers. Otherwise it leaves out the slow ones.
+	// PlansSpeeds lets "machines: all" record the speed of each worker if the workers differ in speed. Otherwise the
+	// slow workers are left out.
 	PlansSpeeds bool
 
-	// FinishesHeldRates keeps a default model whose schedule holds its rate from stopping early.
+	// FinishesHeldRates turns off early stopping for a default model whose schedule holds the learning rate constant.
 	FinishesHeldRates bool
 
-	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
-	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
+	// SizesAsIfUnnamed treats a batch size, lane count or epoch count that equals its default as if the user had not
+	// set it. For any other explicit batch size, the learning rate scales with the batch size, up to the default batch
+	// size. Without this option, an explicit batch size gets the learning rate of a small job.
 	SizesAsIfUnnamed bool
-	// InheritsMetrics gives the metrics of the start model also to a job that restates its loss.
+	// InheritsMetrics lets a job inherit the metrics of its starting model even if the job states its loss again.
 	InheritsMetrics bool
-	// GroupsEndDefaults takes any job that names groups, optimizer, global_batch and lanes for a resolved one.
+	// GroupsEndDefaults treats any job that sets groups, optimizer, global_batch and lanes as already resolved, so that
+	// it gets no further defaults.
 	GroupsEndDefaults bool
 }
 
