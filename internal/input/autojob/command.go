@@ -1,6 +1,7 @@
-// Package autojob writes the job of the one-line command, such as `lockstep train sales.csv --target units --time day`.
-// The commands, the Python and Go functions that run them, Uploads.Describe and the web UI all get their job from here.
-// The job leaves the model and the training open; package resolve completes it from the data.
+// Package autojob generates the job for a one-line command, which trains without a job file, such as `lockstep train
+// sales.csv --target units --time day`. The commands, the Python and Go functions that run them, Uploads.Describe and
+// the web UI all get their job from this package. The generated job leaves the model and the training settings open,
+// and package resolve fills them in from the data.
 package autojob
 
 import (
@@ -18,7 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// Flags describe the task for a table, a folder of images, or the data of a language model. Several columns are separated by commas.
+// Flags holds the command-line flags that describe the task, for a table, a folder of images, or the data of a language
+// model. A flag can list several columns, separated by commas.
 type Flags struct {
 	Target, Test, Time, By    string
 	Known, Group, SplitTime   string
@@ -28,28 +30,29 @@ type Flags struct {
 	Horizon                   int
 	TextEncoder, ImageEncoder string
 	Anomalies                 bool
-	Model, Prompt, Answer     string // the model to fine-tune, and the columns that a language model reads
+	Model, Prompt, Answer     string // the model to fine-tune, and the prompt and answer columns for a language model
 }
 
-// Command is a one-line command, with what is known of its data.
+// Command describes a training command that has no job file, together with what is known about its data.
 type Command struct {
 	Flags
-	Path      string // the data, as the job names them
-	Name      string // of the job
+	Path      string // the path of the data, as it is written in the job
+	Name      string // the name of the job
 	Overrides []string
-	// IsFolder says that Path is a folder or an archive. Contents then has its splits; it is never nil.
+	// IsFolder is true if Path is a folder or an archive. Contents then holds its splits. Contents is never nil.
 	IsFolder bool
 	Contents *inventory.Contents
-	// Columns are those of the table, if they are known. A flag that names one of them is not split at commas.
+	// Columns lists the table's column names, if they are known. A flag value that equals a column name is not split at
+	// commas.
 	Columns []string
 }
 
-// Error is a mistake in a command, with a line that says what to do.
+// Error describes a mistake in a command, with a hint on how to fix it.
 type Error struct{ Message, Hint string }
 
 func (e Error) Error() string { return e.Message + "; " + e.Hint }
 
-// Sets reports whether an override has one of these paths.
+// Sets reports whether any of the path=value overrides sets one of the given job fields.
 func Sets(overrides []string, paths ...string) bool {
 	return slices.ContainsFunc(overrides, func(set string) bool {
 		field, _, _ := strings.Cut(set, "=")
@@ -57,13 +60,14 @@ func Sets(overrides []string, paths ...string) bool {
 	})
 }
 
-// FindSplits fills in Contents from the folder, which is at local on this machine.
+// FindSplits detects the splits in the data folder and stores them in Contents. The argument is the folder's path on
+// this machine.
 func (c *Command) FindSplits(ctx context.Context, local string) error {
 	if c.Target != "" && inventory.NamesArchives(local) {
 		return fmt.Errorf("%s: %w", c.Path, inventory.ErrNoColumns)
 	}
 	top, err := inventory.Read(ctx, local)
-	if err != nil { // the reader of the data reports it
+	if err != nil { // Leave read errors to the dataset reader, which reports them later.
 		return ctx.Err()
 	}
 
@@ -80,7 +84,7 @@ func (c *Command) FindSplits(ctx context.Context, local string) error {
 	return nil
 }
 
-// Split returns the files of a split as a value of a job file, or nil if it has none.
+// Split returns the job file value that selects the files of a split, or nil if the split has no files.
 func (c *Command) Split(name string) any {
 	if name == inventory.Test && c.Test != "" {
 		return c.Test
@@ -88,7 +92,7 @@ func (c *Command) Split(name string) any {
 	return c.Contents.Field(c.Path, name)
 }
 
-// TrainPath returns Path, or its training split.
+// TrainPath returns the path of the training split, or Path if the split has no path of its own.
 func (c *Command) TrainPath() string {
 	if name, ok := c.Split(inventory.Train).(string); ok {
 		return name
@@ -99,12 +103,13 @@ func (c *Command) TrainPath() string {
 // IsImages reports whether Path is a folder or an archive, and not known to hold tables.
 func (c *Command) IsImages() bool { return c.IsFolder && !c.Contents.Tables }
 
-// HasLabels reports whether the data have something to predict: a column, tags, or the classes of images.
+// HasLabels reports whether the data have something to predict: a target column, word tags, or image classes.
 func (c *Command) HasLabels() bool {
 	return c.Target != "" || Sets(c.Overrides, "data.target") || c.IsImages() || dataset.IsCoNLL(c.TrainPath())
 }
 
-// DropReplacedSplits leaves out the splits of the folder for which the command has others. local returns where a path of the job is.
+// DropReplacedSplits discards the splits that were detected in the folder but that the command's flags or overrides
+// replace. The callback maps a path in the job to a path on this machine.
 func (c *Command) DropReplacedSplits(local func(string) string) {
 	splits := c.Contents.Splits
 	drop := func(split string, byFlag bool) {
@@ -115,13 +120,16 @@ func (c *Command) DropReplacedSplits(local func(string) string) {
 	}
 	drop(inventory.Test, c.Test != "")
 	drop(inventory.Validation, c.Group+c.SplitTime != "" && c.Split(inventory.Test) != nil)
-	if c.Test != "" && sameFile(local(c.Test), local(inventory.Within(c.Path, splits[inventory.Validation]))) { // the test must not choose the model
+	// If --test names the folder's validation data, do not validate on them. The test set must not influence model
+	// selection.
+	if c.Test != "" && sameFile(local(c.Test), local(inventory.Within(c.Path, splits[inventory.Validation]))) {
 		delete(splits, inventory.Validation)
 	}
 }
 
-// DropUnlabeled leaves out the held-out tables that lack the targets, as those of competitions do. data
-// says how tables are read. Errors are left to the reader of the data.
+// DropUnlabeled discards the validation and test tables that have no target values, as is usual in competitions. The
+// dataset spec determines how the tables are read. Read errors are ignored here, because the dataset reader reports
+// them later.
 func (c *Command) DropUnlabeled(ctx context.Context, data dataset.Spec, root string, targets []string) {
 	given, ok := data.Options.(*dataset.CSV)
 	if !ok {
@@ -148,7 +156,9 @@ func (c *Command) DropUnlabeled(ctx context.Context, data dataset.Spec, root str
 		if err != nil || slices.ContainsFunc(held, func(c profile.Column) bool { return c.Distinct > 1 || !hasMinusOne(c) }) {
 			continue
 		}
-		if len(held) > 0 { // all are -1, as in the test sets of GLUE
+		// All targets are -1, as in the test sets of GLUE. That means "no label", unless the training data use negative
+		// values too.
+		if len(held) > 0 {
 			if trained, err := targetsIn(inventory.Train); err != nil || slices.ContainsFunc(trained, hasNegativeValues) {
 				continue
 			}
@@ -162,18 +172,18 @@ func hasMinusOne(c profile.Column) bool {
 	return slices.ContainsFunc(c.Examples, func(e profile.Count) bool { return inventory.IsNoLabel(e.Value) })
 }
 
-// hasNegativeValues reports whether -1 is an ordinary value of a target.
+// hasNegativeValues reports whether -1 is an ordinary value of a target column, and not a marker for a missing label.
 func hasNegativeValues(c profile.Column) bool {
 	return !inventory.HasNoLabel(c.LowClasses, nil) && (hasMinusOne(c) || c.Numbers != nil && c.Numbers.Low < 0)
 }
 
-// sameFile reports whether two paths or patterns name the same first file.
+// sameFile reports whether two paths refer to the same file. A glob pattern stands for its first match.
 func sameFile(a, b string) bool {
 	stat := func(name string) os.FileInfo {
-		if matches, _ := filepath.Glob(name); len(matches) > 0 { // it need not be a pattern
+		if matches, _ := filepath.Glob(name); len(matches) > 0 { // The name may be a plain path, so ignore pattern errors.
 			name = matches[0]
 		}
-		info, _ := os.Stat(name) // nil is no file
+		info, _ := os.Stat(name) // On an error the result is nil, which stands for no file.
 		return info
 	}
 	return digest.SameFile(stat(a), stat(b))

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Models that remedies name.
+// These models are suggested as examples in error messages.
 const (
 	exampleEncoder    = "hf://sentence-transformers/all-MiniLM-L6-v2"
 	exampleImageModel = "hf://timm/resnet18.a1_in1k"
@@ -17,18 +17,19 @@ const (
 
 func isModelFile(name string) bool { return strings.HasSuffix(name, ".safetensors") }
 
-// NamesModel reports whether there is --model, or a flag that needs it.
+// NamesModel reports whether the command has the --model flag, or a flag that requires it.
 func (a *Flags) NamesModel() bool { return a.Model+a.Prompt+a.Answer != "" }
 
 // ContinuesModel reports whether --model names a model file, which brings its own network.
 func (a *Flags) ContinuesModel() bool { return isModelFile(a.Model) }
 
-// Finetunes reports whether --model names the encoder of an automatic job.
+// Finetunes reports whether --model refers to a pretrained encoder that is to be fine-tuned inside an automatically
+// configured model.
 func (c *Command) Finetunes() bool {
 	return c.Model != "" && c.HasLabels() && !c.ContinuesModel() && !Sets(c.Overrides, "model")
 }
 
-// checkModel refuses flags that do not go with --model on data with labels.
+// checkModel rejects the flags that cannot be combined with --model when the data have labels.
 func (a *Flags) checkModel() error {
 	switch {
 	case a.Prompt+a.Answer != "":
@@ -43,7 +44,8 @@ func (a *Flags) checkModel() error {
 	return nil
 }
 
-// WithFinetuned returns the options of an automatic job with a model as the encoder that it fine-tunes, if that is of a kind that suits the data.
+// WithFinetuned returns the job's model.auto options, changed to fine-tune the given pretrained model as the text or
+// image encoder. It returns an error if that kind of model does not suit the data.
 func WithFinetuned(spec *job.Spec, model string, kind pretrained.Kind) (*job.Auto, error) {
 	options := *spec.Auto
 	encoder, flag := &options.TextEncoder, "--text-encoder"

@@ -11,7 +11,7 @@ import (
 
 var notInName = regexp.MustCompile(`[^a-z0-9_-]+`)
 
-// Unnamed stands for a file name without letters or digits, such as *.csv.
+// Unnamed is the job name that is used if the file name has no letters or digits, as with *.csv.
 const Unnamed = "model"
 
 // JobName turns the name of a file or folder into a valid name of a job.

@@ -14,13 +14,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// ErrNoTarget means that the command has nothing to predict: ask for a column, or choose one.
+// ErrNoTarget means that the command has nothing to predict. The caller should ask the user for a target column, or
+// choose one.
 var ErrNoTarget = errors.New("--target must name the column to predict")
 
-// scoredAnswers is score_answers of the job of --model: as many as eval scores.
+// scoredAnswers is the value of score_answers when --model fine-tunes a language model. It equals the number of answers
+// that the eval command scores.
 const scoredAnswers = 100
 
-// JobFile returns a job file that trains the model of the command.
+// JobFile returns the text of a job file that is equivalent to the command.
 func (c *Command) JobFile() ([]byte, error) {
 	options := map[string]any{"one_line": true}
 	if c.Finetunes() {
@@ -29,11 +31,12 @@ func (c *Command) JobFile() ([]byte, error) {
 	return c.text(options)
 }
 
-// Text is JobFile without model.auto.one_line and model.auto.finetune, which the caller must set in the decoded job. The
-// commands use it, because release 0.9 refuses those fields, and identifies an interrupted training by this text.
+// Text is like JobFile, but omits the fields model.auto.one_line and model.auto.finetune, which the caller must set
+// after decoding the job. The CLI uses this form because release 0.9 rejects those fields, and identifies an
+// interrupted training by this text.
 func (c *Command) Text() ([]byte, error) { return c.text(map[string]any{}) }
 
-// text checks the command, and returns its job with these options of "model: auto".
+// text validates the command and returns its job file, with the given options under model.auto.
 func (c *Command) text(options map[string]any) ([]byte, error) {
 	if c.NamesModel() && !c.HasLabels() {
 		return c.languageJob()
@@ -54,7 +57,7 @@ func (c *Command) text(options map[string]any) ([]byte, error) {
 	return c.job(options), nil
 }
 
-// checkAnomalies refuses what does not go with --anomalies.
+// checkAnomalies rejects the data and flags that cannot be combined with --anomalies.
 func (c *Command) checkAnomalies() error {
 	switch {
 	case c.IsImages():
@@ -67,7 +70,7 @@ func (c *Command) checkAnomalies() error {
 	return nil
 }
 
-// checkRecommender refuses flags that do not go with those for recommendations.
+// checkRecommender rejects incomplete recommender flags, and other flags that cannot be combined with them.
 func (a *Flags) checkRecommender() error {
 	switch {
 	case a.User+a.Item+a.Rating == "":
@@ -80,7 +83,7 @@ func (a *Flags) checkRecommender() error {
 	return nil
 }
 
-// HasOnly reports whether the flags equal allowed. It ignores those that NamesModel checks.
+// HasOnly reports whether the flags equal the allowed ones. It ignores Model, Prompt and Answer.
 func (a *Flags) HasOnly(allowed Flags) bool {
 	allowed.Model = a.Model
 	job := func(flags Flags) []byte {
@@ -89,7 +92,7 @@ func (a *Flags) HasOnly(allowed Flags) bool {
 	return a.Test == allowed.Test && a.TextEncoder == allowed.TextEncoder && a.ImageEncoder == allowed.ImageEncoder && slices.Equal(job(*a), job(allowed))
 }
 
-// job returns the job for all tasks but language models. It adds the encoders to the options of "model: auto".
+// job returns the job file for every task except language models. It adds the encoders to the given model.auto options.
 func (c *Command) job(options map[string]any) []byte {
 	var text []byte
 	field := func(key string, value any, given bool) { text = AppendField(text, key, value, given) }
@@ -128,7 +131,8 @@ func (c *Command) job(options map[string]any) []byte {
 	return text
 }
 
-// languageJob returns the job of --model for data without labels. Its settings of training are the defaults of a pretrained language model.
+// languageJob returns the job file for --model on data without labels, which fine-tunes a language model. The training
+// settings are left to the defaults for pretrained language models.
 func (c *Command) languageJob() ([]byte, error) {
 	switch {
 	case c.Model == "":
@@ -155,7 +159,8 @@ func (c *Command) languageJob() ([]byte, error) {
 	return text, nil
 }
 
-// appendSplits appends the fields that name the splits. A split by group or time is the first that the data lack.
+// appendSplits appends the train, test and validation fields to a job file. A split by group or time becomes the test
+// split if the data have none, and the validation split otherwise.
 func (c *Command) appendSplits(text []byte, test any) []byte {
 	validation := c.Split(inventory.Validation)
 	switch split := SplitBy(c.Group, c.SplitTime); {
@@ -170,7 +175,8 @@ func (c *Command) appendSplits(text []byte, test any) []byte {
 	return AppendField(text, "  validation", validation, validation != nil)
 }
 
-// ColumnsIn returns the columns that a flag names.
+// ColumnsIn splits the value of a flag into column names. It splits at commas, unless the whole value is the name of a
+// column.
 func (c *Command) ColumnsIn(flag string) []string {
 	if slices.Contains(c.Columns, flag) {
 		return []string{flag}
@@ -178,7 +184,8 @@ func (c *Command) ColumnsIn(flag string) []string {
 	return strings.Split(flag, ",")
 }
 
-// combine returns data.combine for a list such as "mean" or "max,price=last". A word alone is for the targets.
+// combine converts the --combine flag, such as "mean" or "max,price=last", into the value of data.combine. An item
+// without a column name applies to the target columns.
 func (c *Command) combine() map[string]string {
 	byColumn := map[string]string{}
 	for item := range strings.SplitSeq(c.Combine, ",") {
@@ -193,7 +200,7 @@ func (c *Command) combine() map[string]string {
 	return byColumn
 }
 
-// SplitBy returns the fields of a split by the columns that are not "".
+// SplitBy returns the job fields for a split by a group column, a time column or both. An empty column name is omitted.
 func SplitBy(group, time string) map[string]any {
 	split := map[string]any{}
 	for key, column := range map[string]string{"group": group, "time": time} {
@@ -204,9 +211,10 @@ func SplitBy(group, time string) map[string]any {
 	return split
 }
 
-// AppendField appends a line of a job file if it is given.
+// AppendField appends a "key: value" line to a job file if the last argument is true.
 func AppendField(text []byte, key string, value any, given bool) []byte {
-	if written, _ := json.Marshal(value); given { // YAML reads JSON; the job refuses a null
+	// JSON is valid YAML. A value that cannot be marshaled is written as null, which the job decoder rejects.
+	if written, _ := json.Marshal(value); given {
 		return fmt.Appendf(text, "%s: %s\n", key, written)
 	}
 	return text
