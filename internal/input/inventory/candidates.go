@@ -14,14 +14,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Limits of Candidates: the levels of folders below the root, and its results.
+// Candidates searches at most maxLevels folder levels below the root, and returns at most maxCandidates results.
 const (
 	maxLevels     = 3
 	maxCandidates = 64
 )
 
-// Candidates returns the files, patterns and folders below root that may hold a split of a format, the likeliest first.
-// It follows symbolic links, and skips folders that it cannot read.
+// Candidates returns the files, patterns and folders below root that could hold the given split in the given data
+// format, the most likely first. It follows symbolic links, and skips folders that it cannot read.
 func Candidates(ctx context.Context, root, format, split string) ([]string, error) {
 	if _, err := os.ReadDir(root); err != nil {
 		return nil, err
@@ -46,13 +46,13 @@ func (s *search) add(name string, level int, isFolder bool) {
 	if !strings.Contains(unicode15.ToLower(path.Base(name)), s.split[:3]) && SplitOf(path.Base(name)) != s.split {
 		s.unlikely[name] += maxLevels
 	}
-	isUnknown := !isFolder && filekind.Extension(name) == "" && s.format == "csv" // such as a program or its output
+	isUnknown := !isFolder && filekind.Extension(name) == "" && s.format == "csv" // for example a program or its output
 	if isUnknown || isFolder != (s.format == "images") || filekind.Is(name, filekind.Document) {
 		s.unlikely[name] += maxLevels
 	}
 }
 
-// addFolder returns the files that it has found below top.
+// addFolder adds the candidates in a folder and its subfolders, and returns all data files that it found there.
 func (s *search) addFolder(ctx context.Context, top string, level int) (all []string) {
 	images := s.format == "images"
 	mayHold := func(k filekind.Kind) bool {
@@ -60,7 +60,8 @@ func (s *search) addFolder(ctx context.Context, top string, level int) (all []st
 	}
 
 	var files []string
-	_ = Walk(ctx, s.root, top, filekind.IsHidden, func(f File) error { // what cannot be read holds no split
+	// Ignore errors: an unreadable folder cannot be a candidate.
+	_ = Walk(ctx, s.root, top, filekind.IsHidden, func(f File) error {
 		mode := f.Type
 		if mode == fs.ModeSymlink {
 			if info, err := fs.Stat(s.root, f.Name); err == nil {
@@ -83,7 +84,9 @@ func (s *search) addFolder(ctx context.Context, top string, level int) (all []st
 	})
 
 	all = append(all, files...)
-	for _, found := range withShardsJoined(s.dataAmong(files)) { // a job file may name splits that the inventory does not take
+	// Prefer any file that is named like the split. A job file may use splits that automatic detection would not
+	// choose.
+	for _, found := range withShardsJoined(s.dataAmong(files)) {
 		if SplitOf(stemOf(found)) == s.split {
 			s.prefer(found, level-maxLevels)
 		}
@@ -108,7 +111,8 @@ func (s *search) dataAmong(files []string) []string {
 	return filter(files, func(name string) bool { return isTable(name) || filekind.Is(name, filekind.Array) })
 }
 
-// splitIn returns the path or pattern that the one-line command takes for the split in a folder with some files, or "".
+// splitIn returns the path or pattern that automatic split detection would choose for the wanted split, given a folder
+// and its files. It returns "" if there is none.
 func (s *search) splitIn(top string, files []string) string {
 	files = slices.Sorted(slices.Values(s.dataAmong(files)))
 	for i, name := range files {

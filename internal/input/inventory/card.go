@@ -17,18 +17,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// cardName is the dataset card of the Hugging Face Hub. Its YAML header may say which files make the splits.
+// cardName is the file name of a Hugging Face dataset card. The card's YAML header can list the files of each split.
 const cardName = "README.md"
 
 // config is one of the configs of a dataset card.
 type config struct {
 	Name    string
 	Default bool
-	Dir     string // data_dir
-	Files   any    // data_files: patterns, or splits with their patterns
+	Dir     string // the card's data_dir field
+	Files   any    // the card's data_files field: file patterns, or splits with their patterns
 }
 
-// readCard returns the configs of a folder's card, if it has any.
+// readCard returns the configs in a folder's dataset card, if there are any.
 func readCard(root string) ([]config, error) {
 	const maxHeader = 4 << 20
 	name := filepath.Join(root, cardName)
@@ -39,7 +39,7 @@ func readCard(root string) ([]config, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // opened for reading only
+	defer file.Close()
 
 	text, err := io.ReadAll(io.LimitReader(file, maxHeader))
 	if err != nil {
@@ -49,7 +49,7 @@ func readCard(root string) ([]config, error) {
 }
 
 func parseCard(text []byte) (_ []config, err error) {
-	defer panics.Catch(&err) // the parser is not ours
+	defer panics.Catch(&err) // Do not let a bug in the third-party YAML parser crash the program.
 	text = bytes.ReplaceAll(bytes.TrimLeft(text, "\ufeff \r\n"), []byte("\r\n"), []byte("\n"))
 	header, _, _ := bytes.Cut(bytes.TrimPrefix(text, []byte("---")), []byte("\n---"))
 	if !bytes.HasPrefix(text, []byte("---")) || !bytes.Contains(header, []byte("\nconfigs:")) {
@@ -64,7 +64,7 @@ func parseCard(text []byte) (_ []config, err error) {
 	}
 	var configs []config
 	for _, item := range card.Configs {
-		if fields, ok := item.(map[string]any); ok { // older cards list only names
+		if fields, ok := item.(map[string]any); ok { // Skip the plain names that older cards list.
 			dir, _ := fields["data_dir"].(string)
 			configs = append(configs, config{fmt.Sprint(fields["config_name"]), fields["default"] == true, dir, fields["data_files"]})
 		}
@@ -79,7 +79,8 @@ func listOf(value any) []any {
 	return []any{value}
 }
 
-// splits returns those of all files that the config has, by the name of their split; that is "" if it names none.
+// splits groups the files that belong to the config by the name of their split. Files that the config lists without a
+// split are under "".
 func (c config) splits(all []string) map[string][]string {
 	patterns := map[string][]any{}
 	for _, item := range listOf(c.Files) {
@@ -104,7 +105,8 @@ func (c config) splits(all []string) map[string][]string {
 	return splits
 }
 
-// splitsOf returns the splits of some files of the folder: those of its card, or else those of their names.
+// splitsOf assigns the given files of the folder to splits. It follows the dataset card if there is one, and otherwise
+// goes by the file names. The second result reports whether the card decided.
 func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	l = byNames("", files)
 	configs, err := readCard(f.root)
@@ -114,7 +116,7 @@ func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	}
 
 	var names []string
-	var present, preferred []map[string][]string // a download may have only some
+	var present, preferred []map[string][]string // A partial download may contain only some of the configs.
 	for _, c := range configs {
 		if splits := c.splits(files); len(splits) > 0 {
 			names, present = append(names, c.Name), append(present, splits)
@@ -136,12 +138,14 @@ func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	return l, false
 }
 
-// hasHeldOut reports whether a config holds files out: by the names of its splits, or else by those of the files.
+// hasHeldOut reports whether a dataset config has validation or test data. It goes by the split names, or by the file
+// names if the config declares no splits.
 func hasHeldOut(splits map[string][]string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(splits)), isHeldOut) || len(byNames("", splits[""]).Splits) > 1
 }
 
-// ofConfig returns the layout for the files of a config, by the names of their splits.
+// ofConfig returns the Layout for one config of a dataset card, given the config's files by split name and all files of
+// the folder.
 func ofConfig(splits map[string][]string, all []string) (l Layout) {
 	if files := splits[""]; len(splits) == 1 && files != nil {
 		if l = byNames("", files); len(l.Splits) == 0 && l.Ambiguous == "" && len(files) < len(all) {

@@ -18,32 +18,35 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 )
 
-// Hints are what a user has said about a job, as far as it decides how a folder is read.
+// Hints holds the parts of a user's command that affect how a data folder is read.
 type Hints struct {
-	Column     bool // a flag names a column to predict, or one of users
-	SetsTarget bool // an override sets data.target
-	NoImages   bool // the task reads no images in parts
-	Language   bool // a language model reads the data, unless they are images or tagged words
-	Ordered    bool // the task holds out the newest rows, as forecasts and recommenders do
+	Column     bool // A flag names a target column or a user column.
+	SetsTarget bool // An override sets data.target.
+	NoImages   bool // The task does not read images from archives or Parquet files.
+	Language   bool // A language model reads the data, unless they are images or tagged words.
+	Ordered    bool // The task holds out the newest rows, as forecasting and recommendation do.
 }
 
-// Contents says how a folder or an archive is read. The zero value reads it as a whole.
-// The parameter folder of its methods is the path that the job gives it.
+// Contents describes how a folder or an archive is read. The zero value means that all of it is training data. The
+// methods take the folder's path as it is written in the job.
 type Contents struct {
 	Layout
-	Images     bool // it has images in several subfolders, or in parts
+	Images     bool // whether the folder has images in several subfolders, or in archives or Parquet files
 	ImageParts bool
-	Tables     bool  // it is read as tables
-	Err        error // why it cannot be read, to follow its path; or nil
+	Tables     bool  // whether the folder is read as tables
+	Err        error // why the folder cannot be read, or nil; the caller prefixes the message with the path
 }
 
-// ErrNoColumns means that a column was named for images in archives: leave it out.
+// ErrNoColumns means that the user named a target column for archives of images, which have no columns. The user should
+// omit the target.
 var ErrNoColumns = errors.New(`archives are read as images, which have no columns; leave out the target. ` +
 	`The class of an image is its folder, its .cls file, or "label", "cls", "class" or "category" in its .json file; rename any other key`)
 
 // Contents decides whether the folder is read as images or as tables, and finds its splits.
 func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Contents) {
-	if len(f.tables)+len(f.archives) == 0 && !f.hasImages && (h.Column || h.SetsTarget || h.Language) { // such as wiki.train.raw; readers go by content
+	// If no file has a known extension, as with wiki.train.raw, treat the unknown files as tables. The readers detect
+	// their format from the content.
+	if len(f.tables)+len(f.archives) == 0 && !f.hasImages && (h.Column || h.SetsTarget || h.Language) {
 		f.tables, f.unknown = f.unknown, nil
 	}
 	c.ImageParts = !h.Column && !h.SetsTarget && !h.NoImages && f.HasParts(ctx)
@@ -79,7 +82,8 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	return c
 }
 
-// arrowError says how to convert the Arrow files of a folder: each dataset of save_to_disk, or else each file.
+// arrowError returns an error that explains how to convert the folder's Arrow files to Parquet. It has one command for
+// each dataset that save_to_disk wrote, or else for each file.
 func (f *Folder) arrowError(folder string, arrows []string) error {
 	const maxLines = 3
 	var lines []string
@@ -101,7 +105,7 @@ func (f *Folder) arrowError(folder string, arrows []string) error {
 	return errors.New("has Arrow data, which are not read; for each part:\n  " + strings.Join(lines, "\n  "))
 }
 
-// reads reports whether a split has a file.
+// reads reports whether the named file belongs to any split.
 func (l *Layout) reads(name string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(l.Splits)), func(split string) bool { return Matches(split, name) })
 }
@@ -109,16 +113,18 @@ func (l *Layout) reads(name string) bool {
 // tableSplits returns the splits of a folder of tables or texts. Each is a file, a pattern or a subfolder.
 func (f *Folder) tableSplits(h Hints) Layout {
 	l, _ := f.splitsOf(f.tables)
-	if h.Ordered && slices.ContainsFunc(l.Unused, isPlaceholder) { // the test file of a competition has no targets
+	if h.Ordered && slices.ContainsFunc(l.Unused, isPlaceholder) { // In a competition, the test file has no targets.
 		l.Unused = append(l.Unused, filter([]string{l.Splits[Validation], l.Splits[Test]}, func(name string) bool { return name != "" })...)
 		l.Splits = map[string]string{Train: l.Splits[Train]}
 	}
 	isAll := len(l.Splits) == 1 && len(l.Unused) == 0
-	if isAll && f.hasImages || h.Ordered && len(l.Splits) != 1 { // the paths of images start from the folder, and time decides what is held out
+	// Read the folder as a whole in two cases. Image paths in a table are relative to the folder, and a time-ordered
+	// task chooses its held-out rows by time.
+	if isAll && f.hasImages || h.Ordered && len(l.Splits) != 1 {
 		l = Layout{doubt: l.doubt}
 	}
 
-	if h.Language { // it reads only the files that a pattern names
+	if h.Language { // A language model reads only the files that a pattern selects.
 		f.unknown = nil
 	}
 	files := slices.Concat(f.tables, f.unknown)
@@ -135,8 +141,8 @@ func (f *Folder) tableSplits(h Hints) Layout {
 	return l
 }
 
-// heldOutByExtension returns the reason to refuse a folder whose extensions name its splits, as those of adult.data
-// and adult.test do in the UCI repository, or "".
+// heldOutByExtension detects a folder whose splits differ only by extension, such as adult.data and adult.test in the
+// UCI repository. It returns the reason for rejecting such a folder, or "".
 func heldOutByExtension(files []string) string {
 	for _, name := range files {
 		extension := path.Ext(name)
@@ -148,7 +154,8 @@ func heldOutByExtension(files []string) string {
 	return ""
 }
 
-// nameFormats gives each split an extension, by which a language model knows how to read it.
+// nameFormats makes sure that the path or pattern of each split ends in a file extension, from which the reader for
+// language models infers the format.
 func (l *Layout) nameFormats(files []string) error {
 	if len(l.Splits) == 0 && l.Ambiguous == "" {
 		l.Splits = map[string]string{Train: ""}
@@ -167,10 +174,10 @@ func (l *Layout) nameFormats(files []string) error {
 	return nil
 }
 
-// Within returns the path of something in a folder.
+// Within joins a folder and a relative name into a slash-separated path.
 func Within(folder, name string) string { return path.Join(filepath.ToSlash(folder), name) }
 
-// Field returns a split as a value of a job file, or nil if it has no files.
+// Field returns the job file value that selects the files of a split, or nil if the split has no files.
 func (c *Contents) Field(folder, split string) any {
 	switch name := c.Splits[split]; {
 	case name == "" && split == Train:
@@ -184,7 +191,8 @@ func (c *Contents) Field(folder, split string) any {
 	}
 }
 
-// Ambiguity returns the warning for a folder that is read as a whole but may not be meant so, or "".
+// Ambiguity returns a warning if the whole folder is used for training although the user may not intend that. Otherwise
+// it returns "".
 func (c *Contents) Ambiguity(folder string) string {
 	if c.doubt == "" {
 		return ""
@@ -192,7 +200,7 @@ func (c *Contents) Ambiguity(folder string) string {
 	return "warning: " + folder + " is read as a whole, because it " + c.doubt
 }
 
-// Summary says which data are taken for which split, or returns "" if there are none.
+// Summary returns a message that lists which data are used for which split, or "" if there is nothing to list.
 func (c *Contents) Summary() string {
 	var used []string
 	for _, s := range [][2]string{{Train, "training"}, {Validation, "validation"}, {Test, "the test"}} {
@@ -216,7 +224,7 @@ func (c *Contents) Summary() string {
 	return "using the folders " + suggest.Shortened(slices.Sorted(maps.Keys(classes))) + " as classes"
 }
 
-// Warnings names the data that are left out, or may be misread.
+// Warnings returns warnings about the data in the folder that are left out or may be misinterpreted.
 func (c *Contents) Warnings(folder string) (all []finding.Finding) {
 	lack := "no subfolder of a training class"
 	if c.Tables {

@@ -16,8 +16,8 @@ func (f *Folder) HasClasses() bool { return len(f.unwrapped(nil).classes()) > 1 
 // classes returns the subfolders with images.
 func (f *Folder) classes() []string { return slices.Sorted(maps.Keys(f.folders)) }
 
-// unwrapped descends through folders that only wrap another one, as in seg_train/seg_train/CLASS. It stops above
-// any of the known classes.
+// unwrapped descends through folders whose only purpose is to wrap another folder, as in seg_train/seg_train/CLASS. It
+// never descends into a folder that has one of the known class names.
 func (f *Folder) unwrapped(known []string) *Folder {
 	for {
 		names := f.classes()
@@ -28,13 +28,17 @@ func (f *Folder) unwrapped(known []string) *Folder {
 	}
 }
 
-// Images returns the splits of a folder of images. A subfolder is the training split if it is named so, holds classes,
-// and lies beside another split or alone: a train is also a vehicle. With label files it needs no classes, if only splits lie beside it.
+// Images detects the splits of a folder of images. The name "train" alone does not make a subfolder the training split,
+// because it could be a class of vehicles. The subfolder must also contain class folders, and must either lie beside
+// another split or be the only subfolder. If label files give the classes, it needs no class folders, provided that all
+// of its siblings are splits.
 func (f *Folder) Images() Layout {
-	return f.images(func(split *Folder) bool { return split.hasLabelFiles && len(split.classes()) == 0 }) // the folders of a single archive win
+	// Within a single archive, class folders take precedence over label files.
+	return f.images(func(split *Folder) bool { return split.hasLabelFiles && len(split.classes()) == 0 })
 }
 
-// images is Images with a function that reports whether label files give the classes of a split.
+// images implements Images. The callback reports whether the classes of a split come from label files instead of
+// subfolders.
 func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	top := f.unwrapped(nil)
 	splitOf := top.ruleOfSplits()
@@ -47,11 +51,13 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	}), path.Base)
 
 	heldOut := slices.Concat(groups[Validation], groups[Test])
-	if len(groups[Train]) == 0 && len(groups[""]) == 1 && top.shareClass(groups[""][0], heldOut) { // such as images and test
+	// An example is the pair of folders "images" and "test".
+	if len(groups[Train]) == 0 && len(groups[""]) == 1 && top.shareClass(groups[""][0], heldOut) {
 		trains, several = groups[""], true
 	}
 
-	// Beside other folders, such as car, train and test may be classes. With a validation split as well, they hardly are.
+	// Beside other folders, such as car, the folders train and test could be classes. That is unlikely if there is a
+	// validation folder too.
 	mostlySplits := len(groups[Train]) > 0 && len(groups[Validation]) > 0 && len(groups[Test]) > 0 && 2*len(groups[""]) < len(top.folders)
 	switch {
 	case several && len(trains) == 1:
@@ -61,7 +67,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	case several && len(trains) > 1:
 		return severalTrains(trains)
 	case onlySplits, mostlySplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
-		related, _ := belongingTo(groups[Train], heldOut, path.Base, false) // train_station and test_tube may be classes
+		// Folders such as train_station and test_tube may be classes.
+		related, _ := belongingTo(groups[Train], heldOut, path.Base, false)
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
 	}
@@ -81,7 +88,7 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		l.Doubtful = top.folders[trains[0]].path
 	}
 	suspects := filter(heldOut, func(name string) bool { return ExactSplitOf(name) != "" || len(top.folders[name].classes()) > 1 })
-	for _, class := range l.Whole { // as in cat/train and cat/test
+	for _, class := range l.Whole { // Look for splits inside a class, as in cat/train and cat/test.
 		inner := bySplit(top.folders[class].classes(), ExactSplitOf)
 		for _, name := range slices.Concat(inner[Validation], inner[Test]) {
 			suspects = append(suspects, path.Join(class, name))
@@ -102,8 +109,9 @@ func (f *Folder) hasExactSplits() bool {
 	return len(groups[Train]) > 0 && len(groups[Validation])+len(groups[Test]) > 0
 }
 
-// noteCopies warns of a class whose subfolders are most of the other classes. That happens when a dataset is unpacked
-// into its own folder. A subfolder that is named as a split has other warnings.
+// noteCopies warns about a class folder that contains most of the other classes as subfolders. That happens when a
+// dataset is unpacked into its own folder. A folder that is named like a split is skipped, because other warnings cover
+// it.
 func (f *Folder) noteCopies(l *Layout) {
 	classes := f.classes()
 	for _, name := range classes {
@@ -115,7 +123,8 @@ func (f *Folder) noteCopies(l *Layout) {
 	}
 }
 
-// ruleOfSplits returns the rule for the names of the subfolders. Whatever lies beside them, train_imgs and test_imgs are splits if they share a class.
+// ruleOfSplits returns the function that maps this folder's subfolder names to splits. Loose names such as train_imgs
+// and test_imgs always count as splits if the two folders have a class in common.
 func (f *Folder) ruleOfSplits() func(string) string {
 	groups := bySplit(f.classes(), SplitOf)
 	if slices.ContainsFunc(groups[Train], func(train string) bool { return f.shareClass(train, slices.Concat(groups[Validation], groups[Test])) }) {
@@ -124,13 +133,15 @@ func (f *Folder) ruleOfSplits() func(string) string {
 	return AmongClasses(f.classes())
 }
 
-// shareClass reports whether a subfolder has several classes, and any of some others has one of them.
+// shareClass reports whether the given training subfolder has several classes, and one of the other subfolders has at
+// least one of these classes too.
 func (f *Folder) shareClass(train string, others []string) bool {
 	classes := f.folders[train].unwrapped(nil).classes()
 	return len(classes) > 1 && slices.ContainsFunc(others, func(name string) bool { return f.folders[name].unwrapped(classes).hasAny(classes) })
 }
 
-// hasOneClassInSplits reports whether a training split has a class that a held-out one has too, as in train/good and test/good.
+// hasOneClassInSplits reports whether the training folder and a held-out folder have a class in common, as in
+// train/good and test/good.
 func (f *Folder) hasOneClassInSplits(trains, heldOut []string) bool {
 	return len(trains) > 0 && slices.ContainsFunc(heldOut, func(name string) bool { return f.folders[name].hasAny(f.folders[trains[0]].classes()) })
 }
@@ -139,7 +150,8 @@ func (f *Folder) hasAny(classes []string) bool {
 	return slices.ContainsFunc(classes, func(class string) bool { return f.folders[class] != nil })
 }
 
-// imageSplits assigns the subfolders beside that of the training split.
+// imageSplits returns the Layout for a known training subfolder. It classifies each sibling folder as a held-out split,
+// as unlabeled or as unused.
 func (f *Folder) imageSplits(trainName string, splitOf func(string) string, byLabel func(*Folder) bool) Layout {
 	train := f.folders[trainName].unwrapped(nil)
 	l, classes := Layout{Splits: map[string]string{Train: train.path}}, train.classes()

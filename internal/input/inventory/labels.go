@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// NoLabel is what datasets give a record without a class, if they number their classes from 0.
+// NoLabel is the label of an unlabeled record in datasets that number their classes from 0.
 const NoLabel = "-1"
 
 // IsNoLabel reports whether a label is NoLabel.
 func IsNoLabel(label string) bool { return asInteger(label) == NoLabel }
 
-// HasNoLabel reports whether -1 means no label, given the classes of the training split and of the others. It does beside the
-// training classes 0, 1 and 2, or if only held-out data have it. -1, 0 and 1 alone are often sentiments.
+// HasNoLabel reports whether the label -1 means "unlabeled", given the classes of the training split and of the
+// held-out splits. That is assumed if the training split also has the classes 0, 1 and 2, or if only the held-out data
+// have -1. The classes -1, 0 and 1 alone are not enough, because they often stand for sentiments.
 func HasNoLabel(trained, heldOut []string) bool {
 	if hasLabel(trained, NoLabel) {
 		return MayHaveNoLabel(trained) && hasLabel(trained, "2")
@@ -20,12 +21,13 @@ func HasNoLabel(trained, heldOut []string) bool {
 	return hasLabel(heldOut, NoLabel) && hasLabel(trained, "0") && !hasLabel(trained, "-2")
 }
 
-// MayHaveNoLabel reports whether some classes have -1 beside several from 0. -1 and 1 are two classes, as are -1 and 0.
+// MayHaveNoLabel reports whether -1 could mean "unlabeled", because the classes also include 0 and 1, but not -2. If -1
+// occurs with only one of 0 and 1, it is an ordinary class.
 func MayHaveNoLabel(classes []string) bool {
 	return hasLabel(classes, NoLabel) && hasLabel(classes, "0") && hasLabel(classes, "1") && !hasLabel(classes, "-2")
 }
 
-// LowClasses returns those of some classes on which HasNoLabel depends.
+// LowClasses filters a list of classes down to the labels from -2 to 2, which are all that HasNoLabel looks at.
 func LowClasses(classes []string) []string {
 	return filter([]string{"-2", NoLabel, "0", "1", "2"}, func(n string) bool { return hasLabel(classes, n) })
 }
@@ -34,7 +36,8 @@ func hasLabel(classes []string, n string) bool {
 	return slices.ContainsFunc(classes, func(class string) bool { return asInteger(class) == n })
 }
 
-// asInteger returns a label without the decimal of a column of floats, and with a hyphen for the minus sign of Unicode.
+// asInteger normalizes a numeric label. It removes the ".0" that a float column adds, and replaces the Unicode minus
+// sign with a hyphen.
 func asInteger(label string) string {
 	return strings.Replace(strings.TrimSuffix(label, ".0"), "\u2212", "-", 1)
 }

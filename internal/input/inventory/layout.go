@@ -1,10 +1,15 @@
-// Package inventory says which files a path or a pattern stands for, and to which split each belongs. All of it rests on
-// one [Walk], and on the kinds of package filekind. It answers two questions:
+// Package inventory finds the files that a path or a pattern refers to, and the split to which each belongs. Everything
+// is built on [Walk] and on the file types of package filekind. The package answers two questions:
 //
-//   - What does a path in a job name? [Tables], [Parts] and [List] tell the readers, and through them the uploads, the estimates
-//     of room, the guard of outputs, and the [Listing] with sizes and digests. These rules never change, because job files rely on them.
-//   - Which job suits a folder? [Read] outlines it, and [Folder.Contents] finds its splits, from the configs of its README
-//     or from names. The job then names each split, so it keeps its files when these rules improve.
+//   - Which files does a path in a job refer to? [Tables], [Parts] and [List] answer this for the dataset readers.
+//     Uploads, disk space estimates, the protection against overwriting inputs, and the [Listing] of sizes and
+//     digests all use the same answer. These rules must never change, because job files rely on them.
+//   - Which job suits a folder? [Read] scans the folder, and [Folder.Contents] detects its splits from the configs
+//     in its README or from file names. The generated job lists each split explicitly, so it keeps its files when
+//     these heuristics improve.
+//
+// A part is a tar archive or a Parquet file that holds many images. Held-out data are the validation and test splits. A
+// card is the README of a Hugging Face dataset.
 package inventory
 
 import (
@@ -15,27 +20,31 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 )
 
-// Layout says where the splits of a dataset are. Its paths start from the top of the folder, and have slashes.
+// Layout describes where the splits of a dataset are. Its paths are slash-separated and relative to the dataset's
+// folder.
 type Layout struct {
-	// Splits maps the splits to a file, a pattern or a folder. It is empty if the folder is read as a whole, and
-	// otherwise has the training split.
+	// Splits maps each split name to a file, a pattern or a folder. It is empty if the whole folder is training data.
+	// Otherwise it always includes the training split.
 	Splits map[string]string
-	// InArchives says that the paths are those within each archive of the folder.
+	// InArchives is true if the paths in Splits refer to folders inside each of the folder's archives.
 	InArchives bool
-	// Whole has the classes, files, patterns and subfolders of a folder that is read as a whole.
+	// Whole lists the classes, files, patterns and subfolders that are read if the whole folder is training data.
 	Whole []string
-	// Unlabeled are splits without labels, and Unused are data that belong to no split.
+	// Unlabeled lists the splits that are left out because they have no labels. Unused lists the data that belong to no
+	// split.
 	Unlabeled, Unused []string
-	// Doubtful is a folder that counts as a class but may be the training split, or "".
+	// Doubtful is the path of a subfolder that is treated as a class although it may be the training split. It is "" if
+	// there is none.
 	Doubtful string
-	// Ambiguous says why the splits of a folder cannot be kept apart, and what to do; or it is "". Such a folder is
-	// refused whatever it holds, because reading it as a whole would train on its held-out data.
+	// Ambiguous, if not empty, explains why the folder's splits cannot be separated and what the user should do. Such a
+	// folder is always rejected, because reading all of it would train on held-out data.
 	Ambiguous string
-	// doubt is like Ambiguous for a folder without held-out data. It may well be meant as a whole, so it only gets a warning.
+	// doubt, if not empty, explains why the training data are unclear in a folder that has no held-out data. The user
+	// may well want to train on all of it, so this is only a warning.
 	doubt string
-	// notes are further warnings, which follow the path of the folder.
+	// notes holds further warnings. Each is printed after the folder's path.
 	notes []finding.Finding
-	// placeholders are files with made-up labels among the training data.
+	// placeholders lists the training files whose labels are made up, such as a competition's sample submission.
 	placeholders []string
 }
 
@@ -48,7 +57,8 @@ func (l *Layout) suspect(names []string) {
 		"if so, move that out of the folder, and name it with --test")
 }
 
-// unclear returns the layout of a folder whose training data cannot be singled out, for a reason that follows its path.
+// unclear returns the Layout of a folder whose training data cannot be identified. The reason becomes an error if the
+// folder has held-out data, and a warning otherwise. It is printed after the folder's path.
 func unclear(hasHeldOut bool, reason string) Layout {
 	if hasHeldOut {
 		return Layout{Ambiguous: reason}

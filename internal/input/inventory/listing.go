@@ -14,26 +14,27 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Listing has the files of a job, each once, with their kinds, splits, sizes and digests.
+// Listing lists each input file of a job once, with the job fields that use it, its size and its digest.
 type Listing struct {
 	Files   []Entry
 	Scope   *pathscope.Scope
 	Threads int
-	index   map[string]int // in Files, by path
+	index   map[string]int // maps a path to its position in Files
 }
 
 // Entry is a file of a job.
 type Entry struct {
 	Path string
 	Uses []Use
-	// File has its size and its digest, after Listing.Hash.
+	// File holds the size and the digest. Listing.Hash fills it in.
 	digest.File
 }
 
-// Use is a field of the job that reads a file, such as data.train, and the name of the file within that split, if it matters.
+// Use records how a job uses a file. Field is the job field that reads the file, such as data.train. Name is the file's
+// name within that split, and is set only if the name matters.
 type Use struct{ Field, Name string }
 
-// Add adds files that are used alike.
+// Add adds files that all have the same use in the job.
 func (l *Listing) Add(use Use, paths ...string) {
 	if l.index == nil {
 		l.index = map[string]int{}
@@ -51,14 +52,15 @@ func (l *Listing) Add(use Use, paths ...string) {
 // Paths returns the paths of the files, sorted.
 func (l *Listing) Paths() []string { return slices.Sorted(maps.Keys(l.index)) }
 
-// Has reports whether a field reads a file of a class.
+// Has reports whether the given job field reads any file of the given class.
 func (l *Listing) Has(field string, c filekind.Class) bool {
 	return slices.ContainsFunc(l.Files, func(f Entry) bool {
 		return slices.ContainsFunc(f.Uses, func(u Use) bool { return u.Field == field }) && filekind.Is(f.Path, c)
 	})
 }
 
-// Within reports whether the files exist on this machine, and have at most maxBytes together. It reads none.
+// Within reports whether all files exist on this machine and their total size is at most maxBytes. It does not read the
+// files.
 func (l *Listing) Within(maxBytes int64) bool {
 	for _, f := range l.Files {
 		info, err := os.Stat(f.Path)
@@ -70,7 +72,7 @@ func (l *Listing) Within(maxBytes int64) bool {
 	return true
 }
 
-// each calls do with every file, on all threads.
+// each calls a function for every file in parallel, and reports its progress.
 func (l *Listing) each(ctx context.Context, doing string, do func(context.Context, *Entry) error) error {
 	progress.Report(ctx, doing, 0, 0)
 	var done atomic.Int64
@@ -82,7 +84,7 @@ func (l *Listing) each(ctx context.Context, doing string, do func(context.Contex
 	})
 }
 
-// Hash finds or computes the sizes and the digests.
+// Hash fills in the size and the digest of every file, reusing known digests where it can.
 func (l *Listing) Hash(ctx context.Context) error {
 	return l.each(ctx, "hashing the data files", func(ctx context.Context, f *Entry) (err error) {
 		f.File, err = l.Scope.DigestOf(ctx, f.Path)
@@ -90,7 +92,8 @@ func (l *Listing) Hash(ctx context.Context) error {
 	})
 }
 
-// Verify returns an error if the files are an upload, and one is damaged.
+// Verify checks the integrity of uploaded files, and returns an error if one is damaged. It does nothing for files that
+// were not uploaded.
 func (l *Listing) Verify(ctx context.Context) error {
 	if !l.Scope.Sent() {
 		return nil
@@ -98,8 +101,8 @@ func (l *Listing) Verify(ctx context.Context) error {
 	return l.each(ctx, "verifying the data files", func(ctx context.Context, f *Entry) error { return l.Scope.Verify(ctx, f.Path) })
 }
 
-// Unchanged reports whether the files are still those that were hashed, so that what was read from
-// them meanwhile may be stored under their digests.
+// Unchanged reports whether no file has changed since it was hashed. If so, data that were read from the files in the
+// meantime may be cached under their digests.
 func (l *Listing) Unchanged(ctx context.Context) bool {
 	return digest.Each(ctx, len(l.Files), l.Threads, func(ctx context.Context, i int) error {
 		progress.Advance(ctx)

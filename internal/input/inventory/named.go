@@ -20,7 +20,7 @@ import (
 
 // Root resolves the paths of a job.
 type Root struct {
-	Dir   string // of relative paths
+	Dir   string // the directory against which relative paths are resolved
 	Scope *pathscope.Scope
 }
 
@@ -30,25 +30,25 @@ func (r Root) IsFolder(name string) bool {
 	return err == nil && info.IsDir()
 }
 
-// noFiles is the error of a path that stands for no file. It follows that path.
+// noFiles is the error for a path that matches no file. The caller prefixes the message with the path.
 type noFiles string
 
 func (e noFiles) Error() string        { return string(e) }
 func (e noFiles) Is(target error) bool { return target == fs.ErrNotExist }
 
-// TableFile is one file of a table or a text.
+// TableFile is one of the files that make up a table or a text corpus.
 type TableFile struct {
-	Name string // as a job would name it
-	// Keys and Values are those of the Hive-style folders, key=value, on the way to it.
+	Name string // the path as it would be written in a job
+	// Keys and Values come from the Hive-style partition folders (key=value) in the file's path.
 	Keys, Values []string
 }
 
-// Tables returns the files of a table or a text that is a file, a folder or a glob pattern. They are sorted by their paths, in which
-// numbers compare as numbers. The error follows the name.
+// Tables returns the files of a table or a text corpus, given a file, a folder or a glob pattern. The files are in
+// natural order, so part-2 comes before part-10. The caller should prefix an error with the given name.
 func Tables(ctx context.Context, r Root, name string) ([]TableFile, error) {
 	top, pattern := r.Scope.Glob(r.Dir, name)
 	if !r.IsFolder(top) {
-		return []TableFile{{Name: name}}, nil // opening it says what is wrong
+		return []TableFile{{Name: name}}, nil // Any problem is reported when the file is opened.
 	}
 	folder, done, err := r.Scope.Folder(r.Scope.Path(r.Dir, top))
 	if err != nil {
@@ -75,7 +75,7 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 	if _, err := fs.Stat(folder, "_delta_log"); err == nil && pattern == "" {
 		return nil, errors.New("is a Delta table, whose folder also holds deleted rows; export it as Parquet")
 	}
-	skipped := "" // such as the _classes.csv of Roboflow
+	skipped := "" // a CSV file that was skipped for its leading underscore, such as Roboflow's _classes.csv
 	names, err := List(ctx, folder, ".", func(name string) bool {
 		if strings.HasPrefix(path.Base(name), "_") && filekind.Is(name, filekind.CSV) && !strings.HasPrefix(skipped, Train) {
 			skipped = name
@@ -87,7 +87,7 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 	}
 
 	others := filekind.Document | filekind.Model | filekind.Job | filekind.Image
-	if filekind.Is(pattern, filekind.Document) { // such as notes/*.md
+	if filekind.Is(pattern, filekind.Document) { // Keep documents if the pattern asks for them, as in notes/*.md.
 		others &^= filekind.Document
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
@@ -95,7 +95,7 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 			return true
 		}
 		info, err := fs.Stat(folder, name)
-		return err == nil && info.Size() == 0 // Spark leaves empty parts
+		return err == nil && info.Size() == 0 // Skip empty files, which Spark leaves behind.
 	})
 	slices.SortStableFunc(names, compareNatural)
 
@@ -110,7 +110,8 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 	return nil, noFiles("is a folder without tables; name a file, or a folder that has some")
 }
 
-// Matches reports whether a file is, lies in or matches a path or a pattern. All files match "".
+// Matches reports whether a file name equals the given path, lies below it, or matches it as a glob pattern. An empty
+// pattern matches every file.
 func Matches(pattern, name string) bool {
 	ok, _ := pathscope.Match(cmp.Or(pattern, "*"), name)
 	return ok || name == pattern || strings.HasPrefix(name, pattern+"/")
@@ -138,15 +139,16 @@ func unescape(text string) string {
 	return text
 }
 
-// PartSet is the archives or Parquet files of a split of images.
+// PartSet lists the tar archives or Parquet files that hold the images of one split.
 type PartSet struct {
-	Names  []string // as a job would name them, in natural order
-	Under  string   // the folder within each archive
-	Unread []string // archives beside them that cannot be read
+	Names  []string // the paths as they would be written in a job, in natural order
+	Under  string   // the folder to read inside each archive
+	Unread []string // other archives in the same place, whose format is not supported
 }
 
-// Parts returns the parts that a pattern matches or a folder holds. It finds none for a single file, nor in a folder with loose
-// images of a class, or with any if they need no class. The error follows the name.
+// Parts returns the image archives or Parquet files that a pattern matches or a folder contains. The result is empty if
+// the name refers to a single file, or to a folder that has loose images in class subfolders. If unlabeled is true, any
+// loose image has that effect. The caller should prefix an error with the given name.
 func Parts(ctx context.Context, r Root, name, under string, unlabeled bool) (PartSet, error) {
 	set := PartSet{Under: under}
 	top, pattern := r.Scope.Glob(r.Dir, name)
@@ -173,7 +175,8 @@ func ofClass(names []string, c filekind.Class) []string {
 	return filter(names, func(name string) bool { return filekind.Is(name, c) })
 }
 
-// partsAmong returns the archives, or else the Parquet files. Beside archives those are metadata, as img2dataset writes them.
+// partsAmong returns the tar archives among the given files, or the Parquet files if there are no archives. Parquet
+// files that lie beside archives are only metadata, as img2dataset writes them.
 func partsAmong(names []string) []string {
 	if archives := ofClass(names, filekind.Tar); len(archives) > 0 {
 		return archives
@@ -181,7 +184,8 @@ func partsAmong(names []string) []string {
 	return ofClass(names, filekind.Parquet)
 }
 
-// packedFiles returns the files below top that may be parts. Without a pattern, the first loose image that is a record ends the search with none.
+// packedFiles returns the archives and Parquet files below a folder. If there is no pattern and it finds a loose image
+// that would be a record, it stops and returns nothing, because the folder is then read as loose images.
 func packedFiles(ctx context.Context, r Root, top, pattern string, unlabeled bool) (names []string, err error) {
 	folder, done, err := r.Scope.Folder(r.Scope.Path(r.Dir, top))
 	if err != nil {
@@ -208,12 +212,13 @@ func packedFiles(ctx context.Context, r Root, top, pattern string, unlabeled boo
 
 var shardCount = regexp.MustCompile(`^(.*[_.-])\d+-of-(\d+)[^./]*\.[\w.]+$`)
 
-// Shards returns how many files a name such as train-00000-of-00002.parquet counts, or 0, and a pattern for all of them.
+// Shards parses a shard name such as train-00000-of-00002.parquet. It returns the total number of shards and a glob
+// pattern for all of them. The count is 0 for any other name.
 func Shards(name string) (count int, pattern string) {
 	match := shardCount.FindStringSubmatch(name)
 	if match == nil {
 		return 0, ""
 	}
-	count, _ = strconv.Atoi(match[2]) // a number out of range counts as the largest
+	count, _ = strconv.Atoi(match[2]) // On overflow, Atoi returns the largest int.
 	return count, match[1] + "*" + filekind.Extension(name)
 }

@@ -18,21 +18,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// besideTable returns the doubt about a folder that has other files beside its tables, such as notes or a script, or "".
+// besideTable returns a warning if a folder has other files beside its tables, such as notes or a script. Otherwise it
+// returns "".
 //
-// It leaves nothing out, because readers go by content: notes.txt and data.R may well be further parts of the table.
-// A file that begins as the table does is taken for one. Another table, such as a codebook, shows by its header.
+// It excludes no file, because the readers detect formats from the content: notes.txt and data.R may well be further
+// parts of the table. A file with the same first bytes as the table is taken for such a part. A different table, such
+// as a codebook, is recognized by its header.
 func (f *Folder) besideTable(ctx context.Context, folder string) string {
 	root := os.DirFS(f.root)
 	files, err := tablesIn(ctx, root, folder, "")
-	if err != nil { // the reader of the data reports it
+	if err != nil { // Leave the error to the dataset reader, which reports it later.
 		return ""
 	}
 
 	const surelyTables = filekind.Delimited | filekind.JSONLines | filekind.Parquet | filekind.Workbook
 	isSure := func(name string) bool { return filekind.Holds(name, surelyTables) }
 	candidates := filter(files, isSure)
-	if len(candidates) == 0 { // such as iris.data beside iris.names
+	if len(candidates) == 0 { // No extension identifies the table, as with iris.data beside iris.names.
 		candidates = files
 	}
 	table, largest := candidates[0], int64(0)
@@ -60,7 +62,8 @@ func (f *Folder) besideTable(ctx context.Context, folder string) string {
 		remedy.ShellPath(Within(folder, cmp.Or(patternOf(tables, files), table)))
 }
 
-// isOtherTable reports whether a file has a header that lacks a column of the table. Both are given by their first rows.
+// isOtherTable reports whether a file is a different table than the main one, because its header lacks one of the main
+// table's columns. Each argument holds the first rows of a file.
 func isOtherTable(file, table [][]string) bool {
 	if len(file) == 0 || len(table) == 0 || !mayBeHeader(file[0]) || !mayBeHeader(table[0]) {
 		return false
@@ -73,7 +76,8 @@ func isOtherTable(file, table [][]string) bool {
 	return slices.ContainsFunc(table[0], func(column string) bool { return column != "" && !slices.Contains(file[0], column) })
 }
 
-// mayBeHeader reports whether a row is neither a title, which fills only one field, nor a record with numbers.
+// mayBeHeader reports whether a row could be a header. A row that fills only one field is a title, and a row with
+// numbers is a record.
 func mayBeHeader(row []string) bool {
 	return len(filter(row, func(field string) bool { return field != "" })) > 1 && !hasNumber(row)
 }
@@ -95,7 +99,7 @@ func firstRows(root fs.FS, name string) (best [][]string) {
 	if err != nil {
 		return nil
 	}
-	defer file.Close() // opened for reading only
+	defer file.Close()
 
 	head, err := io.ReadAll(io.LimitReader(file, 64<<10))
 	if err != nil {
@@ -110,7 +114,8 @@ func firstRows(root fs.FS, name string) (best [][]string) {
 	return best
 }
 
-// splitRows returns up to five rows. It stops at a row that has a single field, or not as many as the first row.
+// splitRows parses up to five CSV rows. It stops at a row that has only one field, or a different number of fields than
+// the first row.
 func splitRows(head []byte, separator rune) (rows [][]string) {
 	reader := csv.NewReader(bytes.NewReader(head))
 	reader.Comma = separator

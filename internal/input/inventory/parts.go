@@ -14,7 +14,7 @@ import (
 
 // NamesArchives reports whether a path on this machine is an archive, or a pattern that matches only archives.
 func NamesArchives(name string) bool {
-	matches, _ := filepath.Glob(name) // it need not be a pattern
+	matches, _ := filepath.Glob(name) // The name may be a plain path, so ignore pattern errors.
 	return filekind.Is(name, filekind.Tar) || len(matches) > 0 && len(ofClass(matches, filekind.Tar)) == len(matches)
 }
 
@@ -24,10 +24,11 @@ func (f *Folder) HasParts(ctx context.Context) bool {
 		return false
 	}
 	if len(f.archives) > 0 {
-		return len(f.tables) == 0 || f.firstArchiveHasImages(ctx) // tables may lie beside the archive that they came in
+		// If there are tables too, look inside: they may just have been unpacked from the archive.
+		return len(f.tables) == 0 || f.firstArchiveHasImages(ctx)
 	}
 
-	const probes = 8 // some may be damaged, or lack labels
+	const probes = 8 // Try several files, because some may be damaged or lack labels.
 	parts := ofClass(f.tables, filekind.Parquet)
 	step := max(len(parts)/probes, 1)
 	for i := len(parts) - 1; i >= 0; i -= step {
@@ -40,15 +41,17 @@ func (f *Folder) HasParts(ctx context.Context) bool {
 
 func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
 	var inner Folder
-	_ = inner.addArchive(ctx, filepath.Join(f.root, f.archives[0])) // the reader of the data reports damage
+	_ = inner.addArchive(ctx, filepath.Join(f.root, f.archives[0])) // The dataset reader reports a damaged archive later.
 	return inner.hasImages
 }
 
-// Parts returns the splits of such a folder. Parts are named as tables are.
+// Parts detects the splits of a folder whose images are in archives or Parquet files. It applies the same rules to
+// their names as to the names of tables.
 func (f *Folder) Parts(ctx context.Context) Layout {
 	parts := partsAmong(slices.Concat(f.archives, f.tables))
 	l, declared := f.splitsOf(parts)
-	if len(f.archives) > 0 && len(l.Splits) == 1 && (!declared || len(l.Unused) == 0) { // train.tar may hold a class, or all splits
+	// A lone train.tar proves nothing. It may hold a class named train, or all splits.
+	if len(f.archives) > 0 && len(l.Splits) == 1 && (!declared || len(l.Unused) == 0) {
 		l = Layout{}
 	}
 	if len(l.Splits) == 0 && l.Ambiguous == "" {
@@ -56,7 +59,9 @@ func (f *Folder) Parts(ctx context.Context) Layout {
 			return inner
 		}
 	}
-	if names, _ := entries("", parts); len(l.Splits) == 0 && len(names) == 1 && f.hasImages { // such as those of a README
+	// Name the archive or Parquet files explicitly if there are loose images too, such as the illustrations of a
+	// README.
+	if names, _ := entries("", parts); len(l.Splits) == 0 && len(names) == 1 && f.hasImages {
 		l.Splits = map[string]string{Train: names[0]}
 	}
 	l.finish(parts)
@@ -70,12 +75,13 @@ func (f *Folder) Parts(ctx context.Context) Layout {
 	return l
 }
 
-// splitsInArchives returns the splits that are folders within the archives. It reads only the first archive if that shows none.
+// splitsInArchives detects splits that are folders inside the archives. It stops after the first archive if that has no
+// folder that is named like a split.
 func (f *Folder) splitsInArchives(ctx context.Context) Layout {
 	var inner Folder
 	isSplit := func(name string) bool { return SplitOf(name) != "" }
 	for _, name := range f.archives {
-		_ = inner.addArchive(ctx, filepath.Join(f.root, name)) // the reader of the data reports damage
+		_ = inner.addArchive(ctx, filepath.Join(f.root, name)) // The dataset reader reports a damaged archive later.
 		if top := inner.unwrapped(nil); !slices.ContainsFunc(append(top.classes(), strings.Split(top.path, "/")...), isSplit) {
 			return Layout{}
 		}
@@ -89,7 +95,8 @@ func (f *Folder) splitsInArchives(ctx context.Context) Layout {
 	return l
 }
 
-// lacksLabels reports whether no image in the Parquet files of a split has a class. Errors are left to the reader of the data.
+// lacksLabels reports whether no image in the Parquet files of a split has a class. It returns false on an error, which
+// the dataset reader reports later.
 func (f *Folder) lacksLabels(split string) bool {
 	return !slices.ContainsFunc(matching(split, ofClass(f.tables, filekind.Parquet)), func(name string) bool {
 		labeled, err := f.hasLabels(name)

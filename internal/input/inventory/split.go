@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// The splits, as the data section of a job names them.
+// These are the names of the splits in the data section of a job.
 const (
 	Train      = "train"
 	Test       = "test"
@@ -39,13 +39,15 @@ func wordsOf(name string) []string {
 	return strings.FieldsFunc(spaced(name), func(r rune) bool { return !unicode15.IsLetter(r) })
 }
 
-// subjectOf returns the words of a name other than keywords. It is the same for train_sft and test_sft.
+// subjectOf returns the words of a name without split keywords such as "train". For example, it returns "sft" for both
+// train_sft and test_sft.
 func subjectOf(name string) string {
 	return unicode15.ToLower(strings.Join(slices.DeleteFunc(wordsOf(name), keyword.MatchString), " "))
 }
 
-// SplitOf returns the split of the last keyword in a name or a path, or "". As in Hugging Face's datasets, a keyword stands between
-// characters that are not letters; a capital also begins a word. So test_sft and churnTest have one, and contest has none.
+// SplitOf returns the split that the last keyword in a name or path indicates, such as "train" or "dev", or "" if there
+// is no keyword. As in Hugging Face's datasets library, a keyword must be delimited by characters that are not letters.
+// A capital letter also starts a new word. So test_sft and churnTest contain a keyword, but contest does not.
 func SplitOf(name string) string {
 	for _, word := range slices.Backward(wordsOf(name)) {
 		if split := matchedSplit(keyword.FindStringSubmatch(word)); split != "" {
@@ -55,11 +57,14 @@ func SplitOf(name string) string {
 	return ""
 }
 
-// ExactSplitOf is SplitOf for a name that ends with its keyword, such as seg_test, val2017 or Training Set, unlike test_tube.
-// The readers refuse archives by this rule, so it must not widen.
+// ExactSplitOf is a stricter SplitOf, which requires the name to end in its keyword. It accepts seg_test, val2017 and
+// Training Set, but not test_tube. The dataset readers use this rule to reject archives, so it must never match more
+// names than it does now.
 func ExactSplitOf(name string) string { return matchedSplit(exactName.FindStringSubmatch(name)) }
 
-// AmongClasses returns the rule for the splits among some names that may also be classes.
+// AmongClasses returns the function that maps folder names to splits where the names could also be classes. It returns
+// SplitOf if every name has a split keyword and one is a training split. Otherwise it returns the stricter
+// ExactSplitOf.
 func AmongClasses(names []string) (splitOf func(string) string) {
 	if groups := bySplit(names, SplitOf); len(groups[""]) == 0 && len(groups[Train]) > 0 {
 		return SplitOf
@@ -72,7 +77,8 @@ func isHeldOut(name string) bool {
 	return split == Test || split == Validation
 }
 
-// Mixed returns two files of one split of a job, of which one is named as held-out data and the other not as the same; or "" for both.
+// Mixed checks whether the files of one split appear to mix held-out data with other data. It returns two files whose
+// names indicate different splits, at least one of them validation or test. If there are none, both results are "".
 func Mixed(files []string) (first, other string) {
 	shared, _ := path.Split(commonPrefix(files))
 	for _, name := range files {
@@ -110,8 +116,8 @@ func filter(names []string, keep func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !keep(name) })
 }
 
-// plainest returns those of some names for one split whose stems are exact, or else all; the shortest first.
-// So train wins over train_labels, and test over old_test.
+// plainest ranks several candidate names for the same split, the shortest first. If some names end in their split
+// keyword, it returns only those. So train wins over train_labels, and test over old_test.
 func plainest(names []string, stem func(string) string) []string {
 	if exact := filter(names, func(name string) bool { return ExactSplitOf(stem(name)) != "" }); len(exact) > 0 {
 		names = exact

@@ -13,23 +13,24 @@ import (
 
 var (
 	metadataName = regexp.MustCompile(`(?i)^(_|readme|licen[sc]e|dataset_(infos?|dict)\.)`)
-	// placeholderName matches the example of a competition's answers, whose labels are made up.
+	// placeholderName matches the name of a competition's sample submission, whose labels are made up.
 	placeholderName = regexp.MustCompile(`(?i)(sample|example|gender)[_ -]?submission|submission[_ -]?(sample|example|format)|^submission$`)
-	// outputName matches the words of what an earlier training has written, such as eval_results.json.
+	// outputName matches words that indicate the output of an earlier training run, as in eval_results.json.
 	outputName = regexp.MustCompile(`\b(result|prediction|pred|metric|score|log|label|output)s?\b`)
-	// shardNumber matches the ends of train-00000-of-00002, train_1 and day7.
+	// shardNumber matches the shard number at the end of names such as train-00000-of-00002, train_1 and day7.
 	shardNumber = regexp.MustCompile(`([_.-]?)\d+(-of-\d+.*)?$`)
 )
 
 // anyShard is the glob pattern for the number of a shard.
 const anyShard = "[0-9]*"
 
-// isTable reports whether a file is a table or a text by its name.
+// isTable reports whether the name of a file indicates a table or a text corpus.
 func isTable(name string) bool {
 	return filekind.Holds(name, filekind.Delimited|filekind.Records|filekind.Text|filekind.CoNLL) && !metadataName.MatchString(path.Base(name))
 }
 
-// stemOf returns the last element of a path or a pattern without its extension and the number or wildcard of its shards.
+// stemOf returns the last element of a path or pattern, without its extension and without a shard number or the
+// wildcard for one.
 func stemOf(name string) string {
 	stem := strings.TrimSuffix(strings.TrimSuffix(path.Base(name), filekind.Extension(name)), anyShard)
 	return strings.TrimRight(shardNumber.ReplaceAllString(stem, ""), "_.-")
@@ -44,7 +45,9 @@ func shardPattern(name string) string {
 	return shardNumber.ReplaceAllString(strings.TrimSuffix(name, extension), "${1}"+anyShard) + extension
 }
 
-// narrowed returns a pattern of shards that matches no other file, such as train2_old.csv beside train2.csv, or "". Other names stay.
+// narrowed tightens a glob pattern for numbered shards until it matches only the shards, and no other file such as
+// train2_old.csv beside train2.csv. It returns "" if that is impossible. A name that is not a shard pattern is returned
+// unchanged.
 func narrowed(pattern string, files []string) string {
 	own := filter(files, func(name string) bool { return shardPattern(name) == pattern })
 	before, after, isPattern := strings.Cut(pattern, anyShard)
@@ -60,7 +63,7 @@ func narrowed(pattern string, files []string) string {
 	return ""
 }
 
-// withShardsJoined returns files in order, with one pattern for those that differ only in their number.
+// withShardsJoined sorts file names, and replaces the names that differ only in a shard number with one glob pattern.
 func withShardsJoined(files []string) (names []string) {
 	shards := map[string][]string{}
 	for _, name := range files {
@@ -69,7 +72,9 @@ func withShardsJoined(files []string) (names []string) {
 	}
 	for pattern, files := range shards {
 		before, _, _ := strings.Cut(pattern, anyShard)
-		isPart := filekind.Is(pattern, filekind.Tar) && strings.TrimRight(before, "_.-") != before // a single archive has other rules for classes
+		// Keep the pattern even for one numbered archive, because the classes of a single archive are found by
+		// different rules.
+		isPart := filekind.Is(pattern, filekind.Tar) && strings.TrimRight(before, "_.-") != before
 		if len(files) == 1 && !isPart {
 			pattern = files[0]
 		}
@@ -79,7 +84,8 @@ func withShardsJoined(files []string) (names []string) {
 	return names
 }
 
-// entries returns the paths of what lies directly in dir, and the files of its subfolders. All files lie below dir, which may be "".
+// entries groups a list of files that all lie below dir, which may be "". It returns the direct children of dir, with
+// shards joined into patterns, and the files within each subfolder.
 func entries(dir string, files []string) (names []string, subfolders map[string][]string) {
 	subfolders = map[string][]string{}
 	for _, name := range files {
@@ -92,11 +98,13 @@ func entries(dir string, files []string) (names []string, subfolders map[string]
 	return slices.Sorted(slices.Values(slices.AppendSeq(withShardsJoined(names), maps.Keys(subfolders)))), subfolders
 }
 
-// byNames returns the splits that the names of the files below dir show. Each is a file, numbered shards or a subfolder.
+// byNames detects splits from the names of the files below dir. Each split is a file, a set of numbered shards or a
+// subfolder.
 func byNames(dir string, files []string) Layout {
 	names, subfolders := entries(dir, files)
 	data := filter(names, func(name string) bool { return !isPlaceholder(name) })
-	if len(data) == 1 && subfolders[data[0]] != nil { // such as the folder data of a Hugging Face dataset
+	// Descend into a lone subfolder, such as the "data" folder of a Hugging Face dataset.
+	if len(data) == 1 && subfolders[data[0]] != nil {
 		if l := byNames(data[0], subfolders[data[0]]); len(l.Splits) > 0 || l.Ambiguous != "" || len(names) == 1 {
 			l.Unused = append(l.Unused, filter(names, isPlaceholder)...)
 			return l
@@ -110,7 +118,8 @@ func byNames(dir string, files []string) Layout {
 			}
 			l := byNames(name, subfolders[name])
 			train := stemOf(l.Splits[Train])
-			isNamedTrain := SplitOf(train) == Train || isTrainAndValidation(train) // prod.csv beside dev.csv only gets a warning
+			// Require a real training name, so that prod.csv beside dev.csv only causes a warning.
+			isNamedTrain := SplitOf(train) == Train || isTrainAndValidation(train)
 			return len(l.Splits) > 1 && isNamedTrain || l.Ambiguous != ""
 		})
 		if len(configurations) > 0 {
@@ -119,7 +128,9 @@ func byNames(dir string, files []string) Layout {
 	}
 
 	joined := withTrainsJoined(names, files)
-	l := assign(joined, stemOf, len(subfolders) == 0 && !slices.ContainsFunc(files, lacksShardCount)) // on the Hub, each name of such shards is a split
+	// On the Hugging Face Hub, shards are named like NAME-00000-of-00002, and each NAME is a split. Such names count as
+	// declared splits.
+	l := assign(joined, stemOf, len(subfolders) == 0 && !slices.ContainsFunc(files, lacksShardCount))
 	if train := l.Splits[Train]; len(joined) < len(names) && train != "" {
 		l.note(suggest.Shortened(withShardsJoined(matching(train, files)))+" are trained on together", "if they are versions of the same data, name one instead of the folder, and the test data with --test")
 	}
@@ -140,15 +151,17 @@ func lacksShardCount(name string) bool {
 	return count == 0
 }
 
-// endsInKeyword reports whether a stem ends in its keyword, as churnTest does.
+// endsInKeyword reports whether a file name stem ends in a split keyword, as churnTest does.
 func endsInKeyword(stem string) bool { return ExactSplitOf(spaced(stem)) != "" }
 
-// isTrainAndValidation reports whether a stem is like train_val.
+// isTrainAndValidation reports whether a file name stem, such as train_val, indicates combined training and validation
+// data.
 func isTrainAndValidation(stem string) bool {
 	return SplitOf(stem) == Validation && SplitOf(wordsOf(stem)[0]) == Train
 }
 
-// withTrainsJoined returns names with one pattern for train_jan.csv and train_feb.csv, if the held-out names say nothing but their split.
+// withTrainsJoined replaces several training files, such as train_jan.csv and train_feb.csv, with one pattern. It does
+// so only if the held-out files have plain names such as test.csv.
 func withTrainsJoined(names, files []string) []string {
 	groups := bySplit(names, func(name string) string { return SplitOf(stemOf(name)) })
 	trains, heldOut := groups[Train], slices.Concat(groups[Validation], groups[Test])
@@ -167,8 +180,9 @@ func withTrainsJoined(names, files []string) []string {
 	return append(filter(names, func(name string) bool { return !slices.Contains(trains, name) }), pattern)
 }
 
-// assign gives each split one of some names, by their stems. Unless a card has declared these as splits, a keyword alone
-// proves nothing: beside bus_delays.csv, train_delays.csv and test_drives.csv are other things.
+// assign picks one of the given names for each split, based on the keywords in their stems. Unless the names are
+// declared as splits, for example by a dataset card, a keyword alone is not enough. Beside bus_delays.csv, the files
+// train_delays.csv and test_drives.csv are not splits.
 func assign(names []string, stem func(string) string, declared bool) Layout {
 	data := filter(names, func(name string) bool { return !isPlaceholder(name) })
 	groups := bySplit(data, func(name string) string { return SplitOf(stem(name)) })
@@ -195,7 +209,8 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 	case len(heldOut) > 0, len(data) == 1, declared && len(groups[Train]) == 1:
 	case !endsInKeyword(stem(trains[0])) || len(groups[Train]) > 1:
 		return Layout{}
-	case len(data) == len(names) && slices.ContainsFunc(others, alike): // train.csv is one of the tables beside bus.csv, unless this is a competition
+	// Beside bus.csv, train.csv is just another table, unless a sample submission shows that this is a competition.
+	case len(data) == len(names) && slices.ContainsFunc(others, alike):
 		return besideTrain(trains[0], filter(others, alike), stem)
 	}
 
@@ -211,8 +226,8 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 	return l
 }
 
-// besideTrain returns the layout of a folder that is read as a whole, although one name is for training. It has
-// no doubt if the others are texts about something else, as emma.txt is beside night_train.txt.
+// besideTrain returns the Layout of a folder that is read as a whole although one file is named like training data. The
+// layout has a warning, unless the other files are texts on another subject, such as emma.txt beside night_train.txt.
 func besideTrain(train string, others []string, stem func(string) string) Layout {
 	others = filter(others, func(name string) bool {
 		return !filekind.Holds(name, filekind.Text) || strings.Contains(subjectOf(stem(name)), subjectOf(stem(train)))
@@ -223,7 +238,9 @@ func besideTrain(train string, others []string, stem func(string) string) Layout
 	return Layout{doubt: "has " + suggest.Shortened(others) + " beside " + train + "; if only " + train + " is for training, name it instead of the folder"}
 }
 
-// belongingTo returns those held-out names that go with a training name. allKeyed says that the folder has no name without a keyword.
+// belongingTo returns the held-out names that belong to the same dataset as one of the training names. The argument
+// allKeyed is true if every name in the folder has a split keyword. The second result is true if the match is only a
+// guess.
 func belongingTo(trains, heldOut []string, stem func(string) string, allKeyed bool) (names []string, guessed bool) {
 	sure := filter(heldOut, func(name string) bool {
 		subject := subjectOf(stem(name))
@@ -231,26 +248,30 @@ func belongingTo(trains, heldOut []string, stem func(string) string, allKeyed bo
 			return subject == "" || subject == subjectOf(stem(train)) || endsInKeyword(stem(name)) && (allKeyed || endsInKeyword(stem(train)))
 		})
 	})
-	if len(sure) > 0 || !allKeyed || len(trains) != 1 || filekind.Is(trains[0], filekind.Tar) && !endsInKeyword(stem(trains[0])) { // train_station.tar is a class
+	// Do not guess for an archive such as train_station.tar, which holds a class.
+	if len(sure) > 0 || !allKeyed || len(trains) != 1 || filekind.Is(trains[0], filekind.Tar) && !endsInKeyword(stem(trains[0])) {
 		return sure, false
 	}
-	return filter(heldOut, func(name string) bool { // such as test_raw.csv beside train_clean.csv
+	// Guess that similar files belong together, such as test_raw.csv and train_clean.csv.
+	return filter(heldOut, func(name string) bool {
 		return mayBeAlike(name, trains[0]) && !outputName.MatchString(subjectOf(stem(name)))
 	}), true
 }
 
-// mayBeAlike reports whether two files have one kind, or one of them is a folder.
+// mayBeAlike reports whether two names have the same file type. A folder, or a file of unknown type, is compatible with
+// any type.
 func mayBeAlike(a, b string) bool {
 	x, y := filekind.Of(filekind.Uncompressed(a)), filekind.Of(filekind.Uncompressed(b))
 	return x.Class == y.Class || x.Class == 0 || y.Class == 0
 }
 
-// matching returns the files of a path or a pattern.
+// matching returns the files that match a path or a glob pattern.
 func matching(pattern string, files []string) []string {
 	return filter(files, func(name string) bool { return Matches(pattern, name) })
 }
 
-// patternOf returns a path or a pattern with an extension that stands for just some of all files, or "".
+// patternOf returns a path or a glob pattern with an extension that selects exactly the given subset of all files. It
+// returns "" if it finds none.
 func patternOf(some, all []string) string {
 	joined := withShardsJoined(some)
 	if len(some) < 2 {
@@ -267,11 +288,14 @@ func patternOf(some, all []string) string {
 	return ""
 }
 
-// finish lists what is read of a folder without splits, and warns of training files that are named as other data.
+// finish completes a Layout. For a folder without splits, it lists what will be read. It also warns about training
+// files that are named like held-out data.
 func (l *Layout) finish(files []string) {
 	train := l.Splits[Train]
-	chosen := strings.Count(train, "/")                                                                             // the folders on the way to the split have been judged
-	below := func(name string) []string { return strings.Split(name, "/")[min(chosen, strings.Count(name, "/")):] } // ** may match no folder
+	// The folders in the training split's own path have already been checked, so look only at the path elements below
+	// them. A ** in the pattern may match no folder at all.
+	chosen := strings.Count(train, "/")
+	below := func(name string) []string { return strings.Split(name, "/")[min(chosen, strings.Count(name, "/")):] }
 	files = filter(matching(train, files), func(name string) bool { return !slices.ContainsFunc(below(name), filekind.IsHiddenAmongTables) })
 	if train == "" {
 		dir, _ := path.Split(commonPrefix(files))
@@ -284,7 +308,7 @@ func (l *Layout) finish(files []string) {
 		stems[stemOf(name)] = true
 	}
 	suspects := filter(files, func(name string) bool {
-		before, after, isTest := strings.Cut(stemOf(name), Test) // xtest beside xtrain
+		before, after, isTest := strings.Cut(stemOf(name), Test) // Detect pairs such as xtest and xtrain.
 		return isTest && (stems[before+Train+after] || stems[before+"training"+after]) ||
 			slices.ContainsFunc(below(name), isHeldOut) && !isTrainAndValidation(stemOf(name))
 	})

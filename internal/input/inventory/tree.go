@@ -12,22 +12,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 )
 
-// Folder is the outline of a folder or a tar archive. It has only the subfolders with images.
+// Folder summarizes the contents of a directory or a tar archive. Its tree includes only the subfolders that contain
+// images.
 type Folder struct {
-	path    string // from the top, with slashes
+	path    string // slash-separated, and relative to the top folder
 	folders map[string]*Folder
-	// hasImages also covers the subfolders.
+	// hasImages is true if this folder or any subfolder contains an image.
 	hasImages bool
-	// hasLabelFiles means that an image in it, or in a subfolder, has a .cls or .json file as in WebDataset. Only archives have these.
+	// hasLabelFiles is true if an image in this folder or a subfolder has a .cls or .json label file, as in WebDataset.
+	// It is set only inside archives.
 	hasLabelFiles bool
 
-	// Only the top has these. unread are data in formats that are not read, unknown have names that say nothing, and
-	// documents are read only by a pattern.
+	// The following fields are set only in the top folder. The list unread holds data files in unsupported formats,
+	// unknown holds files without a recognized extension, and documents holds files that are read only if a pattern
+	// selects them.
 	root                                         string
 	tables, archives, unread, unknown, documents []string
 }
 
-// Read outlines a folder or a tar archive.
+// Read scans a directory or a tar archive and returns a summary of its contents.
 func Read(ctx context.Context, name string) (*Folder, error) {
 	info, err := os.Stat(name)
 	if err != nil {
@@ -39,15 +42,17 @@ func Read(ctx context.Context, name string) (*Folder, error) {
 	}
 
 	err = f.addFolder(ctx, os.DirFS(name), ".")
-	if len(f.tables) == 0 { // beside other tables, arrays are their embeddings or the like
+	// Read NumPy arrays as tables only if there are no other tables. Otherwise they are probably embeddings or similar
+	// side data.
+	if len(f.tables) == 0 {
 		f.tables, f.unread = ofClass(f.unread, filekind.Array), ofClass(f.unread, ^filekind.Array)
 	}
 	return f, err
 }
 
-// addFolder adds the files below top. It follows links to folders only in the root, so it cannot loop.
+// addFolder adds the files below top. It follows symbolic links to folders only in the root folder, so it cannot loop.
 func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
-	sniffed := map[string]bool{} // by folder
+	sniffed := map[string]bool{} // the folders in which a file's content has already been examined
 	return Walk(ctx, root, top, isHidden, func(file File) error {
 		name := file.Name
 		if file.Type == fs.ModeSymlink && path.Dir(name) == "." {
@@ -70,7 +75,8 @@ func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 			if kind.Is(filekind.Document|filekind.Text) && !isReadme(path.Base(name)) {
 				f.documents = append(f.documents, name)
 			}
-			if file.Type.IsRegular() && !sniffed[path.Dir(name)] && file.IsImage() { // one file stands for all whose names say nothing
+			// Examine the content of only one unrecognized file per folder, and assume that the others are alike.
+			if file.Type.IsRegular() && !sniffed[path.Dir(name)] && file.IsImage() {
 				f.addImage(name)
 			}
 			sniffed[path.Dir(name)] = sniffed[path.Dir(name)] || file.Type.IsRegular()
@@ -82,7 +88,7 @@ func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 	})
 }
 
-// addArchive adds the images of an archive. Tables cannot be read from one.
+// addArchive adds the images in a tar archive. Tables are ignored, because they cannot be read from an archive.
 func (f *Folder) addArchive(ctx context.Context, name string) error {
 	file, err := os.Open(name)
 	if err != nil {
@@ -94,7 +100,7 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 		return err
 	}
 
-	images, labels := map[string]bool{}, map[string]bool{} // by SampleKey
+	images, labels := map[string]bool{}, map[string]bool{} // Both sets are keyed by SampleKey.
 	for ctx.Err() == nil {
 		h, err := archive.Next()
 		if err == io.EOF {
@@ -121,7 +127,8 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-// SampleKey returns the key of WebDataset: a name up to the first dot of its last element.
+// SampleKey returns the key by which WebDataset groups the files of one sample: the path up to the first dot in the
+// file name.
 func SampleKey(name string) string {
 	folder, base := path.Split(name)
 	key, _, _ := strings.Cut(base, ".")
@@ -138,7 +145,8 @@ func (f *Folder) noteLabelFile(name string) {
 	}
 }
 
-// readTar starts to read an archive. Unless that is compressed, the reader seeks past the contents.
+// readTar returns a tar reader for a file, which may be compressed. In an uncompressed file, the reader skips the
+// members' contents by seeking.
 func readTar(file *os.File) (*tar.Reader, error) {
 	kind, err := filekind.Packing(file)
 	if err != nil || kind.Unpack == nil {
@@ -152,7 +160,7 @@ func readTar(file *os.File) (*tar.Reader, error) {
 	return tar.NewReader(unpacked), err
 }
 
-// maxDepth bounds the outline of an archive, whose paths may have any length.
+// maxDepth limits the depth of a Folder tree, because the paths in an archive can be arbitrarily long.
 const maxDepth = 32
 
 func (f *Folder) addImage(name string) {
@@ -172,7 +180,7 @@ func (f *Folder) addImage(name string) {
 	}
 }
 
-// isHidden also matches the lock files and backups that begin with ~.
+// isHidden extends filekind.IsHidden to the lock files and backups whose names begin with ~.
 func isHidden(name string) bool {
 	return filekind.IsHidden(name) || strings.HasPrefix(name, "~") || strings.Contains(name, "/~")
 }

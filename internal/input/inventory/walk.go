@@ -15,28 +15,28 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
-// File is a file of a folder.
+// File is an entry in a folder that can be opened for reading.
 type File struct {
-	Name string // within the folder
+	Name string // the path relative to the folder
 	Open func() (io.ReadCloser, error)
-	Type fs.FileMode // as Walk has found it: a link is not followed
+	Type fs.FileMode // the type that Walk found, without following symbolic links
 }
 
-// Kind returns the kind that the name of the file shows.
+// Kind returns the file type that the file's name indicates.
 func (f File) Kind() filekind.Kind { return filekind.Of(f.Name) }
 
-// FileIn returns a file of a folder.
+// FileIn returns the File with the given name in a folder.
 func FileIn(folder fs.FS, name string) File {
 	return File{Name: name, Open: func() (io.ReadCloser, error) { return folder.Open(name) }}
 }
 
-// Head returns how the file begins, or nothing if it cannot be read.
+// Head returns the first few bytes of the file, or nothing if it cannot be read.
 func (f File) Head() []byte {
 	r, err := f.Open()
 	if err != nil {
 		return nil
 	}
-	defer r.Close() // opened for reading only
+	defer r.Close()
 	head := make([]byte, filekind.ImageBytes)
 	n, _ := io.ReadFull(r, head)
 	return head[:n]
@@ -65,8 +65,8 @@ func Walk(ctx context.Context, folder fs.FS, top string, ignored func(name strin
 	})
 }
 
-// List returns the regular files below the subfolder under, in the order of their paths. A link to a folder is refused: it may lead
-// back to where it is. The error follows the name of the folder.
+// List returns the sorted paths of the regular files below the given subfolder. It rejects a symbolic link to a folder,
+// which could form a cycle. The caller should prefix an error with the folder's name.
 func List(ctx context.Context, folder fs.FS, under string, ignored func(name string) bool) (names []string, err error) {
 	under = path.Clean(under)
 	passed := func(name string) bool {
@@ -95,7 +95,7 @@ func List(ctx context.Context, folder fs.FS, under string, ignored func(name str
 	return names, nil
 }
 
-// compareNatural puts part-2 before part-10.
+// compareNatural compares strings with their embedded numbers in numeric order, so that part-2 comes before part-10.
 func compareNatural(a, b string) int {
 	for a != "" && b != "" {
 		restA, restB := strings.TrimLeft(a, "0123456789"), strings.TrimLeft(b, "0123456789")
