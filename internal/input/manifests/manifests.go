@@ -1,5 +1,7 @@
-// Package manifests encodes and decodes the manifests of a dataset's splits together. They share their
-// fit, which takes megabytes for a wide table or a large vocabulary, so it is converted only once.
+// Package manifests encodes and decodes the manifests of all splits of a dataset together.
+//
+// The splits share their fit, which holds the preprocessing parameters that were learned from the training data. The
+// fit takes megabytes for a wide table or a large vocabulary, so this package converts it only once.
 package manifests
 
 import (
@@ -13,14 +15,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// fitKey first occurs in a manifest's text where the fit begins: no map precedes the fit, and strings
-// have no bare quotes.
+// fitKey is the JSON key of a manifest's preprocessing parameters. Its first occurrence in the text is always the real
+// key, because no map precedes it and quotes inside strings are escaped.
 const (
 	fitKey   = `,"fit":`
 	emptyFit = fitKey + "{}"
 )
 
-// Encode returns Manifest.Encode of each manifest, or nil for one that is nil.
+// Encode returns the same bytes as Manifest.Encode for each manifest. A nil manifest is encoded as nil.
 func Encode(first *shard.Manifest, others ...*shard.Manifest) [][]byte {
 	texts := [][]byte{first.Encode()}
 	fit := fitText(first, texts[0])
@@ -37,7 +39,8 @@ func Encode(first *shard.Manifest, others ...*shard.Manifest) [][]byte {
 	return texts
 }
 
-// Decode returns shard.Decode of each text, or nil for one of others that is empty. Equal fits share memory.
+// Decode decodes each text as shard.Decode does. An empty text after the first gives a nil manifest. Manifests with the
+// same Fit as the first share its memory.
 func Decode(first []byte, others ...[]byte) ([]*shard.Manifest, error) {
 	m, err := shard.Decode(first)
 	if err != nil {
@@ -56,7 +59,8 @@ func Decode(first []byte, others ...[]byte) ([]*shard.Manifest, error) {
 	return all, nil
 }
 
-// decodeWith decodes a manifest that may have a known fit.
+// decodeWith decodes a manifest. If its text contains the given encoded Fit, the already decoded Fit is reused instead
+// of being parsed again.
 func decodeWith(text []byte, fit shard.Fit, fitText []byte) (*shard.Manifest, error) {
 	at := bytes.Index(text, []byte(fitKey))
 	if at < 0 || fitText == nil || !bytes.HasPrefix(text[at:], fitText) {
@@ -69,15 +73,15 @@ func decodeWith(text []byte, fit shard.Fit, fitText []byte) (*shard.Manifest, er
 	return m, err
 }
 
-// aroundFit returns the text of a manifest before and after its fit.
+// aroundFit returns the parts of a manifest's JSON that come before and after its "fit" member.
 func aroundFit(m shard.Manifest) (before, after []byte) {
 	m.Fit = shard.Fit{}
 	before, after, _ = bytes.Cut(m.Encode(), []byte(emptyFit))
 	return before, after
 }
 
-// fitText returns the fit, with its key, in the text of m. It returns nil if this build would write the
-// rest of the text differently.
+// fitText extracts the "fit" member, including its key, from the JSON text of a manifest. It returns nil if this build
+// would encode the rest of the manifest differently.
 func fitText(m *shard.Manifest, text []byte) []byte {
 	before, after := aroundFit(*m)
 	text, begins := bytes.CutPrefix(text, before)
@@ -88,7 +92,8 @@ func fitText(m *shard.Manifest, text []byte) []byte {
 	return text
 }
 
-// Digest identifies a resolved job together with its encoded manifests. Checkpoints record it, so it must not change.
+// Digest returns a hash of a fully configured job together with its encoded manifests. Checkpoints record it, so its
+// definition must not change.
 func Digest(spec, train, test, validation []byte) string {
 	parts := [][]byte{spec, train, test}
 	if len(validation) > 0 {
