@@ -14,41 +14,48 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
-// hostStall is the time after which a child that finishes no task is killed, also if it gets none.
+// hostStall is how long a child process may go without finishing a task before it is killed. This also ends a child
+// that receives no tasks.
 const hostStall = time.Minute
 
-// maxBallast bounds the untouched bytes that enlarge the heap of a child.
+// maxBallast is the maximum size of the ballast, an unused allocation that makes a child's garbage collector run less
+// often.
 const maxBallast = 24 << 20
 
-// Numbered is the input or the result of a task. A result without Data means that the task failed.
+// Numbered is the input or the result of a task, with the task's ID. A result without Data means that the task failed.
 type Numbered struct {
 	ID   int64
 	Data []byte
 }
 
-// Host runs the tasks of another machine in child processes, so that no input can end this one.
+// Host runs encoding tasks on behalf of another machine. It runs them in child processes, so that bad input cannot
+// crash this process.
 type Host struct {
 	children *child.Runner
 	threads  int
-	images   int64 // the imagefile.Budget of a child
+	images   int64 // the memory, in bytes, that a child may use for decoding images
 	journal  *Journal
 }
 
-// NewHost returns a host whose children each have a number of threads.
+// NewHost returns a host whose child processes each use the given number of threads.
 func NewHost(children child.Config, threads int, journal *Journal) *Host {
 	return &Host{child.NewRunner(children, hostStall), threads, min(cmp.Or(children.Memory/2, maxMemory), maxMemory), journal}
 }
 
-// Serve runs tasks with one setup in one child, until ctx ends or the child fails. It calls done concurrently.
+// Serve runs a stream of tasks that share one setup in a single child process, until ctx ends or the child fails. It
+// passes each result to the done callback, which may be called concurrently.
 func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, done func(Numbered) error) error {
+	// First tell the leader which results are already in the journal.
 	if tags := h.journal.begin(); tags != nil {
 		if err := done(Numbered{Data: tags}); err != nil {
 			return err
 		}
 	}
 
-	var running sync.Map // ID -> taskKey
+	var running sync.Map // maps the ID of each running task to its taskKey
 	ofSetup := h.journal.hash(setup)
+	// Each question from the child carries its last result, and asks for the next input. Inputs whose result is in the
+	// journal are answered here, and never reach the child.
 	ctx = child.WithAnswerer(ctx, func(ctx context.Context, question []byte) ([]byte, error) {
 		output, id, err := cutNumber(question)
 		if key, ok := running.LoadAndDelete(id); ok && output != nil {
@@ -79,10 +86,10 @@ func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, 
 	return err
 }
 
-// Forget drops the kept results, and those of the tasks that still run.
+// Forget drops all cached results, including those of the tasks that are still running.
 func (h *Host) Forget() { h.journal.forget() }
 
-// Handler returns what a program with a Host must pass to child.Serve.
+// Handler returns the child task that a program must pass to child.Serve if it uses a Host.
 func Handler() child.Handler { return hostTask() }
 
 type hostRequest struct {
@@ -93,7 +100,8 @@ type hostRequest struct {
 
 func hostTask() child.Task[hostRequest, bool] {
 	return child.Task[hostRequest, bool]{Name: "encode", Do: func(ctx context.Context, r hostRequest) (bool, error) {
-		// Little stays live between two images, so the collector would run, and return its pages, after every few.
+		// The live heap is tiny between two images. Without a ballast, the garbage collector would run after every few
+		// images and return their pages to the system.
 		ballast := make([]byte, min(r.Images/16, maxBallast))
 		defer runtime.KeepAlive(ballast)
 
@@ -106,7 +114,8 @@ func hostTask() child.Task[hostRequest, bool] {
 	}}
 }
 
-// serve gives the parent each result in exchange for the next input.
+// serve is the loop of one thread in the child process. It sends each result to the parent, and receives the next input
+// as the answer.
 func (r *Runner) serve(ctx context.Context, setup []byte) error {
 	var result Numbered
 	for {
@@ -119,7 +128,8 @@ func (r *Runner) serve(ctx context.Context, setup []byte) error {
 			return err
 		}
 		result.ID = input.ID
-		result.Data, _ = r.Run(ctx, Task{Setup: setup, Input: input.Data}) // the sender finds the error when it repeats the task
+		// Drop the error. The sender repeats a failed task itself, and sees the error then.
+		result.Data, _ = r.Run(ctx, Task{Setup: setup, Input: input.Data})
 		progress.Advance(ctx)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Item is something to encode. One of its fields is set.
+// Item is one image or text to encode. Exactly one of its fields is set.
 type Item struct {
 	Image *Image
 	Text  *Text
@@ -26,26 +26,27 @@ type Image struct {
 
 // Text is a text to tokenize.
 type Text struct {
-	Tokenizer     int // in the Encoder
+	Tokenizer     int // the index of the tokenizer in the Encoder
 	Kind          TextKind
 	First, Second string
-	// MaxLength and TruncateLeft are those of tokenizer.Options, for a WholeText or a TextPair.
+	// MaxLength and TruncateLeft have the same meaning as in tokenizer.Options. They apply to a WholeText or a
+	// TextPair.
 	MaxLength    int
 	TruncateLeft bool
 }
 
-// TextKind says which special tokens a text gets.
+// TextKind determines which special tokens the tokenizer adds to a text.
 type TextKind int
 
 // These are the kinds of texts.
 const (
 	WholeText     TextKind = iota
-	TextPair               // First and Second
-	OpeningText            // see Opening
-	ContinuedText          // see Continuation
+	TextPair               // the pair of texts First and Second
+	OpeningText            // the beginning of a longer text; see Opening
+	ContinuedText          // a text that continues another; see Continuation
 )
 
-// Local is work on a text that only this process can do. It keeps its result itself.
+// Local is work on a text that cannot be sent to another machine. The Run function stores its own result.
 type Local struct {
 	Run       func()
 	TextBytes int
@@ -53,11 +54,13 @@ type Local struct {
 
 // Result is an encoded item.
 type Result struct {
-	// Of an image: its pixels, and what the file showed, without RGB; or what is wrong with the file.
+	// For an image, Pixels is the resized image, and Original describes the decoded file without its RGB data. If the
+	// file cannot be decoded, Broken holds the error message instead.
 	Pixels   []byte
 	Original imagefile.Image
 	Broken   string
-	// Of a text: its tokens, their types if it is a pair, and their number before truncation.
+	// For a text, IDs holds the tokens, TypeIDs holds their types if the text is a pair, and Length is the number of
+	// tokens before truncation.
 	IDs, TypeIDs []int32
 	Length       int
 }
@@ -129,11 +132,12 @@ func (x *Text) tokenize(t *tokenizer.Tokenizer) Result {
 	return r
 }
 
-// Opening returns the tokens that begin a text: with the start token, once, if the tokenizer adds one.
+// Opening tokenizes the beginning of a longer text. The result has no end token, and has the start token exactly once
+// if the tokenizer adds one.
 func Opening(t *tokenizer.Tokenizer, text string) []int32 {
 	all := t.Encode(text, tokenizer.Options{})
 	ids, added := all.IDs, all.Sequences
-	for len(ids) > 1 && added[len(ids)-1] < 0 { // the text goes on
+	for len(ids) > 1 && added[len(ids)-1] < 0 { // Drop the end tokens, because the text continues.
 		ids = ids[:len(ids)-1]
 	}
 	if len(ids) > 1 && added[0] < 0 && ids[0] == ids[1] {
@@ -142,8 +146,8 @@ func Opening(t *tokenizer.Tokenizer, text string) []int32 {
 	return ids
 }
 
-// Continuation returns the tokens of a text that continues another. Tokenizers may put a space before a
-// new text, but not behind a line break.
+// Continuation tokenizes a text that continues another text. Some tokenizers insert a space at the start of a text, but
+// not after a line break. The text is therefore tokenized after a line break, whose tokens are then removed.
 func Continuation(t *tokenizer.Tokenizer, text string) []int32 {
 	ids := func(s string) []int32 { return t.Encode(s, tokenizer.Options{NoSpecialTokens: true}).IDs }
 	before, all := ids("\n"), ids("\n"+text)
@@ -153,7 +157,8 @@ func Continuation(t *tokenizer.Tokenizer, text string) []int32 {
 	return ids(text)
 }
 
-// cost returns the share of an item in a batch: about the bytes that it takes while it is queued.
+// cost returns how much an item counts toward the size of a batch, which is roughly the bytes that it occupies while
+// queued.
 func (item Item) cost() int {
 	const perTextByte = 16
 	switch {
@@ -165,7 +170,8 @@ func (item Item) cost() int {
 	return perTextByte * item.Local.TextBytes
 }
 
-// fits reports whether a result from another machine has the form of one for the item.
+// fits reports whether a result from another machine is well-formed for the item, with the right number of pixels or
+// with valid token ids.
 func (e Encoder) fits(r Result, item Item) bool {
 	if item.Image != nil {
 		return r.Broken != "" || len(r.Pixels) == item.Image.pixels()
@@ -174,7 +180,7 @@ func (e Encoder) fits(r Result, item Item) bool {
 	return !slices.ContainsFunc(r.IDs, unknown) && (item.Text.Kind != TextPair || len(r.TypeIDs) == len(r.IDs))
 }
 
-// equal does not tell empty slices from nil, as gob does not.
+// equal compares two results. It treats empty and nil slices as equal, because gob does not preserve the difference.
 func (r Result) equal(o Result) bool {
 	return bytes.Equal(r.Pixels, o.Pixels) && reflect.DeepEqual(r.Original, o.Original) && r.Broken == o.Broken &&
 		slices.Equal(r.IDs, o.IDs) && slices.Equal(r.TypeIDs, o.TypeIDs) && r.Length == o.Length

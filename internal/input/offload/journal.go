@@ -12,19 +12,21 @@ import (
 )
 
 const (
-	// journalTime is how long a journal outlasts its last use.
+	// journalTime is how long cached results are kept after the journal was last used.
 	journalTime = 15 * time.Minute
-	// maxJournal bounds the tasks of a journal. That is about 400 GB of photos, and 100 MB of memory.
+	// maxJournal is the maximum number of tasks in a journal. That covers about 400 GB of photos, and the index takes
+	// 100 MB of memory.
 	maxJournal = 1 << 20
 )
 
-// Tag is a checksum of the input of a task. It only tells the leader which worker probably has the result.
+// Tag is a checksum of a task's input. The leader uses it only as a hint for which worker has probably cached the
+// result.
 type Tag uint32
 
 // TagOf returns the tag of an input.
 func TagOf(input []byte) Tag { return Tag(crc32.ChecksumIEEE(input)) }
 
-// ParseTags decodes the result with the ID 0, which Host.Serve gives first if it has kept results.
+// ParseTags decodes the list of cached results, which Host.Serve sends first, with ID 0, if it has any.
 func ParseTags(data []byte) map[Tag]bool {
 	tags := map[Tag]bool{}
 	for ; len(data) >= 4; data = data[4:] {
@@ -33,34 +35,36 @@ func ParseTags(data []byte) map[Tag]bool {
 	return tags
 }
 
-// Journal keeps the results of a worker's tasks, so that an interrupted preparation does not compute them again. It is
-// one scratch file, which ends with the process, and takes at most half of a budget. Any failure is only a cache miss.
+// Journal caches the results of a worker's encoding tasks, so that they need not be recomputed if the preparation of a
+// dataset is interrupted. It is stored in one scratch file that disappears with the process, and it uses at most half
+// of the cache's disk budget. Any failure is treated as a cache miss.
 type Journal struct {
 	dir    datacache.Dir
 	budget *cachebudget.Budget
 	seeds  [2]maphash.Seed
 
-	mu          sync.Mutex      // guards what follows
-	file        *datacache.Temp // nil while it is empty
+	mu          sync.Mutex      // guards the fields below
+	file        *datacache.Temp // the scratch file, or nil while the journal is empty
 	entries     map[taskKey]entry
 	size, limit int64
 	used        time.Time
 	expiry      *time.Timer
 }
 
-// taskKey identifies a task by hashes whose seeds never leave the process.
+// taskKey identifies a task by hashes of its setup and input. The hash seeds are random, and never leave the process.
 type taskKey struct {
 	setup, input [2]uint64
 	tag          Tag
 }
 
-// entry is the place of a result.
+// entry locates a result in the journal's file.
 type entry struct {
 	offset    int64
 	size, crc uint32
 }
 
-// NewJournal returns an empty journal. The files of the budget must include those of Cached.
+// NewJournal returns an empty journal. The caller must include the result of Journal.Cached in the files that the
+// budget manages.
 func NewJournal(dir datacache.Dir, budget *cachebudget.Budget) *Journal {
 	return &Journal{dir: dir, budget: budget, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
 }
@@ -69,7 +73,7 @@ func (j *Journal) hash(data []byte) [2]uint64 {
 	return [2]uint64{maphash.Bytes(j.seeds[0], data), maphash.Bytes(j.seeds[1], data)}
 }
 
-// begin starts a series of tasks, and returns the tags of the results so far.
+// begin prepares the journal for a series of tasks, and returns the encoded tags of the results that it already holds.
 func (j *Journal) begin() (tags []byte) {
 	_, limit := j.budget.Usage()
 
@@ -82,7 +86,7 @@ func (j *Journal) begin() (tags []byte) {
 	return tags
 }
 
-// get returns a result, or nil.
+// get returns the cached result of a task, or nil if there is none.
 func (j *Journal) get(key taskKey) []byte {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -99,7 +103,8 @@ func (j *Journal) get(key taskKey) []byte {
 	return result
 }
 
-// put adds a result. A full journal keeps its oldest results, which a repeated preparation needs first.
+// put caches a result. A full journal rejects new results and keeps the oldest, because a restarted preparation needs
+// those first.
 func (j *Journal) put(key taskKey, result []byte) {
 	if j.append(key, result) {
 		j.budget.MakeRoom(int64(len(result)))
@@ -135,7 +140,7 @@ func (j *Journal) touchLocked() {
 	j.expiry.Reset(journalTime)
 }
 
-// Cached lists the journal for its budget.
+// Cached describes the journal's file to the cache budget, which may evict it.
 func (j *Journal) Cached() []cachebudget.File {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -148,7 +153,7 @@ func (j *Journal) Cached() []cachebudget.File {
 	}}}
 }
 
-// forget drops all results, and takes no more until begin.
+// forget drops all results, and rejects new ones until begin is called again.
 func (j *Journal) forget() {
 	j.mu.Lock()
 	j.limit = 0

@@ -1,26 +1,28 @@
-// Package offload does the costly part of preparing a dataset, decoding images and tokenizing texts,
-// on all cores and on other machines.
+// Package offload runs the expensive part of preparing a dataset, decoding images and tokenizing texts, on all local
+// cores and on other machines. In a cluster, idle workers do this for the leader.
 //
 // # Terms
 //
 //	item    one image or text, with all settings that its result depends on
 //	batch   consecutive items that one thread encodes, in some tens of milliseconds
-//	task    a batch in the form in which it travels to another machine
+//	task    a batch that is serialized for another machine
+//	setup   the serialized tokenizers, which all tasks of a split share
 //
-// A Queue collects items into batches, gives each batch to the thread or the machine that is free first,
-// and returns the results in the order of the items. A result depends on its item alone, so a dataset is
-// the same whoever encodes which part. A task that fails elsewhere is run locally.
+// A Queue collects items into batches, gives each batch to the first thread or machine that is free, and returns the
+// results in the order of the items. A result depends only on its item, so the dataset is the same no matter who
+// encodes which part. A task that fails on another machine is run locally.
 //
 // # Interruptions
 //
-// The same data give the same tasks. Each worker keeps its results in a Journal, and tells the next leader which it
-// has. A repeated preparation therefore reads and sends the files again, but computes only the remaining tasks.
+// The same data always give the same tasks. Each worker caches its results in a Journal, and tells the next leader
+// which results it has. A restarted preparation therefore reads and sends the files again, but computes only the
+// remaining tasks.
 //
 // # Faulty machines
 //
-// A queue repeats the first task that ran elsewhere, and a sample that thins out. If a result differs, the earlier ones
-// are suspect too, so the queue fails and the workers empty their journals.
-// That finds a machine that often computes wrongly, not a single error.
+// A queue recomputes the first remote task locally, and then a sample of the later ones at a decreasing rate. If a
+// result differs, the earlier results are suspect too, so the queue fails and the workers clear their journals. This
+// detects a machine that often computes wrong results, but not a single error.
 package offload
 
 import (
@@ -36,26 +38,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Task is a batch to encode. Both fields are opaque to those who carry it.
+// Task is a serialized batch of items to encode. Both fields are opaque to the code that transports it.
 type Task struct {
-	// Setup is the same for all tasks of a split. It may be a tokenizer of many megabytes.
+	// Setup holds the serialized tokenizers, which can take many megabytes. It is the same for all tasks of a split.
 	Setup []byte
 	Input []byte
 }
 
 // Pool runs tasks on other machines. It is safe for concurrent use.
 type Pool interface {
-	// Size returns how many tasks it can run at once now.
+	// Size returns the number of tasks that the pool can currently run at once.
 	Size() int
-	// Run returns what Runner.Run does. After any error, the caller runs the task itself.
+	// Run runs a task remotely and returns the same result as Runner.Run. After any error, the caller runs the task
+	// locally.
 	Run(ctx context.Context, t Task) ([]byte, error)
-	// Forget makes the machines drop the results that they have kept.
+	// Forget makes the remote machines drop their cached results.
 	Forget()
 }
 
 type poolKey struct{}
 
-// checkedPool is a pool with what its queues have found.
+// checkedPool wraps a Pool with the state of the spot checks on its results.
 type checkedPool struct {
 	Pool
 	sample sample
@@ -67,7 +70,8 @@ func With(ctx context.Context, p Pool) context.Context {
 	return context.WithValue(ctx, poolKey{}, &checkedPool{Pool: p})
 }
 
-// Wrong reports whether the pool of ctx has returned a wrong result: repeat the work without the pool.
+// Wrong reports whether the Pool in ctx has returned a wrong result. If so, the caller should repeat the work without
+// the pool.
 func Wrong(ctx context.Context) bool {
 	p, ok := ctx.Value(poolKey{}).(*checkedPool)
 	return ok && p.wrong.Load()
@@ -76,7 +80,7 @@ func Wrong(ctx context.Context) bool {
 // Runner runs tasks on this machine. The zero Runner is ready, and is safe for concurrent use.
 type Runner struct {
 	mu      sync.Mutex // guards the fields below
-	setup   []byte     // of the last task
+	setup   []byte     // the setup of the most recent task, from which encoder was built
 	encoder Encoder
 }
 

@@ -10,27 +10,29 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 )
 
-// A coordinator prepares datasets in a child process, which has no connections. Its tasks take this way:
+// A coordinator prepares datasets in a child process, which has no network connections. Its tasks therefore take this
+// route:
 //
 //	Queue -> ParentPool --pipe--> WithWorkers -> Workers --gRPC--> Host.Serve --pipe--> Runner
 //	  the leader's child            the leader                     a worker             its child
 
-// Workers is a Pool in the parent process.
+// Workers runs encoding tasks on the cluster's workers. It is the parent process's counterpart of Pool.
 type Workers interface {
 	Size() int
-	// Run runs a task. Equal setups have equal numbers.
+	// Run runs a task on a worker. Tasks with the same setup have the same setupNumber.
 	Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error)
 	Forget()
 }
 
-// A question of a ParentPool is an input followed by the number of its setup, or it ends in one of these.
+// Every request from the child's ParentPool ends in a number. For a task, it is the number of the task's setup. These
+// negative numbers mark the other requests.
 const (
 	askSize        = -1 - iota
-	askSetupNumber // follows a new setup
+	askSetupNumber // registers the setup that precedes it, and asks for its number
 	askForget
 )
 
-// WithWorkers returns a context whose child processes reach w through ParentPool.
+// WithWorkers returns a context in which child processes can send tasks to the given workers, using ParentPool.
 func WithWorkers(ctx context.Context, w Workers) context.Context {
 	var mu sync.Mutex // guards setups
 	var setups [][]byte
@@ -64,11 +66,12 @@ func WithWorkers(ctx context.Context, w Workers) context.Context {
 type parentPool struct {
 	ctx context.Context
 
-	mu     sync.Mutex // guards setups, which the parent has under the same numbers
+	mu     sync.Mutex // guards setups, whose indexes match those in the parent process
 	setups [][]byte
 }
 
-// ParentPool returns the workers that the caller of a child.Task has given to WithWorkers. Without any its size is 0.
+// ParentPool returns a Pool for use in a child process. It forwards tasks to the workers that the parent passed to
+// WithWorkers. Its size is 0 if there are none.
 func ParentPool(ctx context.Context) Pool { return &parentPool{ctx: ctx} }
 
 func (p *parentPool) askNumber(question []byte) (int, error) {
@@ -81,12 +84,12 @@ func (p *parentPool) askNumber(question []byte) (int, error) {
 }
 
 func (p *parentPool) Size() int {
-	size, _ := p.askNumber(withNumber(nil, askSize)) // 0 without a parent
+	size, _ := p.askNumber(withNumber(nil, askSize)) // Without a parent process this fails, and the size is 0.
 	return size
 }
 
 func (p *parentPool) Forget() {
-	_, _ = child.Ask(p.ctx, withNumber(nil, askForget)) // without a parent, nobody has results
+	_, _ = child.Ask(p.ctx, withNumber(nil, askForget)) // Without a parent process, there are no results to forget.
 }
 
 func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {
@@ -97,7 +100,8 @@ func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {
 	return child.Ask(ctx, withNumber(t.Input, int64(number)))
 }
 
-// register sends a setup to the parent unless that has it, and returns its number.
+// register returns the number under which the parent process stores a setup. It sends the setup if the parent does not
+// have it yet.
 func (p *parentPool) register(setup []byte) (number int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

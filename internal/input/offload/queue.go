@@ -13,33 +13,37 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// A batch is complete when its items cost batchCost. It has at most maxImages images and maxRecords records.
+// A batch is full when the total cost of its items, roughly their size in bytes, reaches batchCost. It holds at most
+// maxImages images and maxRecords records.
 const (
 	batchCost  = 1 << 20
 	maxImages  = 32
 	maxRecords = 256
 )
 
-// localBatches is the number of first batches that no pool gets: a small dataset is ready before
-// another machine would have parsed the tokenizer.
+// localBatches is the number of initial batches that are always encoded locally. A small dataset is finished before
+// another machine would even have parsed the tokenizer.
 const localBatches = 16
 
-// maxRemote bounds the tasks that a pool runs at once.
+// maxRemote is the maximum number of tasks that run on other machines at once.
 const maxRemote = 1024
 
-// largePool is the size of a pool, per local thread, from which this machine only reads, checks and writes.
+// largePool is the number of remote slots per local thread at which this machine stops encoding batches itself. It then
+// only reads, checks and writes.
 const largePool = 4
 
-// sizeEvery is the number of batches after which the size of the pool is asked again.
+// sizeEvery is the number of batches between two queries of the remote pool's size.
 const sizeEvery = 8
 
 var errWrong = errors.New("another machine has encoded a batch wrongly")
 
-// maxMemory bounds the bytes of the images that are decoded at once. Queued batches take half as much again.
+// maxMemory limits the memory, in bytes, for the images that are being decoded at once. Queued batches may take another
+// 50% of that.
 const maxMemory = 2 << 30
 
-// Queue encodes the items of records in parallel, and completes the records in their order. One
-// goroutine uses it, and runs all callbacks. The first error ends the queue, and is returned from then on.
+// Queue encodes the images and texts of records in parallel, and delivers the results in the order of the records. Only
+// one goroutine may use it, and all callbacks run on that goroutine. The first error stops the queue, and all later
+// calls return it.
 type Queue struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -47,16 +51,17 @@ type Queue struct {
 	pool    *checkedPool
 	setup   func() ([]byte, error)
 
-	// A batch takes a token from one of these channels while it runs.
+	// These channels are semaphores for the local threads and the remote slots. A running batch holds a token from one
+	// of them.
 	local, remote chan struct{}
-	remoteTokens  int // that exist
+	remoteTokens  int // the number of remote tokens, both free and in use
 	poolSize      int
-	offered       int // batches that the pool could have got
+	offered       int // the number of batches that were eligible for the remote pool
 
-	open       *batch   // is being filled, or nil
-	started    []*batch // the oldest first
-	count      int      // of all batches that were started
-	cost, room int64    // of the started batches, and its bound
+	open       *batch   // the batch that is being filled, or nil
+	started    []*batch // the batches whose results are not yet delivered, oldest first
+	count      int      // the total number of batches started
+	cost, room int64    // the total cost of the batches in started, and its limit
 	err        error
 }
 
@@ -75,7 +80,8 @@ type record struct {
 	complete func([]Result) error
 }
 
-// NewQueue returns a queue that uses a number of threads, and the pool of ctx if it has one. Close it.
+// NewQueue returns a queue that uses the given number of local threads, and the remote Pool in ctx if there is one. The
+// caller must close the queue.
 func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokenizer) *Queue {
 	memory := min(cmp.Or(machine.Memory()/8, maxMemory), maxMemory)
 	if !imagefile.HasBudget(ctx) {
@@ -91,11 +97,11 @@ func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokeniz
 	return q
 }
 
-// Idle reports whether all records are complete.
+// Idle reports whether the results of all records have been delivered without an error.
 func (q *Queue) Idle() bool { return q.open == nil && len(q.started) == 0 && q.err == nil }
 
-// Add queues a record. complete gets the results of its items, after all earlier records are
-// complete. Add completes old records while the queue is full.
+// Add queues the items of one record. The complete callback receives their results after the callbacks of all earlier
+// records have run. If the queue is full, Add waits for older records and runs their callbacks.
 func (q *Queue) Add(complete func([]Result) error, items ...Item) error {
 	if q.err != nil {
 		return q.err
@@ -117,7 +123,7 @@ func (q *Queue) Add(complete func([]Result) error, items ...Item) error {
 	return q.err
 }
 
-// Flush completes all records.
+// Flush waits for all queued records and runs their callbacks.
 func (q *Queue) Flush() error {
 	if q.open != nil && q.err == nil {
 		q.start()
@@ -128,7 +134,7 @@ func (q *Queue) Flush() error {
 	return q.err
 }
 
-// Close drops the records that are not complete, and waits for the queue's goroutines.
+// Close drops the pending records, and waits for the queue's goroutines to exit.
 func (q *Queue) Close() {
 	q.cancel()
 	for _, b := range q.started {
@@ -136,7 +142,7 @@ func (q *Queue) Close() {
 	}
 }
 
-// start runs the open batch.
+// start begins to encode the batch that was being filled, on a new goroutine.
 func (q *Queue) start() {
 	b := q.open
 	q.open, q.started, q.cost = nil, append(q.started, b), q.cost+b.cost
@@ -149,7 +155,8 @@ func (q *Queue) start() {
 	}()
 }
 
-// placesFor returns the channels from which a batch may take its token.
+// placesFor decides whether a batch may run locally, remotely or either way. It returns the semaphore for each allowed
+// place, and nil for the other.
 func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 	if q.pool == nil || q.count <= localBatches || len(items) == 0 || slices.ContainsFunc(items, func(i Item) bool { return i.Local != nil }) {
 		return q.local, nil
@@ -160,7 +167,8 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 		q.pool.sample.grow(q.poolSize)
 	}
 	q.offered++
-	q.resize(max(q.poolSize, 1)) // earlier batches may wait for nothing but a remote token
+	// Keep at least one remote token, because earlier batches may be waiting for a remote token only.
+	q.resize(max(q.poolSize, 1))
 
 	switch {
 	case q.poolSize == 0:
@@ -171,7 +179,7 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 	return q.local, q.remote
 }
 
-// resize brings the number of remote tokens to size, as far as they are not in use.
+// resize changes the number of remote tokens to size. Tokens that are in use are not removed.
 func (q *Queue) resize(size int) {
 	for ; q.remoteTokens < size; q.remoteTokens++ {
 		q.remote <- struct{}{}
@@ -185,7 +193,8 @@ func (q *Queue) resize(size int) {
 	}
 }
 
-// run encodes items with the first token that is free. One of the channels may be nil.
+// run encodes the items locally or remotely, depending on which semaphore has a free token first. One of the channels
+// may be nil. If the remote attempt fails, run falls back to a local thread.
 func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error) {
 	select {
 	case <-q.ctx.Done():
@@ -202,8 +211,8 @@ func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error)
 	}
 }
 
-// check compares some of the pool's results with those of this machine: a sample of the batches, and
-// every broken image, since that is left out of the dataset.
+// check recomputes some remote results locally, and returns an error if they differ. It checks a sample of the batches.
+// It also checks every image that was reported as broken, because such an image is dropped from the dataset.
 func (q *Queue) check(items []Item, results []Result) error {
 	sampled := q.pool.sample.next()
 	var again []Item
@@ -226,7 +235,7 @@ func (q *Queue) check(items []Item, results []Result) error {
 	return errWrong
 }
 
-// send returns the results that the pool makes of items, or nil if that fails.
+// send encodes the items on the remote pool. It returns nil if that fails or the results are malformed.
 func (q *Queue) send(items []Item) (results []Result) {
 	setup, err := q.setup()
 	if err != nil || q.pool.wrong.Load() {
@@ -246,7 +255,7 @@ func (q *Queue) send(items []Item) (results []Result) {
 	return results
 }
 
-// completeOldest waits for the oldest batch, and completes its records.
+// completeOldest waits for the oldest batch, and passes its results to the callbacks of its records.
 func (q *Queue) completeOldest() {
 	b := q.started[0]
 	<-b.done

@@ -2,18 +2,19 @@ package offload
 
 import "sync"
 
-// These bound the distance between two results that are computed again. They are prime, so that
-// workers who take turns are all checked.
+// These are the bounds on the interval between two remote results that are verified locally. They are prime, so that
+// every worker gets checked even if the workers take turns.
 const (
 	minCheckGap = 17
 	maxCheckGap = 127
 )
 
-// sample chooses the results of a pool that are computed again. The gap is the number of results per slot of the
-// pool so far, so it reaches its maximum after about three checks per slot. It is safe for concurrent use.
+// sample chooses which remote results are recomputed locally as a spot check. The interval between checks is the number
+// of results so far divided by the pool's size, so it reaches its maximum after about three checks per slot of the
+// pool. A sample is safe for concurrent use.
 type sample struct {
-	mu           sync.Mutex // guards what follows
-	slots        int        // the largest size of the pool
+	mu           sync.Mutex // guards the fields below
+	slots        int        // the largest size that the pool has had
 	results, due int
 }
 

@@ -8,14 +8,15 @@ import (
 	"slices"
 )
 
-// Items and results travel in gob encoding, followed by their files or pixels as they are: gob would copy those four times.
+// Items and results are sent in gob encoding. Their image files or pixels follow as raw attachments, because gob would
+// copy them four times.
 
 var errTruncated = errors.New("the message is truncated")
 
 // numberBytes is the size of the number that ends a message on a pipe.
 const numberBytes = 8
 
-// withNumber appends a number, in place if data has room.
+// withNumber appends an 8-byte number to a message, in place if the slice has enough capacity.
 func withNumber(data []byte, n int64) []byte {
 	return binary.LittleEndian.AppendUint64(data, uint64(n))
 }
@@ -31,7 +32,8 @@ func cutNumber(message []byte) (data []byte, n int64, err error) {
 	return data, int64(binary.LittleEndian.Uint64(message[end:])), nil
 }
 
-// pack encodes v. It moves the attachments, which point into v, behind it.
+// pack gob-encodes a value. The attachments point to byte slices inside the value. They are left out of the gob
+// encoding and appended raw after it.
 func pack(v any, attachments ...*[]byte) ([]byte, error) {
 	contents, size := make([][]byte, len(attachments)), numberBytes
 	for i, a := range attachments {
@@ -82,7 +84,7 @@ func pixelsOf(results []Result) (pixels []*[]byte) {
 	return pixels
 }
 
-// PackResults returns the output of a task.
+// PackResults serializes the results of a task.
 func PackResults(results []Result) ([]byte, error) { return pack(results, pixelsOf(results)...) }
 
 // UnpackResults reverses PackResults.
