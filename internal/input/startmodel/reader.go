@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// MetaReader is the key of the metadata that names the oldest release that reads a model file correctly, such as 0.5.
-// Only files that an older release would misread have it, so that the others keep their hash.
+// MetaReader is the metadata key for the oldest release that can read a model file correctly, such as 0.5. It is
+// written only to files that an older release would misread, so that all other files keep their hash.
 const MetaReader = "lockstep.reader"
 
 // CheckReader returns an error if the model file with this metadata needs a newer release.

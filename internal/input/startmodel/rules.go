@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// KeepRules returns a job, which may be nil, with the data.rules of the model file that has this metadata.
-// Rules that the job names stay.
+// KeepRules returns the job with data.rules set to the version of the data rules that a model was trained with, given
+// the model file's metadata. A job that is nil, or that sets data.rules itself, is returned unchanged.
 func KeepRules(spec *job.Spec, metadata map[string]string) *job.Spec {
 	if spec == nil || spec.Data.Rules() == 0 || spec.Has("data.rules") {
 		return spec
@@ -23,7 +23,7 @@ func KeepRules(spec *job.Spec, metadata map[string]string) *job.Spec {
 	return spec
 }
 
-// rulesOf returns the version of the rules of a model file.
+// rulesOf returns the version of the rules for reading data that a model file was trained with.
 func rulesOf(r job.Reader, metadata map[string]string) rules.Version {
 	var stated int64
 	if own, err := r.Decode("model", []byte(metadata[MetaJob]), nil); err == nil {
@@ -38,15 +38,17 @@ func rulesOf(r job.Reader, metadata map[string]string) rules.Version {
 	return rules.Stored(rules.Version(stated), provenance.Edition)
 }
 
-// isEarly reports whether a fit is of release 0.1 or 0.2, and has categories: only for those do the versions read
-// the files of these releases differently. Later fits have the ranges of numeric inputs.
+// isEarly reports whether a model's preprocessing parameters were written by release 0.1 or 0.2 and include categories.
+// Categories are the only thing for which the rules version matters in those files. Files of later releases are
+// recognized by the ranges that they store for numeric inputs.
 func isEarly(fit shard.Fit) bool {
 	hasRange := slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Low != 0 || c.High != 0 })
 	return !hasRange && fit.Splitter == 0 && slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Categories != nil })
 }
 
-// StateRules returns data.rules for the job in a model file, or nil if it is left out. edition is that of the
-// file's provenance, or 0 if it has none.
+// StateRules returns the value of data.rules to write into a model file's job, or nil if the field should be omitted.
+// The edition argument is the numerics version in the file's provenance, or 0 if there is none. The field is omitted if
+// that edition implies its value.
 func StateRules(spec *job.Spec, edition int) any {
 	if v := spec.Data.Rules(); v != 0 && (edition == 0 || v != int(rules.Stored(0, edition))) {
 		return v

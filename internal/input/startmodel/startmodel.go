@@ -1,11 +1,11 @@
-// Package startmodel reads what a model file records of its job and its training data, for a job
-// that continues from it. Package model writes these records.
+// Package startmodel reads the metadata that a model file holds about its job and its training data, for a new job that
+// starts from that model. Package model writes the metadata.
 //
-// Files say more, the newer they are:
+// Newer files contain more:
 //
 //	other programs   nothing
 //	release 0.1      how the data were encoded
-//	0.2, import      also the job, without its training
+//	0.2, import      also the job, without its training settings
 //	later            also the provenance: the whole job, and digests of its splits
 //
 // Only the header of the file is read.
@@ -27,7 +27,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These keys of the metadata of a model file hold its job, as YAML, and its provenance, as JSON.
+// These are the metadata keys under which a model file stores its job, as YAML, and its provenance, as JSON.
 const (
 	MetaJob        = "lockstep.job"
 	MetaProvenance = "lockstep.provenance"
@@ -35,28 +35,29 @@ const (
 
 // Model holds the metadata of a model file. Each field is nil if the file does not have it.
 type Model struct {
-	// Data has Input and Fit, without the files of tokenizers.
+	// Data describes how the training data were encoded. Only its Input and Fit fields are set, and tokenizer files are
+	// not loaded.
 	Data *shard.Manifest
-	// Job describes the network and the form of the data. Plan is that network.
+	// Job describes the network and the format of the data. Plan is the network that is built from it.
 	Job  *job.Spec
 	Plan *nn.Plan
-	// Err says why the job in the file cannot be used, as when it has another program's layers.
+	// Err explains why the job in the file cannot be used, for example because it has custom layers of another program.
 	Err error
-	// Training is the whole job, and Splits identifies its records.
+	// Training is the complete job that trained the model, and Splits identifies the records of each of its splits.
 	Training *job.Spec
 	Splits   map[shard.Split]Split
-	// ProbeError is heldout.Temperature.ProbeError, or 0.
+	// ProbeError is the value of heldout.Temperature.ProbeError in the model's provenance, or 0 if it has none.
 	ProbeError float64
 }
 
-// Split is the part of model.DataDigest that tells which records a model was trained on.
+// Split identifies the records in one split of a model's data. It has a subset of the fields of model.DataDigest.
 type Split struct {
 	Records  int64  `json:"records"`
 	SHA256   string `json:"sha256"`
 	Isolated bool   `json:"isolated"`
 }
 
-// Digest identifies the records of a split, as they are encoded.
+// Digest returns a hash of the encoded records of a split.
 func Digest(m *shard.Manifest) string {
 	all := sha256.New()
 	for _, s := range m.Shards {
@@ -65,7 +66,8 @@ func Digest(m *shard.Manifest) string {
 	return hex.EncodeToString(all.Sum(nil))
 }
 
-// Read reads the file that a job starts from. The Model is empty if there is none, or with an error.
+// Read reads the metadata of the model file that a job starts from. It returns an empty Model if the job has no such
+// file, and also together with an error.
 func Read(spec *job.Spec, root string) (*Model, error) {
 	s := &spec.Start
 	if filepath.Ext(s.Weights) != ".safetensors" {
@@ -75,7 +77,7 @@ func Read(spec *job.Spec, root string) (*Model, error) {
 	if err != nil {
 		return &Model{}, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close()
 	_, metadata, err := safetensors.ReadHead(f)
 	if err = cmp.Or(err, CheckReader(metadata)); err != nil {
 		return &Model{}, err
@@ -83,11 +85,11 @@ func Read(spec *job.Spec, root string) (*Model, error) {
 	return Parse(spec, metadata), nil
 }
 
-// Parse is Read for the metadata of the file.
+// Parse is like Read, but takes metadata that have already been read from the file.
 func Parse(spec *job.Spec, metadata map[string]string) *Model {
 	m, data := &Model{}, &shard.Manifest{}
 	if errors.Join(json.Unmarshal([]byte(metadata[shard.MetaInput]), &data.Input), json.Unmarshal([]byte(metadata[shard.MetaFit]), &data.Fit)) != nil {
-		return m // shard.CodingOf reports damage
+		return m // Damaged metadata are reported later, by shard.CodingOf.
 	}
 	m.Data = data
 	reader := job.Reader{Kinds: spec.Net.Custom}
@@ -109,15 +111,16 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 		} `json:"held_out"`
 	}
 	if json.Unmarshal([]byte(metadata[MetaProvenance]), &provenance) == nil {
-		if m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil); m.Training != nil { // a job can continue without
+		// Ignore a decoding error, because a new job can start from the model without its provenance.
+		if m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil); m.Training != nil {
 			m.Splits, m.ProbeError = provenance.Data, provenance.HeldOut.Temperature.ProbeError
 		}
 	}
 	return m
 }
 
-// Keeps reports whether a start section keeps tensors of the layers that read the model's input,
-// and of those that make its output.
+// Keeps reports whether a job's start section loads any weights of the model's input layers, and whether it loads any
+// weights of its output layers.
 func (m *Model) Keeps(s *job.Start) (input, output bool) {
 	if m.Plan == nil {
 		return len(s.Skip) == 0, len(s.Skip) == 0
@@ -130,16 +133,16 @@ func (m *Model) Keeps(s *job.Start) (input, output bool) {
 	return slices.ContainsFunc(in, kept), slices.ContainsFunc(out, kept)
 }
 
-// Imported reports whether the file may be of `lockstep import`, which was trained elsewhere. Only the
-// placeholders in its job tell it from a model of release 0.2.
+// Imported reports whether the file appears to come from `lockstep import`, and was thus trained elsewhere. Such a file
+// differs from a model of release 0.2 only by the placeholder settings in its job.
 func (m *Model) Imported() bool {
 	j := m.Job
 	return m.Training == nil && j != nil && j.GlobalBatch == 32 && j.Lanes == 1 && !j.Has("metrics") && !j.Has("seed")
 }
 
-// Isolates reports whether a split is known to leak nothing from the training of this model and of
-// those that it continued. Training records must be the only ones that the models were trained on.
-// Held-out records must be some that none was trained on.
+// Isolates reports whether a split of the new job is known to be free of leakage from the training of this model and
+// its ancestors. A training split qualifies if it is exactly the data that those models were trained on. A held-out
+// split qualifies if none of the models was trained on its records.
 func (m *Model) Isolates(split shard.Split, records, train *shard.Manifest) bool {
 	same := func(old shard.Split, now *shard.Manifest) bool {
 		s, ok := m.Splits[old]
