@@ -11,14 +11,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// benchmarkSetting marks a job in the log, in a form that coordinators of release 0.8 read. No job file has such a field.
+// benchmarkSetting marks a job as a benchmark in the Raft log. It is stored among the job's settings, so that
+// coordinators of release 0.8 can read the entry. No job file has such a field.
 const benchmarkSetting = "benchmark=true"
 
 // IsBenchmark reports whether a job was submitted with a pb.Benchmark.
 func IsBenchmark(j *cluster.Job) bool { return slices.Contains(j.Settings, benchmarkSetting) }
 
-// shorten returns the first steps of a resolved job, on its training records alone. The section data stays as it is,
-// so the records, their encoding and their cache are those of the whole job.
+// shorten turns a job into a benchmark that runs only its first steps and has only the training split. The data section
+// is not changed, so the benchmark uses the same records, encoding and cache as the full job.
 func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	if b.Steps < 1 || j.Spec.FeedSteps > 0 {
 		return nil, errors.New("a benchmark needs at least one step, and a job without the field feed")
@@ -36,6 +37,7 @@ func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	short.Data, short.Start = j.Data, j.Start // fitting does not read what these describe
+	// Copy the descriptions of the data and the starting model, because FitOutline does not read either.
+	short.Data, short.Start = j.Data, j.Start
 	return short, nil
 }

@@ -11,8 +11,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// categoriesOverride returns the override that gives the type category to the categorical columns of the
-// uploaded training table, as far as the job leaves them open; "" if there are none.
+// categoriesOverride returns an override that sets the type "category" for the columns that the client marked as
+// categorical in the uploaded training table. It skips the columns whose type the job determines, and returns "" if
+// none remain.
 func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	at := slices.IndexFunc(u.Files, func(f *pb.UploadFile) bool { return path.Clean(f.Path) == path.Clean(spec.Data.Train.Path) })
 	if at < 0 {
@@ -21,15 +22,15 @@ func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	return AsCategories(spec, u.Files[at].Categories)
 }
 
-// AsCategories returns the override that gives the type category to those of these columns that the job leaves
-// open; "" if there are none.
+// AsCategories returns a data.columns override that sets the type "category" for the given columns. It skips the
+// columns whose type the job determines, and returns "" if none remain.
 func AsCategories(spec *job.Spec, columns []string) string {
 	if !slices.Contains([]string{"csv", "series"}, spec.Data.Format) {
 		return ""
 	}
 	given, _ := spec.Value("data.columns").(map[string]any)
 	var types []string
-	for _, name := range spec.Keys("data.columns") { // their order counts for a pair of texts
+	for _, name := range spec.Keys("data.columns") { // Keep the order, which matters for a pair of texts.
 		types = append(types, fmt.Sprintf("%q: %q", name, given[name]))
 	}
 	targets, decided := namesIn(spec.Value("data.target")), decidedColumns(spec)
@@ -45,7 +46,8 @@ func AsCategories(spec *job.Spec, columns []string) string {
 	return "data.columns={" + strings.Join(types, ", ") + "}"
 }
 
-// decidedColumns returns the columns whose use in a job implies another type.
+// decidedColumns returns the columns that cannot be categorical because of their role in the job, such as time columns
+// and regression targets.
 func decidedColumns(spec *job.Spec) []string {
 	names := []string{spec.Data.Test.Time, spec.Data.Validation.Time}
 	fields := []string{"data.time", "data.by", "data.weight", "data.coerce"}
@@ -64,7 +66,7 @@ func decidedColumns(spec *job.Spec) []string {
 	return names
 }
 
-// namesIn returns the names of a field that holds one or a list.
+// namesIn converts the value of a job field, which is either one name or a list of names, into a slice.
 func namesIn(value any) (names []string) {
 	list, ok := value.([]any)
 	if !ok && value != nil {

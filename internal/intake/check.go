@@ -31,16 +31,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Files describes a pathscope.Scope. The zero value allows no file.
+// Files describes which files a child process may read. It is the serializable form of a pathscope.Scope. The zero
+// value allows no files.
 type Files struct {
-	// Tree and List are the Dir and List of a blobstore.Tree with the files that were sent with the job. Without a List they are hashed.
+	// Tree and List are the Dir and List fields of the blobstore.Tree that holds the files uploaded with the job. If
+	// List is empty, the files' digests have to be computed.
 	Tree, List string
-	// Local allows the files of this machine below Roots, or all if there are none, except Private.
+	// Local allows reading this machine's own files. Access is limited to the directories in Roots, unless that list is
+	// empty, and never includes the paths in Private.
 	Local          bool
 	Roots, Private []string
 }
 
-// scope returns the scope, with the index of digests in a data cache.
+// scope builds the pathscope.Scope, which looks up known file digests in the given data cache directory.
 func (f Files) scope(cache string) (*pathscope.Scope, error) {
 	switch {
 	case f.Tree != "" && f.List == "":
@@ -60,19 +63,21 @@ func (f Files) scope(cache string) (*pathscope.Scope, error) {
 
 // Checked is the result of Check. It must survive gob encoding.
 type Checked struct {
-	// Submit is the command that queues the job.
+	// Submit is the Raft command that queues the job.
 	cluster.Submit
-	// StartWarnings are the warnings about the start model, which a search of the job repeats.
+	// StartWarnings holds the warnings about the model that the job starts from. A hyperparameter search of the job
+	// shows them too.
 	StartWarnings []string
 }
 
-// Check reads the data of a job, and fits its network to them.
+// Check validates a submitted job: it reads the job's data, and sizes the network to match them.
 func (in *Intake) Check(ctx context.Context, r Request) (Checked, error) {
 	return checkStep().call(ctx, in, in.checks, r)
 }
 
-// CompareFiles returns a *MissingData if this machine lacks files whose digests the request names. It waits for no Check, and
-// leaves other errors to that, also files that differ: those take long to hash.
+// CompareFiles is a quick check that returns a *MissingData error if this machine lacks files whose digests the request
+// lists. It does not queue behind calls of Check. All other errors are left to Check, including files that exist but
+// differ, because hashing them takes long.
 func (in *Intake) CompareFiles(ctx context.Context, r Request) error {
 	_, err := compareStep().call(ctx, in, in.long, r)
 	if _, missing := errors.AsType[*MissingData](err); missing {
@@ -102,7 +107,7 @@ func compare(ctx context.Context, reader job.Reader, r Request) (ok bool, err er
 	return true, nil
 }
 
-// SelfTest returns an error if Check may make other records in this build than in others.
+// SelfTest returns an error if this build might encode data into different records than other builds do.
 func SelfTest() error { return selftest.Run() }
 
 // WithWorkers returns a context in which Check lets other machines decode images and tokenize texts.
@@ -110,13 +115,13 @@ func WithWorkers(ctx context.Context, w offload.Workers) context.Context {
 	return offload.WithWorkers(ctx, w)
 }
 
-// Tag identifies a task of those workers, so that the one who has kept its result can get it again.
+// Tag identifies an encoding task, so that the task can be sent again to the worker that has cached its result.
 type Tag = offload.Tag
 
 // TagOf returns the tag of a task.
 func TagOf(input []byte) Tag { return offload.TagOf(input) }
 
-// ParseTags reads the list of the results that a worker has kept.
+// ParseTags decodes the list of the task results that a worker has cached.
 func ParseTags(list []byte) map[Tag]bool { return offload.ParseTags(list) }
 
 func checkStep() step[Checked] { return step[Checked]{"check", check} }
@@ -141,7 +146,8 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	return c, err
 }
 
-// pooledSubmission is submission with the help of a pool, and again without it if that computes wrongly.
+// pooledSubmission calls submission with a pool of remote workers to encode the data. If a worker returns a wrong
+// result, it repeats the call without the pool.
 func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r Request) (*Checked, error) {
 	pooled := offload.With(ctx, pool)
 	op, err := submission(pooled, reader, r.Job, r.Cluster)
@@ -154,9 +160,9 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 	return op, err
 }
 
-// submission checks everything that can be checked before a job starts: the job file, the
-// data, and that the network fits the data. It runs only on the leader, which puts the
-// results into the command, so that the other nodes need not read any file.
+// submission checks everything that can be checked before a job starts: the job file, the data, and that the network
+// fits the data. It runs only on the leader, which puts the results into the Raft command, so that the other
+// coordinators need not read any file.
 func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *survey.Cluster) (*Checked, error) {
 	spec, err := decode(reader, r)
 	if err != nil {
@@ -182,7 +188,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 			return nil, err
 		}
 	}
-	spec = j.Spec // resolved
+	spec = j.Spec // From here on, use the job with all defaults filled in.
 	_, epochs := j.Length()
 	var test, validation *shard.Manifest
 	if j.Test != nil {
@@ -205,7 +211,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		Settings: settings, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
 	}}
 	if spec.FeedSteps > 0 {
-		op.Fed, op.Baseline = true, nil // the sample gives no baseline
+		op.Fed, op.Baseline = true, nil // A job that is fed by a loader has only a sample, which gives no baseline.
 	}
 	if spec.Edition > edition.First {
 		op.MinEdition = uint32(spec.Edition)
@@ -218,7 +224,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if op.ModelBytes, op.Base, err = modelSize(j); err != nil {
 		return nil, err
 	}
-	if len(spec.Pretrained) > 0 { // resolving adds each config.json, which may exceed the size of a job
+	// Decode the final job once more. It now embeds the config.json of each pretrained model, and so may exceed the
+	// size limit for jobs.
+	if len(spec.Pretrained) > 0 {
 		if _, err := reader.Decode("the job with the config.json of its pretrained models", op.Spec, nil); err != nil {
 			return nil, err
 		}
@@ -226,7 +234,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	return op, nil
 }
 
-// sameFiles returns an error unless this machine has the files whose digests the user gave.
+// sameFiles returns an error unless this machine has the job's files, with the digests that the client sent.
 func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string]string) error {
 	if len(want) == 0 {
 		return nil
@@ -245,8 +253,8 @@ func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string
 	return err
 }
 
-// lacksFiles reports whether a job names files that are not on this machine, or that jobs may
-// not read here.
+// lacksFiles reports whether a job refers to files that do not exist on this machine, or that jobs are not allowed to
+// read.
 func lacksFiles(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) bool {
 	spec, err := decode(reader, r)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Describe finds the splits among the files of r.Files.Tree, counts their records, and writes the automatic job for them.
+// Describe examines an upload, whose files are in r.Files.Tree. It detects the splits, counts their records, and
+// generates a job file for them.
 func (in *Intake) Describe(ctx context.Context, r Request) (*pb.DescribeUploadResponse, error) {
 	r.Job = &pb.SubmitRequest{FileName: "the upload"}
 	return describeStep().call(ctx, in, in.long, r)
@@ -26,7 +27,8 @@ func describeStep() step[*pb.DescribeUploadResponse] {
 	return step[*pb.DescribeUploadResponse]{"describe", describeUpload}
 }
 
-// uploaded is the one-line command for an upload.
+// uploaded holds the state for generating a job from uploaded files, in the same way as for a command without a job
+// file.
 type uploaded struct {
 	autojob.Command
 	tree   string
@@ -45,7 +47,8 @@ func describeUpload(ctx context.Context, reader job.Reader, r Request) (_ *pb.De
 
 	found := &pb.DescribeUploadResponse{}
 	err = u.describe(ctx, found)
-	if warning := u.Contents.Ambiguity(u.Path); warning != "" && err != nil { // it may explain the error
+	// Include the warning, because it may explain the error.
+	if warning := u.Contents.Ambiguity(u.Path); warning != "" && err != nil {
 		return nil, fmt.Errorf("%s\n%w", warning, err)
 	} else if warning != "" {
 		found.Notes = []string{warning}
@@ -65,10 +68,11 @@ func commandOf(r *pb.DescribeUploadRequest) autojob.Command {
 	}}
 }
 
-// local returns where a path of the job is on this machine, which is never outside the upload.
+// local maps a path in the job to a path on this machine. The result never lies outside the upload's directory.
 func (u *uploaded) local(name string) string { return filepath.Join(u.tree, filepath.Clean("/"+name)) }
 
-// findSplits looks into Path. Its default is the only file or folder of the upload, or else all of it.
+// findSplits detects the splits of the data at Path. If Path is empty, it defaults to the upload's only file or folder,
+// or else to the whole upload.
 func (u *uploaded) findSplits(ctx context.Context) error {
 	top, err := os.ReadDir(u.tree)
 	switch {
@@ -95,11 +99,11 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 	return nil
 }
 
-// describe adds the splits to found, the columns of a table, and the job.
+// describe fills in the response with the splits, the table's columns and the generated job file.
 func (u *uploaded) describe(ctx context.Context, found *pb.DescribeUploadResponse) error {
 	_, err := u.JobFile()
 	needsTarget := errors.Is(err, autojob.ErrNoTarget)
-	if err != nil && !needsTarget { // before the data are read
+	if err != nil && !needsTarget { // Report mistakes in the request before reading any data.
 		return err
 	}
 
@@ -125,8 +129,8 @@ func (u *uploaded) describe(ctx context.Context, found *pb.DescribeUploadRespons
 	return err
 }
 
-// count returns the number of images or rows in a split. From the training table it learns the columns, the
-// target if that is needed, and thus which held-out tables lack it.
+// count returns the number of images or rows in a split. For the training table it also records the column names,
+// chooses the last column as the target if one is needed, and drops the held-out tables that lack the target.
 func (u *uploaded) count(ctx context.Context, split string, needsTarget bool) (int64, error) {
 	if dataset.IsCoNLL(u.TrainPath()) || u.NamesModel() && !u.HasLabels() {
 		return 0, nil
@@ -158,10 +162,11 @@ func (u *uploaded) count(ctx context.Context, split string, needsTarget bool) (i
 	return table.Rows, nil
 }
 
-// dataOf returns a dataset that has a split as its training data.
+// dataOf returns a dataset spec whose training data are the given split, so that the split can be read by itself.
 func (u *uploaded) dataOf(split string) (dataset.Spec, error) {
 	data, model := map[string]any{"format": "images"}, "auto"
-	if !u.IsImages() { // only the job of a pretrained model may lack a target
+	// Name a dummy pretrained model, because only such a job may omit the target.
+	if !u.IsImages() {
 		data, model = map[string]any{"format": "table", "hf_features": true, "rules": int(rules.NewestOfTables)}, "./unused"
 	}
 	data["train"] = u.Split(split)

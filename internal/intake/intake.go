@@ -1,13 +1,15 @@
-// Package intake is all that a coordinator does with the text and the files of a submitted job: it
-// decodes the job file, reads the data and the models, and makes the plan. Each step is a task of
-// package child, so the coordinator only ever sees a [Request] and its result.
+// Package intake does all the parsing of submitted jobs for a coordinator. It decodes the job file, reads the data and
+// the models, and plans the network. Each step runs in a child process (see package child), with limits on its memory
+// and on the time without progress. The coordinator itself never parses what users send, and sees only a [Request] and
+// its result.
 //
-//	Read    the job file alone: which files the coordinator must fetch for it
-//	Check   the job on its files: the command that queues it
-//	Search  the search section of a job
+//	Read    decodes only the job file, to find the files that the coordinator must fetch
+//	Check   validates the job against its files, and returns the Raft command that queues it
+//	Search  validates the search section of a job
 //
-// Before a job is submitted, ShardBytes estimates the room that it needs, and Describe finds the splits of an upload.
-// Check and Describe may take hours, and have children of their own, so that they do not delay the others.
+// Before a job is submitted, ShardBytes estimates the disk space that it needs, and Describe detects the splits of an
+// upload. Check and Describe can take hours, so they have separate slots for child processes and do not delay the quick
+// steps. A [Queue] decides the order in which submissions are checked.
 package intake
 
 import (
@@ -28,35 +30,40 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Request is a job and what a step needs besides. It must survive gob encoding.
+// Request is the input of every step: a submitted job, and the extra fields that individual steps need. It must be
+// gob-encodable.
 type Request struct {
 	Job *pb.SubmitRequest
 
-	// Dataset is the named dataset of the job, for Read; nil before the coordinator has looked it up.
+	// Dataset describes the named dataset that the job uses, for Read. It is nil until the coordinator has looked it
+	// up.
 	Dataset *Dataset
 
-	// DataFiles and DataBytes count the files of the splits, for ShardBytes.
+	// DataFiles and DataBytes are the number and total size of the job's data files. ShardBytes uses them.
 	DataFiles, DataBytes int64
-	// PackedImages counts the images in their archives. With WholeArchives, it includes folders that the job may not read.
+	// PackedImages is the number of images inside the job's archives. If WholeArchives is true, the count includes
+	// folders that the job may not use.
 	PackedImages  int64
 	WholeArchives bool
-	// Describe is the request of Describe, without its upload.
+	// Describe holds the arguments for Intake.Describe, without the upload itself.
 	Describe *pb.DescribeUploadRequest
 
-	// Files are those that Check may read.
+	// Files determines which files Check may read.
 	Files Files
-	// Cache and Threads are the dataset.Decoding of Check.
+	// Cache is the data cache directory for Check, and Threads is its number of decoding threads.
 	Cache   string
 	Threads int
-	// Cluster describes the workers, for the notes of Check and for Head.ScaleOverride; it may be nil.
+	// Cluster describes the available workers, and may be nil. Check uses it for its notes, and Read for
+	// Head.ScaleOverride.
 	Cluster *survey.Cluster
 
-	// Search and Resolved are for Search: the search of the job, and the resolved job of its baseline.
+	// Search and Resolved are the inputs of Intake.Search: the request for a hyperparameter search, and the fully
+	// configured job of its baseline trial.
 	Search   *pb.SubmitSearchRequest
 	Resolved []byte
-	// Before07 says that the search began before release 0.7.
+	// Before07 is true if the hyperparameter search was started by a release before 0.7.
 	Before07 bool
-	// Settings are those of a trial, for IsBaseline.
+	// Settings holds the overrides of one search trial, for IsBaseline.
 	Settings []string
 }
 
@@ -66,7 +73,7 @@ func decode(reader job.Reader, r *pb.SubmitRequest) (*job.Spec, error) {
 	return reader.Decode(Request{Job: r}.fileName(), r.JobYaml, r.Overrides)
 }
 
-// MissingData is the error of a job whose files the coordinators do not have: the user can send them.
+// MissingData is the error for a job whose files the coordinators do not have. The user can fix it by uploading them.
 type MissingData struct {
 	Reason string
 	// Paths lists what to upload, if the request had an empty upload.
@@ -78,35 +85,36 @@ func (m *MissingData) Error() string { return m.Reason }
 // Missing returns err as a *MissingData.
 func Missing(err error) error { return &MissingData{Reason: err.Error()} }
 
-// Intake runs the steps. It is safe for concurrent use. Their error is child.ErrStart or that of the
-// context, or else says what is wrong with the job.
+// Intake runs the steps that parse and validate submitted jobs, each in a child process. It is safe for concurrent use.
+// A step's error is child.ErrStart, the context's error, or a description of what is wrong with the job.
 type Intake struct {
 	reader      job.Reader
 	log         *zap.Logger
 	quick, long *child.Runner
-	checks      *child.Runner // its callers take turns in a Queue
+	checks      *child.Runner // runs Check, whose callers are scheduled by a Queue
 }
 
-// New returns an Intake whose children are killed after the duration stall without progress.
+// New returns an Intake that kills a child process when it has made no progress for the stall duration.
 func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Logger) *Intake {
 	runner := child.NewRunner(children, stall)
 	return &Intake{job.Reader{Kinds: kinds}, log, runner, runner.Sibling(), runner.Sibling()}
 }
 
-// Tasks returns what a program with these kinds must pass to child.Serve.
+// Tasks returns the child tasks that a coordinator program must pass to child.Serve, given its custom layer kinds.
 func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), compareStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
 		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), shardBytesStep().task(reader), describeStep().task(reader)}
 }
 
-// step is a function that runs in a child.
+// step is a named function that runs in a child process.
 type step[T any] struct {
 	name string
 	do   func(context.Context, job.Reader, Request) (T, error)
 }
 
-// outcome is a result, or the one error that must keep its type on the way to the parent.
+// outcome is what a step returns to the parent process. It carries a MissingData error as a value, because errors lose
+// their type on the way.
 type outcome[T any] struct {
 	Value   T
 	Missing *MissingData

@@ -14,24 +14,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Examined is a model's examination that a worker made from shards, with the job that it is of.
+// Examined holds the error analysis that a worker computed for a trained model from encoded shards, together with the
+// job that trained the model.
 type Examined struct {
-	// Examination is a model.Examination as JSON. Its worst predictions number the records of the split.
+	// Examination is a model.Examination as JSON. Its worst predictions are identified by their record number within
+	// the split.
 	Examination []byte
-	// Spec is the canonical job, and Manifest that of the examined split.
+	// Spec is the canonical text of the job, and Manifest is the encoded manifest of the examined split.
 	Spec, Manifest []byte
 	Root           string
 	Files          Files
-	// Cache and Threads are the dataset.Decoding.
+	// Cache is the data cache directory, and Threads is the number of decoding threads.
 	Cache   string
 	Threads int
 }
 
-// maxField bounds the bytes of a field that is shown.
+// maxField is the number of bytes after which a displayed field value is truncated.
 const maxField = 2000
 
-// Locate returns the examination with the places of its worst predictions in the data files, and the
-// fields of their rows. Shards have neither.
+// Locate completes an examination from the original data files. For each of the worst predictions it adds the file, the
+// line and the row's field values, which the encoded shards do not contain.
 func (in *Intake) Locate(ctx context.Context, e Examined) ([]byte, error) {
 	return locateTask(in.reader).Call(ctx, in.long, e)
 }
@@ -53,7 +55,8 @@ func locateTask(reader job.Reader) child.Task[Examined, []byte] {
 	}}
 }
 
-// stream returns the examined records from the data files, with the columns that the model reads.
+// stream opens the examined split in the original data files. For a table, the records keep the raw values of the
+// columns that the model reads.
 func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	reader.Decoding = dataset.Decoding{Cache: e.Cache, Threads: e.Threads}
 	if reader.Scope, err = e.Files.scope(e.Cache); err != nil {
@@ -79,7 +82,7 @@ func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	return records, err
 }
 
-// locate completes the cases, and reads no further than the last.
+// locate fills in the source location and field values of each case. It stops reading after the last case.
 func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) error {
 	wanted := map[int64]*model.Case{}
 	for i := range cases {
@@ -87,7 +90,7 @@ func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) er
 	}
 	number := int64(-1)
 	err := records.Each(ctx, func(r *dataset.Record) error {
-		if r.Err != nil { // a broken image, which the shards leave out
+		if r.Err != nil { // Do not count a broken image, because the shards omit it too.
 			return nil
 		}
 		if number++; wanted[number] != nil {

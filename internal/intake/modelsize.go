@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// modelSize returns the bytes in which the coordinators will store the model of a job, and the part of them that is
-// its base. The size is exact for a float32 model without a base or results on held-out records.
+// modelSize estimates the disk space, in bytes, that the coordinators need for a job's trained model. It also returns
+// the model's base, the pretrained files whose frozen weights the model shares. The base is included in the size. The
+// estimate is exact for a float32 model that has no base and no held-out results.
 func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 	provenance, err := model.ProvenanceOf(j)
 	if err != nil {
@@ -35,10 +36,13 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 	if size -= saved; 2*frozen >= size {
 		base = baseOf(j)
 	}
-	if base.Bytes > 0 { // its files may have more tensors than the job uses, or fewer
+	// The base's files may hold more tensors than the job uses, or fewer. Count any excess.
+	if base.Bytes > 0 {
 		size += max(base.Bytes-frozen, 0)
 	}
-	if frozen > 0 || j.Validation != nil || j.Test != nil { // the manifest of a delta and held-out results grow as the header does
+	// Allow for the manifest of a model that is stored as a delta, and for held-out results. Both grow with the size of
+	// the header.
+	if frozen > 0 || j.Validation != nil || j.Test != nil {
 		header *= 3
 	}
 	return header + size, base, nil

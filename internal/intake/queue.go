@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
-// What a preparation reports while it waits.
+// These are the progress messages of a job that is waiting in the Queue.
 const (
 	awaitsSlot = "waiting for other jobs to be prepared"
 	awaitsData = "waiting for another job that prepares the same data"
@@ -22,22 +22,24 @@ const maxPreemptions = 2
 
 var errPreempted = errors.New("a more urgent job needs the slot")
 
-// Claim describes a preparation to a Queue.
+// Claim describes a job that asks the Queue for a slot in which to prepare its data.
 type Claim struct {
 	Owner    string
 	Priority int
-	// Data identifies the files that it reads.
+	// Data identifies the files that the job reads. Jobs with the same files have the same value.
 	Data string
 }
 
-// Queue decides which preparations run. It is safe for concurrent use.
+// Queue schedules the data preparation of submitted jobs on a limited number of slots. It is safe for concurrent use.
 //
-//   - One at a time reads the same data, unless another has a higher priority. The others then find its results in the cache.
-//   - A free slot goes to the highest priority, then to the owner who has the fewest, then to the oldest.
-//   - Without a free slot, a preparation preempts the newest one of a lower priority, or of an owner who has two slots more.
-//     None is preempted more than maxPreemptions times.
+//   - A job waits while another job of at least its priority prepares the same data. It then finds the results
+//     in the cache.
+//   - A free slot goes to the job with the highest priority. Ties go to the owner with the fewest slots, and then
+//     to the oldest job.
+//   - If no slot is free, a job preempts the newest running job that has a lower priority, or whose owner has at
+//     least two slots more. No job is preempted more than maxPreemptions times.
 type Queue struct {
-	// Slots is the number of preparations at once; 0 means child.DefaultParallel.
+	// Slots is the number of jobs that are prepared at once. 0 means child.DefaultParallel.
 	Slots int
 
 	mu    sync.Mutex // guards turns and their fields
@@ -46,14 +48,14 @@ type Queue struct {
 
 type turn struct {
 	Claim
-	start     chan struct{} // has a token once it may run
+	start     chan struct{} // receives a value when the job may run
 	stop      context.CancelCauseFunc
 	running   bool
 	preempted bool
 	restarts  int
 }
 
-// Run calls prepare in its turn, and again if it was preempted.
+// Run waits for a slot and calls prepare. If the call is preempted, Run waits again and repeats it.
 func (q *Queue) Run(ctx context.Context, c Claim, prepare func(context.Context) error) error {
 	t := &turn{Claim: c, start: make(chan struct{}, 1)}
 	defer q.change(func() { q.turns = slices.DeleteFunc(q.turns, func(other *turn) bool { return other == t }) })
@@ -104,7 +106,7 @@ func (q *Queue) sharesDataLocked(t *turn) bool {
 	return slices.ContainsFunc(q.turns, func(other *turn) bool { return other.running && other.Data == t.Data && other.Priority >= t.Priority })
 }
 
-// change calls f with the lock, and then starts or preempts what the rules demand.
+// change calls f with the lock held, and then starts or preempts jobs according to the queue's scheduling rules.
 func (q *Queue) change(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -112,7 +114,7 @@ func (q *Queue) change(f func()) {
 
 	for {
 		var running, ready []*turn
-		slots := map[string]int{} // by owner
+		slots := map[string]int{} // the number of slots in use, by owner
 		for _, t := range q.turns {
 			if t.running {
 				running = append(running, t)
@@ -142,7 +144,8 @@ func (q *Queue) change(f func()) {
 	}
 }
 
-// preempt stops the last of the running turns in an order, if next outranks it. slots counts them by owner.
+// preempt stops the lowest-ranked running job if the next waiting job outranks it. The slots map holds each owner's
+// number of running jobs.
 func preempt(next *turn, running []*turn, slots map[string]int, order func(a, b *turn) int) {
 	running = slices.DeleteFunc(running, func(t *turn) bool { return t.restarts == maxPreemptions })
 	if len(running) == 0 {

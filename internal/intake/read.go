@@ -19,23 +19,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Head is what a coordinator must know of a job to fetch its files.
+// Head holds the few fields of a job that a coordinator needs in order to fetch the job's files.
 type Head struct {
 	Name       string
 	Priority   int
 	MinWorkers int
-	// Labels is workers.labels.
+	// Labels is the job field workers.labels.
 	Labels string
-	// Dataset is data.name.
+	// Dataset is the job field data.name, which refers to a named dataset.
 	Dataset string
-	// Data has the files, folders and patterns of its splits.
+	// Data lists the files, folders and patterns of the job's splits.
 	Data []string
-	// Weights are the files and pretrained models that the job starts from, by field.
+	// Weights lists the weight files and pretrained models that the job starts from, keyed by job field.
 	Weights map[string]string
-	// Text and Overrides replace those of a request with an Upload message.
+	// Text and Overrides are set if the request has an Upload message. They replace the request's job file and
+	// overrides.
 	Text      []byte
 	Overrides []string
-	// AllMachines means that scale.machines is all. With Request.Cluster, ScaleOverride replaces that, and ScaleNote tells the user.
+	// AllMachines is true if the job sets scale.machines to "all". If Request.Cluster is set too, ScaleOverride is the
+	// override that replaces "all" with the actual cluster, and ScaleNote explains that to the user.
 	AllMachines              bool
 	ScaleOverride, ScaleNote string
 }
@@ -44,11 +46,12 @@ type Head struct {
 type Dataset struct {
 	Ref   string
 	Files []string
-	// Unknown says that there is no such dataset, and what there is instead.
+	// Unknown is set if the dataset does not exist. It holds the error message, which mentions the datasets that do
+	// exist.
 	Unknown string
 }
 
-// Read decodes the job file. With r.Dataset, it also checks that the job's files are at hand.
+// Read decodes the job file. If r.Dataset is set, it also checks that all of the job's files are available.
 func (in *Intake) Read(ctx context.Context, r Request) (Head, error) {
 	return readStep().call(ctx, in, in.quick, r)
 }
@@ -64,7 +67,9 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	if h.AllMachines && r.Cluster != nil {
 		h.ScaleOverride, h.ScaleNote = resolve.ExpandMachines(spec, *r.Cluster)
 	}
-	if r.Job.Upload != nil && r.Job.Upload.List == nil { // the coordinator expands a list before it needs the text
+	// Skip an upload that refers to a stored file list. The coordinator expands the list before it needs the rewritten
+	// job.
+	if r.Job.Upload != nil && r.Job.Upload.List == nil {
 		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
 			return Head{}, err
 		}
@@ -79,7 +84,8 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	return h, err
 }
 
-// serves returns an error unless the dataset has the data of a job, and its weights were sent with it.
+// serves returns an error unless the dataset contains all data files of the job, and any starting weights were uploaded
+// with the job.
 func (d *Dataset) serves(spec *job.Spec, weights map[string]string, sent bool) error {
 	if d.Unknown != "" {
 		return spec.Explain(nn.Error{Path: "data.name", Msg: d.Unknown})
@@ -110,9 +116,9 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 	return spec.Explain(errors.Join(wrong...))
 }
 
-// withFolders returns the first names, and the folders at the top.
+// withFolders returns the first thousand or so file names, together with their top-level folders.
 func withFolders(names []string) (all []string) {
-	const maxNames = 1000 // to compare with a misspelt one
+	const maxNames = 1000 // Limits the candidates for a "did you mean" suggestion.
 	for _, name := range names {
 		if folder, _, ok := strings.Cut(name, "/"); ok && !slices.Contains(all, folder) {
 			all = append(all, folder)

@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ShardBytes estimates the size of the shards that a job makes of some files of its whole upload, without reading them.
-// It returns 0 for a job with mistakes, which Check reports.
+// ShardBytes estimates the size of the shards that a job will produce from a subset of its uploaded files, without
+// reading them. It returns 0 for an invalid job, whose errors Check reports.
 func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, whole *blobstore.List) int64 {
 	if len(j.JobYaml) == 0 {
 		return 0
@@ -29,18 +29,20 @@ func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, who
 	r.DataFiles, r.DataBytes = countData(ctx, some, head.Data)
 
 	var table int64
-	if _, all := countData(ctx, whole, head.Data); all > 0 { // the client has counted all parts
+	// The client's counts cover the whole upload, so scale them down to the subset.
+	if _, all := countData(ctx, whole, head.Data); all > 0 {
 		fraction := float64(r.DataBytes) / float64(all)
-		const maxBytes = 1 << 60 // it is the sender's claim
+		const maxBytes = 1 << 60 // Clamp the value, which comes from the client and is not trusted.
 		table = int64(min(max(float64(j.TableBytes)*fraction, 0), maxBytes))
 		r.PackedImages = int64(float64(j.PackedImages) * fraction)
-		r.WholeArchives = j.Upload != nil // such a client does not read the job
+		r.WholeArchives = j.Upload != nil // A client that sends an Upload message does not parse the job.
 	}
 	bytes, _ := shardBytesStep().call(ctx, in, in.quick, r)
 	return bytes + table
 }
 
-// countData counts the files of a list that belong to the splits with some paths, unlike weights and tokenizers.
+// countData returns the number and total size of the listed files that match the given data paths. This excludes
+// weights and tokenizers.
 func countData(ctx context.Context, list *blobstore.List, paths []string) (files, bytes int64) {
 	for _, f := range list.Files {
 		if ctx.Err() == nil && slices.ContainsFunc(paths, func(name string) bool { return inventory.Matches(name, f.Path) }) {

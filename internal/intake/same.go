@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// SameSettings reports whether r.Job and r.Resolved, which are both resolved, differ at most in their spelling and
-// in the number of their workers.
+// SameSettings reports whether the two fully configured jobs r.Job and r.Resolved are equivalent. They may differ in
+// their spelling and in their number of workers.
 func (in *Intake) SameSettings(ctx context.Context, r Request) (bool, error) {
 	return sameSettingsStep().call(ctx, in, in.quick, r)
 }

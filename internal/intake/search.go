@@ -11,15 +11,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Search is a search that fits its job.
+// Search is a hyperparameter search that has been validated against its job.
 type Search struct {
 	Plan      *tune.Search
 	Objective tune.Objective
 	Warnings  []string
-	// Epochs and EarlyStop are as in tune.Study.
+	// Epochs and EarlyStop have the same meaning as in tune.Study.
 	Epochs    int
 	EarlyStop bool
-	// JobYAML is the job file for the trials. It gives them the defaults that the baseline has got.
+	// JobYAML is the job file for the trials. It pins the version of the defaults that the baseline trial got.
 	JobYAML []byte
 }
 
@@ -56,12 +56,13 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	return s, err
 }
 
-// Unsearched returns a warning if r.Job, which is about to be trained once, has a search section.
+// Unsearched returns a warning if a job that is submitted for a single training run has a search section, which will be
+// ignored.
 func (in *Intake) Unsearched(ctx context.Context, r Request) []string {
 	if !bytes.Contains(r.Job.JobYaml, []byte("search")) {
 		return nil
 	}
-	notes, _ := unsearchedStep().call(ctx, in, in.quick, r) // the job itself has been checked
+	notes, _ := unsearchedStep().call(ctx, in, in.quick, r) // Ignore errors: the job has already been validated.
 	return notes
 }
 
@@ -74,7 +75,7 @@ func unsearchedStep() step[[]string] {
 	}}
 }
 
-// IsBaseline reports whether r.Settings leave the job as it is.
+// IsBaseline reports whether a trial's overrides, r.Settings, leave the job unchanged.
 func (in *Intake) IsBaseline(ctx context.Context, r Request) (bool, error) {
 	return baselineStep().call(ctx, in, in.quick, r)
 }

@@ -17,7 +17,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// withUpload returns a job whose files an Upload message lists as package client would have sent it.
+// withUpload rewrites a job that lists its files in an Upload message into the form that package client would have
+// sent. It marks categorical columns, and pins each pretrained model to the uploaded commit.
 func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []byte, overrides []string, err error) {
 	if paths := pathsOf(spec); len(r.Upload.Files) == 0 && len(paths) > 0 {
 		return nil, nil, &MissingData{"the upload has no files, but the job needs " + suggest.Shortened(pathscope.RedactAll(paths)), paths}
@@ -51,7 +52,8 @@ func pathsOf(spec *job.Spec) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// modelsOf returns the pretrained models of a job by their fields, with the encoders of an automatic one.
+// modelsOf returns the pretrained models that a job uses, keyed by job field. It includes the encoders under
+// model.auto.
 func modelsOf(spec *job.Spec) map[string]string {
 	models := maps.Collect(spec.Models())
 	if a := spec.Auto; a != nil {
@@ -65,7 +67,8 @@ func modelsOf(spec *job.Spec) map[string]string {
 // hubFile matches the path of a file of a model from the Hugging Face Hub.
 var hubFile = regexp.MustCompile(`^(hf://[^@]+@(?:[0-9a-f]{40}|[0-9a-f]{64}))/(.+)$`)
 
-// splitHubFile returns the model and the file that a path of an Upload names, if it is of that form.
+// splitHubFile splits an upload path of the form hf://owner/name@COMMIT/file into the model reference and the file
+// name.
 func splitHubFile(path string) (ref hub.Ref, file string, ok bool) {
 	m := hubFile.FindStringSubmatch(path)
 	if m == nil {
@@ -75,7 +78,8 @@ func splitHubFile(path string) (ref hub.Ref, file string, ok bool) {
 	return ref, m[2], err == nil
 }
 
-// Abridged returns as much of an upload as Read needs: one file, those of models, and those with categories.
+// Abridged returns a copy of an upload with only the files that Read needs: the first file, the files of pretrained
+// models, and the files that list categorical columns.
 func Abridged(u *pb.Upload) *pb.Upload {
 	short := &pb.Upload{Root: u.Root}
 	for i, f := range u.Files {
@@ -100,7 +104,7 @@ func Entries(u *pb.Upload) []blobstore.Entry {
 
 // pinCommits returns the job with each model from the Hub pinned to the commit that was uploaded.
 func pinCommits(spec *job.Spec, u *pb.Upload) (*job.Spec, error) {
-	commits := map[string][]string{} // by repository
+	commits := map[string][]string{} // the uploaded commits of each repository
 	for _, f := range u.Files {
 		if ref, _, ok := splitHubFile(f.Path); ok && !slices.Contains(commits[ref.Repo], ref.Revision) {
 			commits[ref.Repo] = append(commits[ref.Repo], ref.Revision)
