@@ -1,8 +1,8 @@
-// Package balance divides the lanes of one step among the ranks, so that all finish at about the
-// same time. It is pure: every rank computes the same division from the same numbers.
+// Package balance divides the lanes (the slices of the batch) of one step among the workers, so that all workers finish
+// at about the same time. The division is a pure function of its inputs, so every worker computes the same result.
 //
-// The rule is longest processing time first: in descending order of cost, each lane goes to the
-// rank that would finish it earliest. A division takes O(lanes × ranks).
+// The algorithm is longest processing time first: in descending order of cost, each lane goes to the worker that would
+// finish it earliest. A division takes O(lanes × workers) time.
 package balance
 
 import (
@@ -10,23 +10,25 @@ import (
 	"slices"
 )
 
-// Rank describes a member of a ring.
+// Rank describes one of the workers that train a job.
 type Rank struct {
-	// Lanes are its lanes in the generation, ascending. Each lane belongs to one rank.
+	// Lanes lists the batch slices that the scheduler assigned to this worker, in ascending order. Each lane belongs to
+	// exactly one worker.
 	Lanes []int
-	// Room is the largest number of lanes that it can take, at least len(Lanes).
+	// Room is the maximum number of lanes that the worker can take. It is at least len(Lanes).
 	Room int
-	// Speed is the cost that it computes per second, above 0.
+	// Speed is the worker's throughput in cost units per second. It must be positive.
 	Speed float64
 }
 
-// Divider divides steps among fixed ranks. Only one goroutine at a time may use it.
+// Divider balances the lanes (batch slices) of each step over a fixed set of workers. It is not safe for concurrent
+// use.
 type Divider struct {
 	ranks        []Rank
-	fixed, moved [][]int   // lanes by rank
-	loads        []float64 // by rank
-	order        []int     // all lanes
-	owners       int       // ranks with lanes
+	fixed, moved [][]int   // the lanes of each rank, as the scheduler assigned them and after balancing
+	loads        []float64 // the total cost of each rank's lanes
+	order        []int     // all lanes, sorted by descending cost
+	owners       int       // the number of ranks to which the scheduler assigned lanes
 }
 
 // New returns a Divider for the ranks, which must not change afterwards.
@@ -39,9 +41,9 @@ func New(ranks []Rank) *Divider {
 	return d
 }
 
-// Divide returns the ascending lanes of each rank, given the cost of each lane. As many ranks get
-// a lane as own one. The ranks keep their own lanes unless moving them shortens
-// the step. The result is valid until the next call.
+// Divide returns the lanes (batch slices) of each rank in ascending order, given the cost of each lane. At least as
+// many ranks get a lane as in the scheduler's assignment. That assignment is returned unchanged unless moving lanes
+// shortens the step. The result is valid until the next call.
 func (d *Divider) Divide(costs []float64) [][]int {
 	slices.SortFunc(d.order, func(a, b int) int { return cmp.Or(cmp.Compare(costs[b], costs[a]), a-b) })
 	clear(d.loads)
@@ -65,8 +67,8 @@ func (d *Divider) Divide(costs []float64) [][]int {
 	return d.moved
 }
 
-// earliest returns the rank with room that would finish another lane first. onlyIdle limits the
-// choice to ranks without a lane.
+// earliest returns the rank that would finish an additional lane of the given cost first, among the ranks with spare
+// capacity. If onlyIdle is true, it considers only ranks that have no lane yet.
 func (d *Divider) earliest(cost float64, onlyIdle bool) int {
 	best, bestEnd := -1, 0.0
 	for r, rank := range d.ranks {
