@@ -1,5 +1,5 @@
-// Package bitrate reads and writes the rate of a network link, in bits per second, as job files and flags
-// spell it: a number with a unit, such as 100Mbit or 2.5Gbit.
+// Package bitrate parses and formats the bandwidth of a network link as job files and flags write it: a number with a
+// unit, such as 100Mbit or 2.5Gbit.
 package bitrate
 
 import (
@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Rate is a number of bits per second. It is a value of flags, such as 1Gbit.
+// Rate is a bandwidth in bits per second. It can be used as a command-line flag, with values such as 1Gbit.
 type Rate int64
 
 // String returns the rate with the largest unit that divides it.
@@ -21,7 +21,7 @@ func (r Rate) String() string {
 	return "0"
 }
 
-// Type returns the name that help shows for the value.
+// Type returns the name of the flag's value type for the help text.
 func (r *Rate) Type() string { return "rate" }
 
 // Set parses rates such as 1Gbit, 100Mbit or 2.5Gbit.
