@@ -6,18 +6,21 @@ import (
 	"time"
 )
 
-// DistantRoundTrip is the round trip from which TCP's slow start after a pause matters.
+// DistantRoundTrip is the round-trip time at which TCP's slow start after an idle period begins to matter.
 const DistantRoundTrip = 5 * time.Millisecond
 
 const (
-	// TCP's window halves in every minTimeout of a pause, plus a round trip, down to initialWindow bytes.
+	// On an idle connection, TCP halves its congestion window once per retransmission timeout, down to initialWindow
+	// bytes. The timeout is minTimeout seconds plus one round trip.
 	minTimeout, initialWindow = 0.2, 14_600
-	// From meshLatency on, up to maxMeshWorkers that sum packed vectors connect each with each, as in package allreduce.
+	// Package allreduce connects the workers in a full mesh if the gradients are bit-packed, the latency is at least
+	// meshLatency, and there are at most maxMeshWorkers workers.
 	meshLatency, maxMeshWorkers = 8 * time.Millisecond, 16
 )
 
-// SlowStart returns the seconds that a connection with Linux's default TCP loses if it should have some bytes in flight after
-// a pause of some seconds: a round trip for each doubling of its window.
+// SlowStart returns the seconds that a TCP connection with Linux's default settings loses to slow start. The connection
+// has been idle for the given pause in seconds, and then needs the given number of bytes in flight. Each doubling of
+// the window costs one round trip.
 func SlowStart(roundTrip time.Duration, pause, bytes float64) float64 {
 	if roundTrip < DistantRoundTrip {
 		return 0
@@ -26,29 +29,31 @@ func SlowStart(roundTrip time.Duration, pause, bytes float64) float64 {
 	return float64(min(float64(doublings-1), math.Floor(pause/(minTimeout+roundTrip.Seconds()))) * roundTrip.Seconds())
 }
 
-// slowStart returns the seconds that the all-reduce of the gradient loses after a pause. Workers avoid that where
-// their system allows it, which a plan cannot know.
+// slowStart returns the seconds that the gradient all-reduce of n workers loses to TCP slow start after a pause.
+// Workers avoid slow start where their operating system allows it, but the estimate cannot count on that.
 func (j Job) slowStart(n int, link Link, pause float64) (seconds float64) {
 	trip := 2 * link.Latency
 	full := link.BitsPerSecond / 8 * trip.Seconds()
 	switch {
-	case j.mesh(n, link): // the connections share the link, and start at once
+	case j.mesh(n, link): // All connections share the link, and start at the same time.
 		return SlowStart(trip, pause, min(j.Bytes, full)/float64(n))
 	case n < minDoublingWorkers || j.Packed == 0 && j.Bytes > maxHalvingBytes:
 		return SlowStart(trip, pause, min(j.Bytes, full))
 	}
-	for round := range bits.Len(uint(n - 1)) { // each round of halving has a connection of its own
+	for round := range bits.Len(uint(n - 1)) { // Each round of recursive halving uses its own connection.
 		seconds += SlowStart(trip, pause, min(math.Ldexp(j.Bytes, -1-round), full))
 	}
 	return seconds
 }
 
-// mesh reports whether n workers connect each with each. A reduce-scatter, an all-gather and a short sum then take one round.
+// mesh reports whether n workers would be connected in a full mesh. A reduce-scatter, an all-gather and a small
+// all-reduce then each take a single round.
 func (j Job) mesh(n int, link Link) bool {
 	return j.Packed > 0 && link.Latency >= meshLatency && n >= minDoublingWorkers && n <= maxMeshWorkers
 }
 
-// transfer is Link.allReduce for vectors that take the mesh, if there is one.
+// transfer returns the seconds that n workers need to all-reduce the given number of bytes. Unlike Link.allReduce, it
+// accounts for the lower latency of a full mesh, if the job uses one.
 func (j Job) transfer(n int, link Link, bytes float64) float64 {
 	if !j.mesh(n, link) {
 		return link.allReduce(n, bytes)

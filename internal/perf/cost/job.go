@@ -1,114 +1,123 @@
-// Package cost estimates how long a job takes on a set of workers, and how much memory they need.
-// The scheduler, "lockstep validate" and "lockstep train" all use this model.
+// Package cost estimates how long a job takes on a set of workers, and how much memory they need. The scheduler,
+// "lockstep validate" and "lockstep train" all use this model.
 //
 // # Terms
 //
 //	operation  the unit of work: the time of one floating-point operation in a large matrix product.
-//	           Work that is bound by memory counts as the operations that take as long.
+//	           Memory-bound work is counted as the number of operations that take the same time.
 //	speed      operations per second of one thread: see package speed
+//	lane       one of a job's fixed slices of every batch
 //
 // # Method
 //
-// The lanes are divided among the workers so that the last one finishes as early as possible. If they
-// differ in length, a step takes at least as long as its longest lane. The all-reduce overlaps with the
-// backward pass, and then every worker updates all parameters:
+// The lanes are divided among the workers so that the last worker finishes as early as possible. If the lanes differ in
+// length, a step takes at least as long as its longest lane. The all-reduce overlaps with the backward pass, and then
+// every worker updates all parameters:
 //
 //	worker   |- forward -|- backward -|   wait   |- update -|
 //	ring                   |---- all-reduce -----|
 //
-// With local steps, every lane has an update of its own in each step, and only the last step of a
-// round has an all-reduce.
+// With local steps (local SGD), every lane updates its own parameters in each step, and only the last step of a round
+// has an all-reduce.
 //
 // # Limits
 //
-// All links are alike and reach their rate at the same time. The cores of a machine do not slow each
-// other. Checkpoints and reading the data are left out.
+// The model assumes that all links are alike and can run at full bandwidth at the same time, and that the cores of a
+// machine do not slow each other down. It ignores checkpoints and reading the data.
 //
 // # Cost
 //
-// [Job.Step] takes about a microsecond for each worker. It reads no clock and does no I/O.
+// [Job.Step] takes about a microsecond per worker. It reads no clock and does no I/O.
 package cost
 
 import "time"
 
-// Job describes what a job costs. It is plain data that survives JSON. The zero value means that
-// the cost is unknown: its steps take no time and need no memory.
+// Job describes the computation, communication and memory that a job needs. It is plain data that can be stored as
+// JSON. The zero value means that the cost is unknown, and is treated as taking no time and no memory.
 type Job struct {
 	Lanes int `json:"lanes"`
 	Steps int `json:"steps"`
 	// LocalSteps is the number of steps per all-reduce; 0 means 1.
 	LocalSteps int `json:"local_steps,omitempty"`
 
-	// Forward and Backward are the operations of a step, in all lanes together. They are means over the
-	// job, so cached features count only in the first epoch. Records have their mean length.
+	// Forward and Backward are the numbers of operations in the forward and backward pass of one step, for the whole
+	// batch. They are averages over the job, so cached features count only in the first epoch. Records are assumed to
+	// have their mean length.
 	Forward  float64 `json:"forward"`
 	Backward float64 `json:"backward"`
-	// Cached is the part of Forward that is in frozen layers whose output workers cache.
+	// Cached is the part of Forward that is spent in frozen layers whose output the workers cache.
 	Cached float64 `json:"cached,omitempty"`
-	// Int8, Int8Mixed and Mixed are the fractions of Forward and Backward that are in tensor's GemmInt8, GemmInt8Mixed
-	// and GemmMixed. Those count as if they were float32. Evaluation computes the first two by GemmInt8, and the third in float32.
+	// Int8, Int8Mixed and Mixed are the fractions of the forward and backward work that run in the kernels GemmInt8,
+	// GemmInt8Mixed and GemmMixed of package tensor. Forward and Backward count this work as if it ran in float32.
+	// During evaluation, the first two run in GemmInt8 and the third in float32.
 	Int8      float64 `json:"int8,omitempty"`
 	Int8Mixed float64 `json:"int8_mixed,omitempty"`
 	Mixed     float64 `json:"mixed,omitempty"`
-	// LongestLane is the work of a step's longest lane over that of its mean lane, if records differ in length; 0 means 1.
+	// LongestLane is the ratio of the work in a step's longest lane (batch slice) to the work in an average lane. It
+	// exceeds 1 if records differ in length. 0 means 1.
 	LongestLane float64 `json:"longest_lane,omitempty"`
-	// Update is the operations that every worker repeats after an all-reduce.
+	// Update is the number of operations in the optimizer update, which every worker performs in full after an
+	// all-reduce.
 	Update float64 `json:"update"`
-	// Divided is the operations of an update that workers can divide among them, besides Update: the iterations of Muon.
-	// Indivisible is the largest piece of it. Workers that divide it then all-gather GatherBytes; if that takes longer
-	// than it saves, each computes all. With local steps the three are 0, and the iterations are part of Backward.
+	// Divided is the number of additional optimizer operations that the workers can split among themselves, namely the
+	// iterations of Muon. Indivisible is the largest piece of that work that cannot be split further. After splitting
+	// it, the workers must all-gather GatherBytes bytes. If that takes longer than it saves, every worker computes
+	// everything instead. With local steps, all three fields are 0 and the iterations are counted in Backward.
 	Divided     float64 `json:"divided,omitempty"`
 	Indivisible float64 `json:"indivisible,omitempty"`
 	GatherBytes float64 `json:"gather_bytes,omitempty"`
-	// Evaluation is the operations of all evaluations of the job.
+	// Evaluation is the total number of operations in all evaluations of the job.
 	Evaluation float64 `json:"evaluation,omitempty"`
-	// CachedEvaluation is the part of Evaluation that is in those frozen layers.
+	// CachedEvaluation is the part of Evaluation that is spent in frozen layers whose output the workers cache.
 	CachedEvaluation float64 `json:"cached_evaluation,omitempty"`
 	// Kernels is the number of times per step that a worker divides work among its threads.
 	Kernels int `json:"kernels"`
 
-	// Bytes is the size of the vector of one all-reduce.
+	// Bytes is the size of the gradient vector in one all-reduce.
 	Bytes float64 `json:"bytes"`
-	// Packed is the number of elements in it that are packed, which takes CPU time.
+	// Packed is the number of gradient elements that are bit-packed for the all-reduce, which costs CPU time.
 	Packed float64 `json:"packed,omitempty"`
-	// Exchanges is the number of short all-reduces that a step waits for besides, as for batch_norm; with local steps, a round.
+	// Exchanges is the number of small additional all-reduces per step, as for the statistics of batch_norm. With local
+	// steps, it is the number per round of steps.
 	Exchanges int `json:"exchanges,omitempty"`
-	// ExchangeBytes is the size of their vectors together.
+	// ExchangeBytes is the total size of the vectors in the small additional all-reduces that Exchanges counts.
 	ExchangeBytes float64 `json:"exchange_bytes,omitempty"`
-	// FirstBytes is the size of the records that the workers together fetch before the first step.
+	// FirstBytes is the total size of the records that the workers must fetch before the first step.
 	FirstBytes float64 `json:"first_bytes,omitempty"`
-	// StateBytes is the size of the trainable state: what a joining worker copies, and a checkpoint holds.
+	// StateBytes is the size of the trainable state, which a joining worker copies and a checkpoint holds.
 	StateBytes float64 `json:"state_bytes"`
 
 	Memory Memory `json:"memory"`
-	// Plan is the cluster that the job's settings were chosen for; zero if it has no field scale.
+	// Plan describes the cluster for which the job's settings were chosen. It is zero if the job has no scale field.
 	Plan Plan `json:"plan,omitzero"`
 }
 
-// Plan is a number of machines, and the links between them as in Link.
+// Plan describes a planned cluster by its number of machines, and the bandwidth and one-way latency of the links
+// between them.
 type Plan struct {
 	Machines      int           `json:"machines"`
 	BitsPerSecond float64       `json:"bits_per_second"`
 	Latency       time.Duration `json:"latency"`
 }
 
-// Memory is the least memory with which a worker can train a job, besides the data.
+// Memory describes the minimum memory that a worker needs to train a job, not counting the data.
 type Memory struct {
-	// ByLanes is for workers with one thread, by ascending number of lanes. It covers every number that
-	// the busiest worker has if the lanes are divided evenly.
+	// ByLanes lists the memory that a single-threaded worker needs, in ascending order of its number of lanes (batch
+	// slices). There is an entry for every lane count that the busiest worker can have when the lanes are divided
+	// evenly.
 	ByLanes []LaneMemory `json:"by_lanes,omitempty"`
-	// PerThread is the bytes that each further thread needs.
+	// PerThread is the number of bytes that each additional thread needs.
 	PerThread float64 `json:"per_thread,omitempty"`
 }
 
-// LaneMemory is the bytes that suffice for up to a number of lanes.
+// LaneMemory is the memory, in bytes, that is enough for computing up to the given number of lanes (batch slices).
 type LaneMemory struct {
 	Lanes int     `json:"lanes"`
 	Bytes float64 `json:"bytes"`
 }
 
-// NewMemory tabulates the bytes that a worker with one thread needs for a number of lanes, for a job with
-// the given lanes. It calls need at most 2√lanes times.
+// NewMemory builds the memory table for a job with the given number of lanes (batch slices). The callback returns the
+// bytes that a single-threaded worker needs for a number of lanes, and is called at most 2√lanes times.
 func NewMemory(lanes int, need func(lanes int) float64, perThread float64) Memory {
 	m, last := Memory{PerThread: perThread}, 0
 	for workers := lanes; workers >= 1; workers-- {
@@ -119,8 +128,8 @@ func NewMemory(lanes int, need func(lanes int) float64, perThread float64) Memor
 	return m
 }
 
-// Need returns the bytes that a worker needs for a number of lanes. It is exact for the numbers in
-// ByLanes, and rounds others up to the next of those.
+// Need returns the bytes of memory that a worker needs for the given numbers of lanes (batch slices) and threads. A
+// lane count that is not in ByLanes is rounded up to the next entry.
 func (m Memory) Need(lanes, threads int) float64 {
 	var bytes float64
 	for _, entry := range m.ByLanes {
@@ -131,8 +140,8 @@ func (m Memory) Need(lanes, threads int) float64 {
 	return bytes + float64(float64(max(threads, 1)-1)*m.PerThread)
 }
 
-// MaxLanes returns the largest number of lanes for which Need is at most a number of bytes. It is 0 if
-// not even one lane fits, or if the need is unknown.
+// MaxLanes returns the largest number of lanes (batch slices) that fit into the given bytes of memory. It returns 0 if
+// not even one lane fits, or if the memory requirement is unknown.
 func (m Memory) MaxLanes(bytes float64, threads int) (lanes int) {
 	for _, entry := range m.ByLanes {
 		if m.Need(entry.Lanes, threads) > bytes {

@@ -7,32 +7,38 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// LongestLane returns Job.LongestLane for a number of lanes with perLane records each. The longest of all
-// records is a factor longer than their mean. Lengths are taken to be log-normal, as those of texts roughly are.
+// LongestLane estimates how much longer the longest lane (batch slice) of a step is than an average lane, for
+// Job.LongestLane. The factor is the ratio of the longest record in the dataset to the mean record, and each lane has
+// perLane records. Record lengths are assumed to be log-normal, which is roughly true for texts.
 func LongestLane(factor float64, records int64, lanes int, perLane float64) float64 {
 	if !(factor > 1) || records < 2 || lanes < 2 {
 		return 1
 	}
-	// The longest of n is exp(σ z - σ²/2) times the mean, where z is the expected maximum of n normal numbers.
+	// Solve for σ. The longest of n log-normal lengths is exp(σ z - σ²/2) times their mean, where z is the expected
+	// maximum of n standard normal numbers.
 	z := expectedMaximum(float64(records))
 	sigma := z - math.Sqrt(max(float64(z*z)-float64(2*detmath.Log(factor)), 0))
-	variance := detmath.Log(1 + (detmath.Exp(sigma*sigma)-1)/max(perLane, 1)) // σ² of the sum over a lane
+	variance := detmath.Log(1 + (detmath.Exp(sigma*sigma)-1)/max(perLane, 1)) // σ² of the total length of a lane's records
 	longest := detmath.Exp(float64(math.Sqrt(variance)*expectedMaximum(float64(lanes))) - float64(variance/2))
 	return min(max(longest, 1), factor)
 }
 
-// expectedMaximum returns about the mean of the largest of n standard normal numbers (Blom, 1958). Plans
-// depend on it, so the quantile is that of Abramowitz and Stegun (26.2.22), which is bit-identical everywhere.
+// expectedMaximum approximates the expected maximum of n standard normal numbers (Blom, 1958). Job settings depend on
+// the result, so the normal quantile uses formula 26.2.22 of Abramowitz and Stegun, which is bit-identical on every
+// machine.
 func expectedMaximum(n float64) float64 {
 	t := math.Sqrt(-2 * detmath.Log(0.625/(n+0.25)))
 	return t - (2.30753+float64(0.27061*t))/(1+float64(t*(0.99229+float64(0.04481*t))))
 }
 
-// balanced returns the time of a step whose lanes differ in length and are divided by package balance.
-// even is its time with equal lanes, and perLane that of a mean lane on each worker.
+// balanced returns the compute time of a step whose lanes (batch slices) differ in length and are distributed by
+// package balance. The first argument is the time that the step would take with equal lanes. The second holds each
+// worker's time for an average lane.
 func (j Job) balanced(even float64, perLane []float64) float64 {
 	longest, lane, own := max(j.LongestLane, 1), slices.Min(perLane), float64(j.Lanes)/float64(len(perLane))
-	if j.Exchanges == 0 { // short lanes fill the gaps, unless workers can only swap lanes
+	// Short lanes can fill the idle time of other workers. That does not work in a job with extra all-reduces, whose
+	// workers can only swap lanes.
+	if j.Exchanges == 0 {
 		var rate float64
 		for _, seconds := range perLane {
 			rate += 1 / seconds

@@ -6,33 +6,37 @@ import (
 	"time"
 )
 
-// Worker is a worker process.
+// Worker describes the compute speed of a worker process.
 type Worker struct {
 	// Speed is the operations per second of each thread; 0 means TypicalSpeed.
 	Speed float64
-	// Threads is the number of its threads; 0 means 1.
+	// Threads is the number of compute threads; 0 means 1.
 	Threads int
-	// The speeds of the products of Job.Int8, Job.Int8Mixed and Job.Mixed, over that of float32 ones; 0 means 1.
+	// These are the speedups over float32 of the three kinds of quantized matrix products, which Job.Int8,
+	// Job.Int8Mixed and Job.Mixed count. 0 means 1.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
-// TypicalSpeed stands for a speed that is unknown: about that of a core with AVX2.
+// TypicalSpeed is assumed for a worker whose speed is unknown. It is roughly the operations per second of a core with
+// AVX2.
 const TypicalSpeed = 60e9
 
 // Link describes the links between workers. The zero value stands for workers on one machine.
 type Link struct {
 	BitsPerSecond float64       // in each direction
 	Latency       time.Duration // one way
-	// IgnoreStripes prices packed gradients as the plans of versions up to 0.8 do: on one core, which is never the limit.
+	// IgnoreStripes reproduces the estimates of job versions up to 0.8. They assume that a single core packs the
+	// gradients, and that it is never the bottleneck.
 	IgnoreStripes bool
-	// AsRelease09 prices the ring as the plans of versions up to 0.9 do: without stripes up to 1 Gbit/s, and without stages of an all-gather.
+	// AsRelease09 reproduces the estimates of job versions up to 0.9. They assume that gradients are not packed in
+	// parallel on links of up to 1 Gbit/s, and that an all-gather is not pipelined.
 	AsRelease09 bool
 }
 
 // Step is the mean time of a step, in seconds.
 type Step struct {
 	Compute float64 // the forward and backward passes of the worker that finishes last
-	Wait    float64 // for the ring, while nothing is computed
+	Wait    float64 // waiting for the all-reduce, without any computation to overlap it
 	Update  float64
 }
 
@@ -40,26 +44,31 @@ type Step struct {
 func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
-	// serialFraction of a worker's work is not divided among its threads, and it takes forkSeconds to start
-	// and join them: compare bench/results/cores.md. Quantized lanes are smaller operations. Plans depend on these.
+	// serialFraction is the fraction of a worker's computation that does not run in parallel. It is higher with
+	// quantized gradients, whose operations are smaller. See bench/results/cores.md for measurements. Changing these
+	// constants changes the settings that the planner chooses for jobs.
 	serialFraction, quantizedSerialFraction = 0.02, 0.035
-	// jitter is the fraction by which the slowest of equal machines is late, for each doubling of their number.
-	jitter      = 0.03
+	// jitter is the fraction by which the slowest of several equal machines lags behind, per doubling of their number.
+	jitter = 0.03
+	// forkSeconds is the time to start and join a worker's threads for one kernel.
 	forkSeconds = 5e-6
-	// maxRingRate is the bytes per second that a worker sends, receives and adds on the fastest link.
+	// maxRingRate is the highest all-reduce throughput of a worker in bytes per second, however fast its link is.
 	maxRingRate = 2e9
-	// messageSeconds is a worker's own delay for each message that it waits for.
+	// messageSeconds is the processing delay that a worker adds to each message that it waits for.
 	messageSeconds = 30e-6
-	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: `hidden` of `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit --latency 1ms` on two cores of an AMD EPYC.
+	// hiddenWithExchanges is the fraction of the all-reduce that overlaps with computation in a network with
+	// batch_norm. It is the value `hidden` that `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit
+	// --latency 1ms` reports on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
-	// A job waits for startMessages in a row outside its steady steps, and for startMessagesEach more with each further
-	// worker: compare the rows with slow links in bench/results/scaling.jsonl.
+	// Outside its regular steps, a job waits for startMessages consecutive messages, plus startMessagesEach for each
+	// additional worker. Compare the rows with slow links in bench/results/scaling.jsonl.
 	startMessages, startMessagesEach = 100, 16
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
 )
 
-// Step returns the time of a step on some workers. Workers beyond the number of lanes stay idle.
+// Step estimates the time of one training step on the given workers. If there are more workers than lanes (batch
+// slices), the extra workers stay idle.
 func (j Job) Step(workers []Worker, link Link) Step {
 	workers = workers[:min(len(workers), j.Lanes)]
 	n, work := len(workers), j.Forward+j.Backward
@@ -90,7 +99,8 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	return s
 }
 
-// divided returns the time of the operations that workers divide among them if that is faster, with their all-gather.
+// divided returns the time of the optimizer work that workers can split among themselves (Job.Divided), including the
+// all-gather of the results. If splitting is slower, it returns the time for computing everything on each worker.
 func (j Job) divided(workers []Worker, link Link) float64 {
 	var all, own float64
 	for _, w := range workers {
@@ -102,7 +112,8 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 		return atOnce
 	}
 
-	// In stages, the shorter of the two is hidden but for the first matrix or the last stage.
+	// If the all-gather is pipelined with the computation, the shorter of the two is hidden, except for the first
+	// matrix or the last stage.
 	stages := float64(GatherStages(j.GatherBytes))
 	gather = float64(stages * j.transfer(len(workers), link, j.GatherBytes/stages) / 2)
 	exposed := min(max(j.Indivisible*float64(len(workers))/j.Divided, 1/stages), 1)
@@ -119,8 +130,9 @@ func (j Job) Seconds(workers []Worker, link Link) float64 {
 	return float64(float64(j.Steps)*s.Seconds()) + evaluation*s.Compute/(j.Forward+j.Backward)
 }
 
-// Start returns the seconds that links add to a job on n workers, besides its steps and its weights: for the first
-// records, which come over the link of a coordinator, and for the messages that connect the ring, try its algorithms and end the job.
+// Start returns the fixed network overhead of a job on n workers, in seconds, excluding its steps and the transfer of
+// its weights. It covers fetching the first records over a coordinator's link, and the messages that connect the ring,
+// benchmark its all-reduce algorithms and end the job.
 func (j Job) Start(n int, link Link) float64 {
 	if link.BitsPerSecond == 0 {
 		return 0
@@ -128,7 +140,8 @@ func (j Job) Start(n int, link Link) float64 {
 	return 8*j.FirstBytes/(goodput*link.BitsPerSecond) + float64(float64(startMessages+startMessagesEach*(n-1))*link.Latency.Seconds())
 }
 
-// relativeTime returns the time of work with these fractions of quantized products, over its time in float32.
+// relativeTime returns the time of a computation relative to pure float32, given the fractions of it that run in each
+// kind of quantized matrix product.
 func (w Worker) relativeTime(int8, int8Mixed, mixed float64) float64 {
 	saved := func(speedup float64) float64 {
 		if !(speedup > 0) {
@@ -139,7 +152,8 @@ func (w Worker) relativeTime(int8, int8Mixed, mixed float64) float64 {
 	return 1 - float64(int8*saved(w.Int8Speedup)) - float64(int8Mixed*saved(w.Int8MixedSpeedup)) - float64(mixed*saved(w.MixedSpeedup))
 }
 
-// seconds returns the time of some operations, which come in a number of kernels. A fraction of them is serial.
+// seconds returns the worker's time for the given number of operations, following Amdahl's law with the given serial
+// fraction. Each kernel adds the overhead of starting and joining the threads.
 func (w Worker) seconds(operations, serial float64, kernels int) float64 {
 	speed, threads := w.Speed, float64(max(w.Threads, 1))
 	if !(speed > 0) || math.IsInf(speed, 0) {
@@ -150,14 +164,15 @@ func (w Worker) seconds(operations, serial float64, kernels int) float64 {
 	return min(alone, divided)
 }
 
-// makespan returns the shortest time in which workers compute a number of lanes, each at least one.
-// perLane holds the seconds that each needs for a lane.
+// makespan returns the shortest time in which the workers can compute the given number of lanes (batch slices), if each
+// gets at least one. The slice holds each worker's seconds per lane.
 func makespan(lanes int, perLane []float64) float64 {
 	var low float64
 	for _, t := range perLane {
 		low = max(low, t)
 	}
-	// within returns the lanes that are finished within a time, and when the last of them is.
+	// within returns how many lanes the workers can finish in the given time, and when the last of those lanes
+	// finishes.
 	within := func(seconds float64) (done, end float64) {
 		for _, t := range perLane {
 			own := math.Floor(seconds/t + 1e-9)
@@ -180,13 +195,17 @@ func makespan(lanes int, perLane []float64) float64 {
 	return high
 }
 
-// wait returns how long n workers with some threads wait for the all-reduces of a step that computes for some seconds.
+// wait returns the seconds that n workers wait for the all-reduces of one step, given their thread count and the step's
+// compute time.
 func (j Job) wait(n, threads int, link Link, compute float64) float64 {
 	backward := compute * j.Backward / (j.Forward + j.Backward)
-	pause := max(compute-backward, compute*float64(j.LocalSteps)) // of the links
+	pause := max(compute-backward, compute*float64(j.LocalSteps)) // how long the links are idle between two all-reduces
 	whole := j.allReduce(n, threads, link) + j.slowStart(n, link, pause)
-	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
-		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
+	// The all-reduce overlaps with the backward pass only across a network. On one machine, the same cores run both.
+	if j.LocalSteps == 0 && link.BitsPerSecond > 0 {
+		// The all-reduces of batch_norm wait for the gradient buckets ahead of them, and only postponed work can fill
+		// that time.
+		if j.Exchanges > 2 {
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}
 		whole = max(whole-float64(backward*(1-1/j.buckets())), j.transfer(n, link, j.Bytes/j.buckets()))
@@ -194,7 +213,7 @@ func (j Job) wait(n, threads int, link Link, compute float64) float64 {
 	return whole + j.exchanges(n, link)
 }
 
-// allReduce returns the seconds in which n workers sum a vector.
+// allReduce returns the seconds that n workers need to all-reduce a vector of the given size in bytes.
 func (l Link) allReduce(n int, bytes float64) float64 {
 	rounds, rate := 2*(n-1), float64(maxRingRate)
 	if bytes <= maxHalvingBytes {

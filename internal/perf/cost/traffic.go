@@ -5,9 +5,10 @@ import (
 	"math/bits"
 )
 
-// Bits returns how many bits an element of a gradient takes in the ring, on average, in a job with some lanes
-// whose gradients have a width of 32, 16, 8 or 4. In the reduce-scatter, which is half of the traffic, a quantized sum
-// takes one more bit for four times the lanes. The constants follow from the widths that package nn aims at.
+// Bits returns the average number of bits per gradient element in the all-reduce, given the gradient width (32, 16, 8
+// or 4 bits) and the job's number of lanes (batch slices). In the reduce-scatter, which is half of the traffic, a
+// quantized sum needs one more bit whenever the number of lanes quadruples. The constants follow from the widths that
+// package nn aims for.
 func Bits(width, lanes int) float64 {
 	if width == 32 {
 		return 32
@@ -15,8 +16,9 @@ func Bits(width, lanes int) float64 {
 	return float64(min(width, 14)) - 0.3 + float64(float64(bits.Len(uint(lanes-1)))/4)
 }
 
-// BucketSize returns the number of elements in a bucket of a gradient of integers: the largest power of two that
-// gives eight buckets. Below 2^15 a sum is mostly latency, and above 2^18 too much would wait for the backward pass.
+// BucketSize returns the number of elements per all-reduce bucket for a gradient of the given length. It is the largest
+// power of two that gives at least eight buckets, clamped to the range from 2^15 to 2^18. Smaller buckets would be
+// dominated by latency, and larger ones would overlap too little with the backward pass.
 func BucketSize(elements int) int {
 	return 1 << (bits.Len(uint(min(max(elements/8, 1<<15), 1<<18))) - 1)
 }
@@ -24,10 +26,12 @@ func BucketSize(elements int) int {
 // MaxGatherStages is the largest result of GatherStages.
 const MaxGatherStages = 8
 
-// GatherStages returns the number of stages in which ranks may all-gather an update of some bytes. All ranks of a ring must agree on it.
+// GatherStages returns the number of pipeline stages for the all-gather of an optimizer update of the given size in
+// bytes. All workers of a job must use the same number.
 func GatherStages(bytes float64) int { return int(min(max(bytes/(1<<20), 1), MaxGatherStages)) }
 
-// buckets returns the number of buckets of the gradient. The all-reduce of the last cannot overlap with the backward pass.
+// buckets returns the number of buckets into which the gradient is split. The all-reduce of the last bucket cannot
+// overlap with the backward pass.
 func (j Job) buckets() float64 {
 	elements := cmp.Or(j.Packed, j.Bytes/4, 1)
 	return max(elements/float64(BucketSize(int(elements))), 1)
@@ -36,17 +40,20 @@ func (j Job) buckets() float64 {
 const (
 	// packSeconds is the time to pack an element, and to unpack one, on one core: see BenchmarkCodec of package bitpack.
 	packSeconds = 0.8e-9
-	// sumSeconds is all that one core does for each element that it sends, with rounding, TLS and system calls: see BenchmarkSumPacked of package allreduce.
+	// sumSeconds is the total CPU time per element that a worker sends, including rounding, TLS and system calls. See
+	// BenchmarkSumPacked in package allreduce.
 	sumSeconds = 5.5e-9
-	// On links above minStripedRate, package allreduce divides buckets from minStripedLen on into maxStripes, each with a goroutine.
+	// On links faster than minStripedRate, package allreduce splits each bucket of at least minStripedLen elements into
+	// maxStripes stripes, which separate goroutines process in parallel.
 	minStripedRate, minStripedLen, maxStripes = 1e9, 1 << 17, 4
-	// It does so on slower links too, if packing takes minPackingFraction of the time.
+	// Buckets are split into stripes on slower links too, if packing takes more than minPackingFraction of the
+	// all-reduce's time.
 	minPackingFraction = 0.125
 	// goodput is the fraction of an Ethernet link that TCP can use.
 	goodput = 0.95
 )
 
-// stripes returns how many of a worker's threads sum packed buckets on a fast link.
+// stripes returns how many of a worker's threads share the all-reduce of a bit-packed bucket on a fast link.
 func (j Job) stripes(threads int) float64 {
 	if BucketSize(int(j.Packed)) < minStripedLen {
 		return 1
@@ -54,8 +61,9 @@ func (j Job) stripes(threads int) float64 {
 	return float64(min(max(threads, 1), maxStripes))
 }
 
-// allReduce returns the seconds in which n workers with some threads sum the gradient. Packed vectors of any length can
-// use halving. Each stripe packs its part, and waits for each round of each bucket. On a fast link its core is the limit.
+// allReduce returns the seconds that n workers with the given thread count need to all-reduce the gradient. Bit-packed
+// gradients can use recursive halving at any length. Each participating thread packs its stripe of a bucket, and waits
+// for every round of every bucket. On a fast link, the CPU is the bottleneck.
 func (j Job) allReduce(n, threads int, link Link) float64 {
 	if j.Packed == 0 {
 		return link.allReduce(n, j.Bytes)
