@@ -6,26 +6,31 @@ import (
 )
 
 const (
-	// minPlannedRate is the fraction of the planned link rate down to which a job takes the machines of its plan.
+	// A job takes all the machines that it was planned for as long as the link bandwidth is at least minPlannedRate
+	// times the planned bandwidth.
 	minPlannedRate = 0.5
-	// A new ring has tuned and measured itself after about settleSeconds and settleSteps.
+	// A new ring of workers needs about settleSeconds plus settleSteps steps to tune its all-reduce and measure its
+	// speed.
 	settleSeconds, settleSteps = 20, 15
 )
 
 // Offer lists the workers that a job may have.
 type Offer struct {
-	// Members stay. Others may be added, the most preferred first, until the job has Most workers.
+	// Members are the job's current workers, which it keeps. Others may be added, in order of preference, until the job
+	// has Most workers.
 	Members, Others []Worker
 	Most            int
-	// Spare workers are only considered alone: a small job gains more from fast cores than from many.
+	// Spare workers are considered only for running the job alone, because a small job gains more from fast cores than
+	// from many workers.
 	Spare []Worker
 }
 
-// Choose returns the workers for a job that has no intact ring, or nil if those on offer cannot hold it. Members stay
-// unless they are stragglers.
+// Choose selects the workers for a job that is starting or has lost a worker. It returns nil if the offered workers
+// cannot run the job. Current members are kept unless they are stragglers.
 func (j *Job) Choose(o Offer) []Worker {
 	all := j.paced(slices.Concat(o.Members, o.Others))
-	if !slices.ContainsFunc(all, hasState) { // it comes from elsewhere, so any ring will do
+	// If no worker has the job's state, it must be loaded from elsewhere, so any set of workers will do.
+	if !slices.ContainsFunc(all, hasState) {
 		all, o.Spare = withState(all), withState(o.Spare)
 	}
 	slow := j.stragglers(all)
@@ -42,8 +47,8 @@ func (j *Job) Choose(o Offer) []Worker {
 	return all
 }
 
-// Grow returns the members of a running job, and the workers that should join them. A worker that is faster alone joins
-// too, to get the state; Review then lets the others leave.
+// Grow returns the members of a running job, followed by the workers that should join them. A worker that would be
+// faster on its own joins too, so that it gets the job's state. Review then removes the other workers.
 func (j *Job) Grow(o Offer) []Worker {
 	n := len(o.Members)
 	if n == 0 || o.Most <= n {
@@ -68,8 +73,9 @@ func (j *Job) Grow(o Offer) []Worker {
 	return members
 }
 
-// withArbiter returns a ring of the first of all workers, but three instead of two that verify each other, unless that
-// costs the margin: the third can outvote a faulty one.
+// withArbiter extends a ring of two workers that verify each other by a third worker, which can outvote a faulty one.
+// The ring must be a prefix of all. It is returned unchanged if the third worker would slow a step down by a factor of
+// Margin or more.
 func (j *Job) withArbiter(ring, all []Worker) []Worker {
 	if j.Verifies && len(ring) == 2 && len(all) > 2 && j.runsOn(all[:3]) && j.price(all[:3]).Seconds() < Margin*j.price(ring).Seconds() {
 		return all[:3]
@@ -77,8 +83,8 @@ func (j *Job) withArbiter(ring, all []Worker) []Worker {
 	return ring
 }
 
-// destination returns the one of the others to which the job should move from the members, whose step takes now
-// seconds, and the seconds of a step there. It returns nil if no move pays.
+// destination checks whether the job should move from its current members to a single one of the other workers, given
+// the current step time in seconds. It returns that worker and the step time there, or nil if no move is worthwhile.
 func (j *Job) destination(members, others []Worker, now float64) ([]Worker, float64) {
 	all := withState(slices.Concat(members, others))
 	to, then := j.cheapest(j.singles(all, all[len(members):]))
@@ -94,8 +100,8 @@ func (j *Job) destination(members, others []Worker, now float64) ([]Worker, floa
 	return to, then
 }
 
-// preferred returns how many of some workers the job takes whatever their price. Whoever starts several workers on one
-// machine wants them all used.
+// preferred returns how many of the given workers the job takes even if fewer would be faster. If they are all on one
+// machine it takes them all, because a user who starts several workers on a machine expects them to be used.
 func (j *Job) preferred(workers []Worker) int {
 	switch plan := j.Cost.Plan; {
 	case j.Cost.Forward == 0:
@@ -108,13 +114,14 @@ func (j *Job) preferred(workers []Worker) int {
 	return j.Prefer
 }
 
-// prefixes lists the first n workers, for each n from least on that may be better than its neighbours.
+// prefixes returns candidate rings that consist of the first n workers, for n of at least the given minimum. It skips
+// the sizes that cannot beat their neighbors.
 func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	least = max(min(max(least, j.Min, j.preferred(workers)), len(workers)), 1)
 	for n := least; n <= len(workers); n++ {
 		if n == least || n == len(workers) ||
-			(j.Lanes+n-1)/n < (j.Lanes+n-2)/(n-1) || // the busiest worker has fewer lanes than with one less
-			j.Cost.LongestLane > 1 && n%((len(workers)+15)/16) == 0 || // lanes of unequal length suit any number
+			(j.Lanes+n-1)/n < (j.Lanes+n-2)/(n-1) || // The busiest worker gets fewer lanes than with n-1 workers.
+			j.Cost.LongestLane > 1 && n%((len(workers)+15)/16) == 0 || // With lanes of unequal length, any size may be best.
 			local(workers[:n]) || j.compute(workers[n-1], 1) < SimilarSpeed*j.compute(workers[n], 1) {
 			rings = append(rings, workers[:n])
 		}
@@ -122,7 +129,8 @@ func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	return rings
 }
 
-// singles lists each of the workers alone, unless the job prefers more of all that it could have.
+// singles returns each of the given workers as a candidate ring of its own. It returns nil if the job prefers more than
+// one of all available workers.
 func (j *Job) singles(all, workers []Worker) [][]Worker {
 	if j.preferred(all) > 1 {
 		return nil
@@ -130,9 +138,10 @@ func (j *Job) singles(all, workers []Worker) [][]Worker {
 	return slices.Collect(slices.Chunk(workers, 1))
 }
 
-// stragglers returns the workers that, by their pace, need longer for one lane than the faster ones for all.
+// stragglers returns the workers whose measured throughput is so low that one lane (batch slice) takes them longer than
+// the whole batch takes the faster workers.
 func (j *Job) stragglers(workers []Worker) []Worker {
-	known, rate := j.fastestFirst(filter(workers, hasPace)), 0.0 // lanes per second of the faster ones
+	known, rate := j.fastestFirst(filter(workers, hasPace)), 0.0 // rate sums the lanes per second of the faster workers.
 	for n, w := range known {
 		lane := j.compute(w, 1)
 		if lane*rate > float64(j.Lanes) && j.runsOn(known[:n]) && lane > Margin*j.price(known[:n]).Compute {
@@ -144,7 +153,7 @@ func (j *Job) stragglers(workers []Worker) []Worker {
 }
 
 func (j *Job) fastestFirst(workers []Worker) []Worker {
-	seconds := make(map[string]float32, len(workers)) // rounding errors must not break ties
+	seconds := make(map[string]float32, len(workers)) // Use float32, so that rounding errors do not break ties.
 	for _, w := range workers {
 		seconds[w.ID] = float32(j.compute(w, max(j.Lanes/len(workers), 1)))
 	}

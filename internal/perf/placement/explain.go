@@ -11,11 +11,13 @@ import (
 const (
 	// slowFactor is how many times longer than estimated a step must take for the job to count as slow.
 	slowFactor = 3
-	// minSlowStep is the time of a step, in seconds, below which the estimate is too poor to blame anything.
+	// minSlowStep is the shortest step time, in seconds, at which a job can be reported as slow. For shorter steps the
+	// estimate is too inaccurate.
 	minSlowStep = 0.1
 )
 
-// changeTo describes the change from a ring whose step takes now seconds to the next.
+// changeTo returns the Change from the current ring to the next, with its reason. The last two arguments are their step
+// times in seconds.
 func (j *Job) changeTo(ring, next []Worker, now, then float64) *Change {
 	took := func(w Worker) float64 { return float64(w.Lanes) / w.Pace }
 	byTime := func(a, b Worker) int { return cmp.Compare(took(a), took(b)) }
@@ -40,7 +42,8 @@ func (j *Job) compare(now float64, workers int, then float64, others int) string
 	return fmt.Sprintf("a step takes about %.3g s on %d %s and %.3g s on %d, with links of %s", now, workers, noun, then, others, Rate(j.Link.BitsPerSecond))
 }
 
-// Declines says why Grow adds none of the others, or returns "" if it adds some. source says where the link rate comes from.
+// Declines explains why Grow adds none of the offered workers, or returns "" if it adds some. The source argument
+// describes where the link bandwidth comes from, and appears in the message.
 func (j *Job) Declines(o Offer, source string) string {
 	n, all := len(o.Members), j.paced(slices.Concat(o.Members, o.Others))
 	fast := without(all[n:], j.stragglers(all))
@@ -64,7 +67,8 @@ func (j *Job) Declines(o Offer, source string) string {
 	return fmt.Sprintf("communication would take the time that more workers save: %s (%s)", j.compare(now.Seconds(), n, then.Seconds(), len(largest)), source)
 }
 
-// Slow names the machine or link that makes a ring far slower than estimated before any measurement, or returns "".
+// Slow returns a message that identifies the machine or link to blame if a ring is far slower than the initial
+// estimate. Otherwise it returns "".
 func (j *Job) Slow(ring []Worker) string {
 	if j.Cost.Forward == 0 || !timed(ring) {
 		return ""
@@ -84,7 +88,8 @@ func (j *Job) Slow(ring []Worker) string {
 	return text + last.ID + " is slow; check what else runs on that machine, and `lockstep workers`"
 }
 
-// slowLinks names the link of the ring whose probes take longest, if it stands out.
+// slowLinks returns a message about the ring's slow network. It names the link with the slowest probe if that link
+// stands out.
 func slowLinks(ring []Worker, rate string) string {
 	var times []time.Duration
 	for i, w := range ring {

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// A job that keeps workers free cannot notice that its links are faster than AssumedRate. So after AssumeFor, and at
-// least AssumeSteps, it counts on FastRate, grows, measures, and shrinks again if it must. Rates are in bits per second.
+// A job first assumes links of AssumedRate. If it leaves workers unused for that reason, it can never notice that the
+// links are faster. So after AssumeFor, and at least AssumeSteps steps, it assumes FastRate instead. It then grows,
+// measures the real bandwidth, and shrinks again if necessary. Rates are in bits per second.
 const (
 	AssumedRate, FastRate  = 1e9, 100e9
 	AssumeFor, AssumeSteps = 5 * time.Minute, 10
@@ -19,16 +20,18 @@ const (
 const (
 	slowestRate    = 1e4
 	assumedLatency = 100 * time.Microsecond
-	// minWaiting is the fraction of a step for which a ring must wait before that says much about its links.
+	// minWaiting is the fraction of a step that workers must spend waiting for the all-reduce before the wait is a
+	// useful measure of their links.
 	minWaiting = 0.15
-	// Tuning can take 50 updates. A ring is not given that time if, after hopelessUpdates, it takes hopeless times as long
-	// as one of its members would.
+	// A ring can need 50 updates to tune its all-reduce. It is judged earlier if, after hopelessUpdates updates, a step
+	// takes more than `hopeless` times as long as on its fastest worker alone.
 	hopeless, hopelessUpdates = 2, 5
-	// A Meter averages about maxReports, each of five seconds or a step. It starts anew at one that is off by more than maxNoise.
+	// A Meter averages over about maxReports reports, each of which covers five seconds or one step. It starts over
+	// when a report differs from the mean by more than a factor of maxNoise.
 	maxReports, maxNoise = 120, 1.5
 )
 
-// AssumedLink returns the link that a job counts on before anything was measured.
+// AssumedLink returns the bandwidth and latency that a job assumes before anything has been measured.
 func AssumedLink(p cost.Plan) cost.Link {
 	return cost.Link{BitsPerSecond: cmp.Or(p.BitsPerSecond, AssumedRate), Latency: cmp.Or(p.Latency, assumedLatency)}
 }
@@ -37,8 +40,8 @@ func timed(ring []Worker) bool {
 	return len(ring) > 0 && !slices.ContainsFunc(ring, func(w Worker) bool { return !(w.Step > 0 && w.Wait >= 0 && w.Wait <= w.Step) })
 }
 
-// Settled reports whether the steps that Measure has fitted may decide on the size of their ring: it has finished tuning
-// itself, or is hopeless.
+// Settled reports whether the step times from Measure are reliable enough to resize the ring. They are once the ring
+// has finished tuning its all-reduce, or if it is so slow that tuning cannot help.
 func (j *Job) Settled(ring []Worker) bool {
 	if j.measured == 0 || slices.ContainsFunc(ring, func(w Worker) bool { return w.Unfinished }) {
 		return false
@@ -50,21 +53,26 @@ func (j *Job) Settled(ring []Worker) bool {
 	return j.measured > hopeless*alone && j.Age.Seconds() >= max(settleSeconds, hopelessUpdates*float64(max(j.Cost.LocalSteps, 1))*j.measured)
 }
 
-// byWaiting compares members by the fraction of a step for which they wait. All wait for the first.
+// byWaiting orders workers by the fraction of a step that they spend waiting. The worker that waits least is the
+// bottleneck.
 func byWaiting(a, b Worker) int { return cmp.Compare(a.Wait/a.Step, b.Wait/b.Step) }
 
-// Measure returns the job with the Slowdown and the link rate at which its ring is priced as its members have timed it,
-// if they have. Unless exact is set, they have waited so little that the rate may be higher.
+// Measure calibrates the cost model to the step times that the ring's workers have reported. It returns a copy of the
+// job with the fitted Slowdown and link bandwidth, or the job itself if some times are missing. If exact is false, the
+// workers waited so little that the real bandwidth may be higher.
 func (j *Job) Measure(ring []Worker) (fitted *Job, exact bool) {
 	if !timed(ring) {
 		return j, false
 	}
 	m := *j
 	m.measured = slices.MinFunc(ring, byWaiting).Step
-	for range 3 { // threads make the time not quite proportional to the slowdown
+	// Iterate, because the overhead of threads makes the compute time not quite proportional to the slowdown.
+	for range 3 {
 		ring = m.paced(ring)
 		update := m.step(ring, nil).Update
-		var took, priced float64 // weighted by pace, so that it does not matter if lanes of texts move within a step
+		// Weight the workers by throughput, so that the result is the same if lanes of texts move between workers
+		// within a step.
+		var took, priced float64
 		for _, w := range ring {
 			weight := float64(w.Lanes) / m.compute(w, w.Lanes)
 			took += float64(weight * max(w.Step-w.Wait, w.Step/1e6))
@@ -84,7 +92,7 @@ func (j *Job) Measure(ring []Worker) (fitted *Job, exact bool) {
 	return &m, !local(ring) && wait >= minWaiting*m.measured
 }
 
-// rateFor returns the link rate at which a ring waits for some seconds per step.
+// rateFor finds, by bisection, the link bandwidth at which the model predicts the given seconds of waiting per step.
 func (j *Job) rateFor(ring []Worker, wait float64) float64 {
 	at, low, high := *j, slowestRate, FastRate
 	for range 12 {
@@ -97,21 +105,24 @@ func (j *Job) rateFor(ring []Worker, wait float64) float64 {
 	return high
 }
 
-// Meter averages one kind of report of a worker, so that noise does not change a ring. The zero value is ready for use.
+// Meter averages the successive measurements of a worker, so that noise does not cause a job's workers to change. The
+// zero value is ready for use.
 type Meter struct {
 	series  Series
 	reports float64
 	means   []float64
 }
 
-// Series identifies reports that may be averaged.
+// Series identifies a run of measurements that may be averaged together, because they come from the same job, set of
+// workers and tuning state.
 type Series struct {
 	Job        string
 	Generation uint64
 	Tuning     bool
 }
 
-// Add takes the positive numbers of a report, and returns their means, which are valid until the next call.
+// Add records the values of one report, which must be positive, and returns their running means. The result is valid
+// until the next call.
 func (m *Meter) Add(s Series, values ...float64) []float64 {
 	if s != m.series || !slices.EqualFunc(values, m.means, func(a, b float64) bool { return max(a, b) <= maxNoise*min(a, b) }) {
 		*m = Meter{series: s, means: make([]float64, len(values))}

@@ -8,19 +8,20 @@ import (
 	"time"
 )
 
-// The order of the workers in a ring.
+// This file chooses the order of the workers in the all-reduce ring.
 
 const (
-	// minProbeTime is the shortest time of a probe that counts. Below it, probes say more about
-	// how busy a machine is than about its links.
+	// minProbeTime is the lower bound for the time of a link probe. Shorter times reflect how busy a machine is more
+	// than how fast its links are.
 	minProbeTime = 10 * time.Millisecond
-	// maxOrderedRing is the size of the largest ring whose order follows its links: the time of the
-	// search grows with the cube.
+	// maxOrderedRing is the largest ring whose order is optimized for its link speeds, because the search takes cubic
+	// time.
 	maxOrderedRing = 32
 )
 
-// ringOrder returns the workers in the order of their ranks: by machine, then by id, with unreachable workers apart, unless
-// another order has clearly faster links. No worker's state or result depends on it.
+// ringOrder returns the workers in rank order. By default they are sorted by machine and then by id, with the workers
+// behind a NAT spread apart. Another order is used only if it has clearly faster links. The order affects neither the
+// workers' state nor the training result.
 func ringOrder(workers []Worker) []Worker {
 	first := map[string]string{} // machine -> its first worker
 	for _, w := range workers {
@@ -46,7 +47,8 @@ func ringOrder(workers []Worker) []Worker {
 	for rank, i := range order {
 		out[rank] = plain[i]
 	}
-	if relayed(out) > relayed(plain) { // a probe does not show that all relays share the leader's link
+	// Never add relayed links. All relays share the leader's link, which the probes do not reveal.
+	if relayed(out) > relayed(plain) {
 		return plain
 	}
 	return out
@@ -62,8 +64,8 @@ func relayed(ring []Worker) (n int) {
 	return n
 }
 
-// separateUnreachable spreads the unreachable workers evenly between the others, so that as few links as possible
-// need a relay. Both kinds keep their order.
+// separateUnreachable spreads the workers that are behind a NAT evenly among the others, so that as few links as
+// possible need a relay. The relative order within each of the two groups is preserved.
 func separateUnreachable(workers []Worker) []Worker {
 	open, closed := filter(workers, func(w Worker) bool { return w.Origin == "" }), filter(workers, func(w Worker) bool { return w.Origin != "" })
 	if len(open) == 0 || len(closed) < 2 {
@@ -76,8 +78,9 @@ func separateUnreachable(workers []Worker) []Worker {
 	return out
 }
 
-// withoutCallBacks returns the workers with their probes into a NAT cut to the median direct one, unless they stand out.
-// Such a probe includes the wait for the call back, which a ring has only once.
+// withoutCallBacks corrects the probe times to workers behind a NAT. Such a probe includes the wait for the worker to
+// connect back, which a ring pays only once. Its time is therefore capped at the median of the direct probes, unless it
+// is so long that the link must really be slow.
 func withoutCallBacks(workers []Worker) []Worker {
 	var direct []time.Duration
 	for _, from := range workers {
@@ -104,11 +107,11 @@ func withoutCallBacks(workers []Worker) []Worker {
 	return workers
 }
 
-// links holds how long a probe takes between every two of some workers, in multiples of minProbeTime.
+// links is a symmetric matrix of the probe times between all pairs of workers, in multiples of minProbeTime.
 type links [][]float64
 
-// linksOf returns what the workers have measured, or nil if they have measured nothing. A link that
-// was not measured counts as a typical one.
+// linksOf builds the matrix of probe times between the workers, or returns nil if there are no measurements. An
+// unmeasured link gets the median time, or the minimum within one machine.
 func linksOf(workers []Worker) links {
 	l := make(links, len(workers))
 	var known []float64
@@ -138,7 +141,7 @@ func linksOf(workers []Worker) links {
 	return l
 }
 
-// ranks returns the order in which the workers were given.
+// ranks returns the identity permutation, which is the order in which the workers were given.
 func (l links) ranks() []int {
 	order := make([]int, len(l))
 	for i := range order {
@@ -147,10 +150,10 @@ func (l links) ranks() []int {
 	return order
 }
 
-// cost returns how much the links of a ring slow a sum. It adds up the squares of their times,
-// because one slow link delays a ring more than several that are half as slow, each multiplied by
-// the fraction of the vector that the link carries. Ranks sum by halving if that is faster (see
-// package allreduce): then links between ranks at a distance of 2, 4, 8 … carry most of it.
+// cost scores how much the links slow down an all-reduce if the workers are in the given order. It sums the squared
+// probe times, because one slow link delays a ring more than several that are half as slow. Each term is weighted by
+// the fraction of the vector that the link carries. Workers use recursive halving if that is faster (see package
+// allreduce), and then the links between ranks at distances 2, 4, 8 … carry most of the data.
 func (l links) cost(order []int) float64 {
 	n := len(order)
 	ring := 2 * float64(n-1) / float64(n) * l.squares(order, 1)
@@ -165,7 +168,7 @@ func (l links) cost(order []int) float64 {
 	return min(ring, halving)
 }
 
-// squares adds up the squared times between all ranks at this distance.
+// squares sums the squared probe times between all pairs of workers that are the given distance apart in the ring.
 func (l links) squares(order []int, distance int) (sum float64) {
 	for i, a := range order {
 		t := l[a][order[(i+distance)%len(order)]]
@@ -174,7 +177,8 @@ func (l links) squares(order []int, distance int) (sum float64) {
 	return sum
 }
 
-// longest returns the longest probe in a ring, but at least minProbeTime.
+// longest returns the longest probe time between neighbors in the ring, in multiples of minProbeTime. The result is at
+// least 1.
 func (l links) longest(order []int) float64 {
 	most := 1.0
 	for i, a := range order {
@@ -183,11 +187,12 @@ func (l links) longest(order []int) float64 {
 	return most
 }
 
-// without returns the ranks of the others.
+// without returns all ranks in order, except the given one.
 func (l links) without(rank int) []int { return slices.Delete(l.ranks(), rank, rank+1) }
 
-// shortest returns an order of low cost. Of two places, neighbours are best in one place if sums go
-// round the ring, and in different ones if they go by halving, so it tries both.
+// shortest searches for a worker order with a low cost. If the workers are at two sites, a ring all-reduce is fastest
+// with neighbors at the same site, and recursive halving with neighbors at different sites. The search therefore starts
+// from both arrangements.
 func (l links) shortest() []int {
 	near := l.improve(l.ranks())
 	mixed := make([]int, len(near))
@@ -200,7 +205,7 @@ func (l links) shortest() []int {
 	return near
 }
 
-// improve turns parts of an order round for as long as that lowers its cost.
+// improve runs a 2-opt search: it reverses segments of the order for as long as that lowers the cost.
 func (l links) improve(order []int) []int {
 	least := l.cost(order)
 	for better := true; better; {

@@ -1,23 +1,34 @@
-// Package placement decides which of some workers train a job, in which order, and with which lanes.
-// The scheduler, "lockstep validate" and "lockstep train" ask it, and the plans of the field scale share its prices.
+// Package placement decides which workers train a job, in which order, and how many lanes (slices of the batch) each
+// computes. The scheduler, "lockstep validate" and "lockstep train" use it, and the planner behind the job field scale
+// uses the same estimates.
+//
+// # Terms
+//
+//	ring    the workers that train a job, in all-reduce order
+//	member  a worker in the job's current ring
+//	price   the estimated time of a step on a ring
+//	pace    a worker's measured throughput, in records per second
 //
 // # Method
 //
-// Every question has the same answer: list candidate rings, price a step of each, and take the lowest [Score].
-// A running job changes only if that gains [Margin], and its remaining steps repay the pause.
+// Every decision works in the same way: list candidate rings, estimate the step time of each, and take the lowest
+// [Score]. A running job changes its ring only if that gains a factor of [Margin], and if the remaining steps make up
+// for the pause.
 //
+//	method  purpose                   candidates
 //	Choose  for a job without a ring  the first n workers; each worker alone
 //	Grow    for workers on offer      the members and the first n others; each worker alone
 //	Review  for a measured ring       another order; without slow links; other lanes; without stragglers;
 //	                                  the fastest n members; each worker alone
 //
-// Prices come from package cost. Measurements correct them: paces give the relative speeds of the workers, and
-// [Job.Measure] fits computing time and link rate to the steps. A [Meter] averages the noise out of both.
-// The caller keeps the clock, and backs off after a change.
+// The estimates come from package cost, and measurements correct them. Paces give the relative speeds of the workers,
+// and [Job.Measure] fits the compute time and the link bandwidth to the measured steps. A [Meter] averages out the
+// noise in both. The caller keeps track of time, and backs off after a change.
 //
 // # Cost
 //
-// A question prices about 2√lanes rings, each in O(lanes × workers). Nothing here reads a clock or does I/O.
+// A decision evaluates about 2√lanes rings, each in O(lanes × workers) time. The package reads no clock and does no
+// I/O.
 package placement
 
 import (
@@ -30,60 +41,67 @@ import (
 
 // Job holds the cost, limits and measurements of a job.
 type Job struct {
-	// Cost is unknown if it has no operations. Then the job takes all workers.
+	// Cost is the job's cost model. If it has no operations, the cost is unknown and the job takes all workers.
 	Cost cost.Job
 	Limits
-	// Prefer is the number of workers that it takes even if fewer are faster.
+	// Prefer is the number of workers that the job takes even if fewer would be faster.
 	Prefer int
-	// Link is what it counts on between machines.
+	// Link is the bandwidth and latency that the job assumes between machines.
 	Link cost.Link
-	// Slowdown is the measured computing time over the estimated one; 0 means 1.
+	// Slowdown is the ratio of the measured to the estimated compute time; 0 means 1.
 	Slowdown float64
-	// Done counts its finished steps, and StepTime is how long the last ones took; 0 if unknown.
+	// Done is the number of finished steps. StepTime is the recent time per step, or 0 if unknown.
 	Done     int64
 	StepTime time.Duration
-	// Age is how long its ring has trained.
+	// Age is how long the job has trained on its current set of workers.
 	Age time.Duration
 
-	// Measure sets these: the seconds of a step, and the measured waiting time over the estimated one.
+	// Measure sets these fields. The first is the measured step time in seconds, and the second is the ratio of the
+	// measured to the estimated waiting time.
 	measured, waitFactor float64
 }
 
-// Worker describes a candidate for a ring. Measurements are zero if unknown.
+// Worker describes a worker that could train a job. Its measurements are zero if unknown.
 type Worker struct {
 	cost.Worker
 	ID, Machine string
-	// Origin names the NAT that it is behind; empty if it accepts connections.
+	// Origin identifies the NAT that the worker is behind. It is empty if the worker accepts incoming connections.
 	Origin string
-	// Capacity is the number of lanes that fit into its memory.
+	// Capacity is the number of lanes (batch slices) that fit into the worker's memory.
 	Capacity int
-	// Stateless means that it can train only in a ring with a worker that has the job's state.
+	// Stateless is true if the worker lacks the job's training state, and so can train only together with a worker that
+	// has it.
 	Stateless bool
-	// Lanes is the number of lanes that it has now.
+	// Lanes is the number of lanes (batch slices) that the worker currently computes.
 	Lanes int
-	// Pace is the records per second that it has computed in this job, with PaceLanes lanes if that was in the present ring.
+	// Pace is the worker's measured throughput in this job, in records per second. PaceLanes is the number of lanes
+	// that it had during the measurement, if that was made in the current ring.
 	Pace      float64
 	PaceLanes int
-	// Step is the seconds of a step in the present ring, and Wait the part in which it only waited.
+	// Step is the worker's measured step time in the current ring, in seconds. Wait is the part of that time in which
+	// it only waited.
 	Step, Wait float64
-	// Tuning means that the ring still tuned itself in those steps, and Unfinished that the only step has not ended.
+	// Tuning is true if the ring was still tuning its all-reduce during the measured steps. Unfinished is true if the
+	// only measured step has not ended yet.
 	Tuning, Unfinished bool
-	// Probes maps other workers to the time of a transfer of probeBytes.
+	// Probes maps the ids of other workers to the measured time for sending them probeBytes bytes.
 	Probes map[string]time.Duration
-	// Strikes counts how often it had to leave the job lately.
+	// Strikes counts how often the worker has recently been removed from the job.
 	Strikes int
 
-	lag float64 // see paced
+	lag float64 // the factor by which the worker is slower than estimated; set by paced
 }
 
-// Limits says which sets of workers can run a job.
+// Limits holds the constraints that determine which sets of workers can run a job.
 type Limits struct {
 	Lanes, Min, Max int
-	// Verifies means that workers also compute their neighbours' lanes, so none may have more than the smallest can hold.
+	// Verifies is true if each worker also recomputes its neighbor's lanes (batch slices). No worker may then have more
+	// lanes than fit into the smallest worker's memory.
 	Verifies bool
 }
 
-// Capacity returns how many of some lanes fit into a worker's bytes of memory: all, if those or the need are unknown.
+// Capacity returns how many of a job's lanes (batch slices) fit into a worker with the given bytes of memory. If the
+// worker's memory or the job's requirement is unknown, all lanes are assumed to fit.
 func Capacity(need cost.Memory, lanes int, bytes int64, threads int) int {
 	if bytes <= 0 || len(need.ByLanes) == 0 {
 		return lanes
@@ -91,10 +109,10 @@ func Capacity(need cost.Memory, lanes int, bytes int64, threads int) int {
 	return need.MaxLanes(float64(bytes), threads)
 }
 
-// Room adds up the capacities of workers.
+// Room sums up how many lanes (batch slices) a set of workers can hold in memory.
 type Room struct{ Workers, sum, least int }
 
-// With returns the room with one more worker.
+// With returns the totals after adding a worker that can hold the given number of lanes.
 func (r Room) With(capacity int) Room {
 	if r.Workers == 0 {
 		return Room{1, capacity, capacity}
@@ -102,7 +120,7 @@ func (r Room) With(capacity int) Room {
 	return Room{r.Workers + 1, r.sum + capacity, min(r.least, capacity)}
 }
 
-// Holds reports whether the workers are enough for a job.
+// Holds reports whether there are enough workers, with enough memory, for a job with the given limits.
 func (r Room) Holds(l Limits) bool {
 	if l.Verifies {
 		r.sum = r.Workers * r.least
@@ -110,7 +128,7 @@ func (r Room) Holds(l Limits) bool {
 	return r.Workers >= l.Min && r.least > 0 && r.sum >= l.Lanes
 }
 
-// RoomOf returns the room of some workers.
+// RoomOf sums up the memory capacities of the given workers.
 func RoomOf[W any](workers []W, capacity func(W) int) (r Room) {
 	for _, w := range workers {
 		r = r.With(capacity(w))
@@ -118,8 +136,9 @@ func RoomOf[W any](workers []W, capacity func(W) int) (r Room) {
 	return r
 }
 
-// Fit returns base and as many of the others as make n workers. If their memory does not hold the job, it
-// prefers larger ones, and takes fewer or more than n. It returns nil if nothing helps.
+// Fit extends the base workers with the first of the others, to a total of n. If these lack the memory for the job, it
+// prefers the workers with the most memory instead, and may return fewer or more than n. It returns nil if no choice
+// works.
 func Fit[W any](l Limits, base, others []W, n int, capacity func(W) int) []W {
 	all := slices.Concat(base, others[:min(len(others), max(n-len(base), 0))])
 	if RoomOf(all, capacity).Holds(l) {
@@ -139,14 +158,15 @@ func Fit[W any](l Limits, base, others []W, n int, capacity func(W) int) []W {
 
 func capacity(w Worker) int { return w.Capacity }
 
-// runsOn reports whether a ring is large enough for the job, and has its state.
+// runsOn reports whether a ring has enough workers and memory for the job, and includes a worker with the job's
+// training state.
 func (j *Job) runsOn(ring []Worker) bool {
 	return RoomOf(ring, capacity).Holds(j.Limits) && slices.ContainsFunc(ring, hasState)
 }
 
 func hasState(w Worker) bool { return !w.Stateless }
 
-// withState returns the workers as they are after a copy of the state.
+// withState returns a copy of the workers in which all are marked as having the job's training state.
 func withState(workers []Worker) []Worker {
 	workers = slices.Clone(workers)
 	for i := range workers {

@@ -13,8 +13,9 @@ func Seconds(c cost.Job, each cost.Worker, n int, link cost.Link) float64 {
 	return c.Seconds(slices.Repeat([]cost.Worker{each}, n), link) + c.Start(n, link)
 }
 
-// Predict returns on how many of some idle, equal machines the job ends, or 0 if they cannot hold it, and its seconds.
-// j.Link is their true link. The job starts by AssumedLink, as in the scheduler, and changes when it has found out.
+// Predict simulates how the scheduler would run the job on a number of idle, identical machines, whose real link is
+// j.Link. It returns the number of machines that the job ends up using, or 0 if they cannot run it, and the total time
+// in seconds. As in the scheduler, the job starts with AssumedLink, and is resized once it has measured the real link.
 func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, seconds float64) {
 	o := Offer{Most: min(machines, j.Max)}
 	for i := range o.Most {
@@ -28,7 +29,8 @@ func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, se
 		return 0, 0
 	}
 	now, late := j.price(first).Seconds(), *j
-	if late.Done = int64(settleSeconds/now) + settleSteps; len(first) == 1 { // which measures no link
+	// A single worker cannot measure any link. It waits for AssumeFor instead, and then tries FastRate.
+	if late.Done = int64(settleSeconds/now) + settleSteps; len(first) == 1 {
 		assumed.Link.BitsPerSecond = FastRate
 		late.Link, late.Done, o.Most = assumed.Link, max(int64(AssumeFor.Seconds()/now), AssumeSteps), len(assumed.Choose(o))
 	}
@@ -40,9 +42,10 @@ func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, se
 	return len(last), float64(done*seconds) + j.CopySeconds() + float64((1-done)*Seconds(j.Cost, each, len(last), j.Link))
 }
 
-// DivideCores returns the number of workers, up to most, that compute a step soonest on the cores of one machine, among
-// those that are allowed. Each has some threads, or its part of the cores if that is 0. They take no further machine, so
-// they need no margin.
+// DivideCores returns how many worker processes should share the cores of one machine to compute a step fastest. It
+// considers counts up to the given maximum that the allowed callback accepts. Each worker has the given number of
+// threads, or an equal share of the cores if that is 0. Extra workers occupy no extra machine, so any speedup counts,
+// however small.
 func DivideCores(c cost.Job, cores, threads, most int, allowed func(workers, threads int) bool) int {
 	seconds := func(n int) float64 {
 		return c.Step(slices.Repeat([]cost.Worker{{Threads: cmp.Or(threads, cores/n)}}, n), cost.Link{}).Compute

@@ -10,35 +10,39 @@ import (
 )
 
 const (
-	// Margin is the speed-up that is worth a change, or twice the workers. scaling is its binary logarithm.
+	// Margin is the minimum speedup that justifies changing a job's workers, or doubling their number. The constant
+	// scaling is log2(Margin).
 	Margin, scaling = 1.07, 0.1
-	// SimilarSpeed is the fraction of a worker's speed down to which others count as equally fast, until they have a
-	// pace. What equal machines measure when they start differs by less.
+	// Until their throughput in a job has been measured, workers count as equally fast if the slowest has at least
+	// SimilarSpeed times the speed of the fastest. The startup benchmarks of identical machines vary by less than that.
 	SimilarSpeed = 0.8
-	// reconnectSeconds is the pause of any change.
+	// reconnectSeconds is how long training pauses for any change to a job's workers.
 	reconnectSeconds = 0.3
 )
 
-// Score ranks a time on n workers; lower is better. It is bit-identical on all machines.
+// Score rates a time that is achieved with n workers, with a small penalty for using more workers. Lower is better. The
+// result is bit-identical on all machines.
 func Score(seconds float64, n int) float64 {
 	return seconds * detmath.Exp(float64(scaling*detmath.Log(float64(n))))
 }
 
-// pays reports whether a change from one step time to another is worth a pause, all in seconds.
+// pays reports whether a change from one step time to another is worthwhile. It must gain a factor of Margin, and make
+// up for the pause. All arguments are in seconds.
 func (j *Job) pays(now, then, pause float64) bool {
 	return Margin*then < now && j.repays(now, then, pause)
 }
 
-// repays reports whether the remaining steps gain more than the pause.
+// repays reports whether the time saved in the job's remaining steps exceeds the pause for a change.
 func (j *Job) repays(now, then, pause float64) bool {
 	left := float64(int64(j.Cost.Steps) - j.Done)
-	if j.Cost.Steps == 0 || left < 0 { // the length is unknown
+	if j.Cost.Steps == 0 || left < 0 { // The number of remaining steps is unknown.
 		return then < now
 	}
 	return left*cmp.Or(j.measured, j.StepTime.Seconds(), now)*(1-then/now) > reconnectSeconds+pause
 }
 
-// CopySeconds returns how long newcomers take to get the state. It does not count on FastRate, which is only a hope.
+// CopySeconds returns how long a joining worker takes to copy the job's training state. If the link is set to FastRate,
+// which is only an optimistic guess, it uses AssumedRate instead.
 func (j *Job) CopySeconds() float64 {
 	if j.Link.BitsPerSecond >= FastRate {
 		return 8 * j.Cost.StateBytes / AssumedRate
@@ -46,7 +50,7 @@ func (j *Job) CopySeconds() float64 {
 	return 8 * j.Cost.StateBytes / j.Link.BitsPerSecond
 }
 
-// model returns the cost of the job, or a stand-in that measurements can scale.
+// model returns the job's cost model. If the cost is unknown, it returns a placeholder that measurements can scale.
 func (j *Job) model() cost.Job {
 	c := j.Cost
 	if c.Lanes = j.Lanes; c.Forward == 0 {
@@ -55,21 +59,23 @@ func (j *Job) model() cost.Job {
 	return c
 }
 
-// slowed returns a worker of the cost model that computes lag times as long as the job's Slowdown says.
+// slowed returns the worker with its speed divided by the job's Slowdown and by the given lag factor.
 func (j *Job) slowed(w cost.Worker, lag float64) cost.Worker {
 	w.Speed = cmp.Or(w.Speed, cost.TypicalSpeed) / cmp.Or(j.Slowdown, 1) / cmp.Or(lag, 1)
 	return w
 }
 
-// compute returns the seconds that a worker needs for some lanes. Few lanes keep fewer of its threads busy.
+// compute returns the seconds that a worker needs for the given number of lanes (batch slices). This is not
+// proportional, because a few lanes cannot keep all threads busy.
 func (j *Job) compute(w Worker, lanes int) float64 {
 	c, fraction := j.model(), float64(lanes)/float64(j.Lanes)
 	c.Lanes, c.Forward, c.Backward = 1, fraction*c.Forward, fraction*c.Backward
 	return float64(c.Step([]cost.Worker{j.slowed(w.Worker, 1)}, cost.Link{}).Compute * cmp.Or(w.lag, 1))
 }
 
-// paced returns the workers with their lags: how many times further a pace is below its estimate than that of the best
-// member. The pace of a worker that has left is older, so it counts only against it.
+// paced returns a copy of the workers with their lag fields set. The lag is the ratio of a worker's estimated to its
+// measured throughput, normalized so that the best current member has 1. The measurement of a worker that has left the
+// job is older, so it can only make that worker look slower, never faster.
 func (j *Job) paced(workers []Worker) []Worker {
 	workers, least := slices.Clone(workers), math.Inf(1)
 	members := slices.ContainsFunc(workers, func(w Worker) bool { return hasPace(w) && w.Lanes > 0 })
@@ -90,8 +96,8 @@ func (j *Job) paced(workers []Worker) []Worker {
 
 func hasPace(w Worker) bool { return w.Pace > 0 && !math.IsInf(w.Pace, 0) }
 
-// divide returns the number of lanes of each worker. Each gets one, and every further lane goes to the worker with
-// room that finishes it first.
+// divide returns how many lanes (batch slices) each worker should compute. Every worker gets one. Each further lane
+// goes to the worker that would finish it first, among those with enough memory.
 func (j *Job) divide(ring []Worker) []int {
 	lanes, each := slices.Repeat([]int{1}, len(ring)), make([]float64, len(ring))
 	for i, w := range ring {
@@ -116,7 +122,8 @@ func (j *Job) divide(ring []Worker) []int {
 	return lanes
 }
 
-// Arrange returns workers that can hold the job in the order of their ranks, with their new Lanes.
+// Arrange puts the workers into rank order and sets their Lanes fields. The workers must have enough memory for the
+// job.
 func (j *Job) Arrange(workers []Worker) []Worker {
 	ring := ringOrder(j.paced(workers))
 	for i, lanes := range j.divide(ring) {
@@ -125,7 +132,8 @@ func (j *Job) Arrange(workers []Worker) []Worker {
 	return ring
 }
 
-// step prices a step of a ring whose workers have these lanes. nil stands for ideal lanes, whatever the memory.
+// step estimates the time of a step on a ring, given each worker's number of lanes (batch slices). If the lanes are
+// nil, it assumes the ideal division and ignores memory limits.
 func (j *Job) step(ring []Worker, lanes []int) cost.Step {
 	each, link := make([]cost.Worker, len(ring)), j.Link
 	for i, w := range ring {
@@ -136,7 +144,7 @@ func (j *Job) step(ring []Worker, lanes []int) cost.Step {
 	}
 	s := j.model().Step(each, link)
 	for i, n := range lanes {
-		if j.Cost.LongestLane > 1 { // workers even such lanes out in every step
+		if j.Cost.LongestLane > 1 { // Workers rebalance lanes of unequal length in every step.
 			n--
 		}
 		s.Compute = max(s.Compute, j.compute(ring[i], n))
@@ -145,11 +153,11 @@ func (j *Job) step(ring []Worker, lanes []int) cost.Step {
 	return s
 }
 
-// price prices a step of a ring with the lanes that Arrange would give it.
+// price estimates the time of a step on a ring, with the batch divided as Arrange would divide it.
 func (j *Job) price(ring []Worker) cost.Step { return j.step(ring, j.divide(ring)) }
 
-// cheapest returns the ring with the lowest score, the first among equals, and the seconds of its step. Those are
-// infinite if the job runs on none of the rings.
+// cheapest returns the ring with the lowest Score, and its step time in seconds. In a tie, the first ring wins. If the
+// job can run on none of the rings, the time is infinite.
 func (j *Job) cheapest(rings [][]Worker) (best []Worker, seconds float64) {
 	seconds, lowest := math.Inf(1), math.Inf(1)
 	for _, ring := range rings {

@@ -11,28 +11,32 @@ import (
 )
 
 const (
-	// The size and the longest time of a probe, as package worker sends it.
+	// These are the size and the timeout of the link probes that package worker sends.
 	probeBytes, probeTimeout = 256 << 10, 3 * time.Second
-	// slowLink is how many times longer than the others a link's probes must take to stand out.
+	// slowLink is the factor by which a link's probe time must exceed that of other links for the link to count as
+	// slow.
 	slowLink = 4
-	// maxProbedRing is the size of the largest ring that looks for slow links: the time grows with the square.
+	// maxProbedRing is the largest ring that is checked for slow links, because the check takes quadratic time.
 	maxProbedRing = 128
 )
 
-// Change is the next ring of a running job.
+// Change describes how the workers of a running job should change.
 type Change struct {
-	// Leave lists the members that are not in it. The others get their order and lanes from Arrange.
+	// Leave lists the workers that should leave the job. Arrange determines the order and the lanes of the remaining
+	// workers.
 	Leave  []string
 	Reason string
-	// Links means that it avoids slow links, so the link rate of the present ring says nothing about it.
+	// Links is true if the change avoids slow links. The bandwidth that was measured so far then does not apply to the
+	// new ring.
 	Links bool
-	// Fewer means that the ring is too large, so other workers should not replace those that leave.
+	// Fewer is true if the job has too many workers, so the workers that leave should not be replaced.
 	Fewer bool
 }
 
-// Review returns the change that pays for the members of a ring, given by rank, or nil. j should be the result of Measure.
-// spare lists free workers that the job may have only if a member leaves. Until the ring has settled, only paces and
-// probes count against it, which its tuning does not affect.
+// Review returns a worthwhile change to a running job's workers, or nil if there is none. Call it on the result of
+// Measure, with the ring in rank order. The spare workers are idle, but the job may take one only if a member leaves.
+// Until the ring has finished tuning its all-reduce, Review considers only worker throughput and link probes, which the
+// tuning does not affect.
 func (j *Job) Review(ring, spare []Worker) *Change {
 	if len(ring) < 2 {
 		return nil
@@ -46,7 +50,8 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 	now, sorted := cmp.Or(j.measured, present.Seconds()), j.fastestFirst(ring)
 	best, then := j.cheapest(slices.DeleteFunc(j.alternatives(ring, sorted, present), func(r []Worker) bool {
 		then := j.price(r).Seconds()
-		return !j.pays(now, then, 0) && (len(r) > 1 || !j.repays(now, then, 0)) // a ring has no margin over one of its members
+		// Shrinking to one worker need not gain the full Margin.
+		return !j.pays(now, then, 0) && (len(r) > 1 || !j.repays(now, then, 0))
 	}))
 	if best != nil {
 		return j.changeTo(ring, best, now, then)
@@ -59,7 +64,8 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 	return nil
 }
 
-// alternatives lists the rings that the members could form instead. sorted has the fastest of them first.
+// alternatives lists the other rings that the job's current workers could form. The sorted argument holds the same
+// workers, fastest first.
 func (j *Job) alternatives(ring, sorted []Worker, now cost.Step) (rings [][]Worker) {
 	if j.Settled(ring) {
 		rings = append(j.prefixes(sorted, 1), j.singles(ring, ring)...)
@@ -71,7 +77,8 @@ func (j *Job) alternatives(ring, sorted []Worker, now cost.Step) (rings [][]Work
 	if slices.ContainsFunc(ring, func(w Worker) bool { return !hasPace(w) || w.PaceLanes == 0 }) {
 		return rings
 	}
-	// Paces get no credit for the wait that a smaller ring saves: those of a ring that hardly computes are noise.
+	// Compare only the compute times, and give no credit for the waiting that a smaller ring would save. In a ring that
+	// hardly computes, the measured throughputs are just noise.
 	fast := without(ring, j.stragglers(ring))
 	if !slices.Equal(j.divide(fast), lanesOf(ring)) && Margin*(j.price(fast).Compute+now.Wait+now.Update) < now.Seconds() {
 		rings = append(rings, fast)
@@ -79,17 +86,19 @@ func (j *Job) alternatives(ring, sorted []Worker, now cost.Step) (rings [][]Work
 	return rings
 }
 
-// avoidSlowLinks returns a change to the best order, without the worker whose links are slow even in that, or nil.
+// avoidSlowLinks returns a change that reduces the delay from slow links, or nil. It reorders the ring, and removes a
+// worker whose links are slow even in the best order.
 func (j *Job) avoidSlowLinks(ring []Worker, now cost.Step) *Change {
 	if j.measured == 0 || len(ring) < 3 || len(ring) > maxProbedRing || now.Wait < minWaiting*now.Seconds() {
 		return nil
 	}
 	present := linksOf(ring)
 	if present == nil || slowLink*now.Wait < min(j.model().Bytes/probeBytes, 1)*present.longest(present.ranks())*minProbeTime.Seconds() {
-		return nil // steps wait for far less time than their bytes take in a probe: the links are not to blame
+		return nil // The workers wait far less than the probes predict, so the links are not the problem.
 	}
-	// seconds prices a ring whose links have a cost, which is a sum of squares. A slow probe may show only latency, so
-	// no change saves the time that the bytes take on ordinary links.
+	// seconds estimates the step time of a ring, given the cost of its links as a sum of squared probe times. A slow
+	// probe may be due to latency alone, so the wait is never assumed to fall below the transfer time on ordinary
+	// links.
 	ordinary := Job{Cost: j.Cost, Limits: j.Limits, Slowdown: j.Slowdown, Link: AssumedLink(j.Cost.Plan)}
 	least := ordinary.step(ring, nil).Wait
 	seconds := func(s cost.Step, squares float64) float64 {
@@ -112,7 +121,8 @@ func (j *Job) avoidSlowLinks(ring []Worker, now cost.Step) *Change {
 	return nil
 }
 
-// worstConnected returns the rank without which a ring has no slow links, or -1. Of several it takes that with the most strikes.
+// worstConnected returns the rank of a worker whose removal would rid the ring of slow links, or -1 if there is none.
+// If several qualify, it picks the worker that has been removed most often (Strikes).
 func (j *Job) worstConnected(ring []Worker, l links) int {
 	worst, longest := -1, l.longest(l.ranks())
 	for i, w := range ring {
