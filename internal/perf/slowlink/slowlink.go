@@ -1,7 +1,7 @@
-// Package slowlink sizes the messages and the timeouts of a transfer whose link may be slow.
+// Package slowlink chooses message sizes and timeouts for transfers over links that may be slow.
 //
-// gRPC delivers only whole messages, so a receiver sees progress once per message. A sender sees even less: its first
-// Window bytes go into buffers at once, and arrive long after it has sent the last one.
+// gRPC delivers only whole messages, so a receiver sees progress only once per message. A sender sees even less. Its
+// first Window bytes go straight into buffers, and data can still be arriving long after it has sent the last byte.
 package slowlink
 
 import "time"
@@ -9,17 +9,20 @@ import "time"
 const (
 	// MinRate is the lowest rate that timeouts allow for, in bytes per second: 32 kbit/s.
 	MinRate = 4 << 10
-	// Window is the number of bytes that a coordinator lets a caller send before it has read them.
+	// Window is the flow-control window: the number of bytes that a client may send before the coordinator has read
+	// them.
 	Window = 4 << 20
 	// MaxChunk is the largest number of bytes of a file in one message.
 	MaxChunk = 1 << 20
-	// gRPC clears a whole MiB for every message above 32 KiB, so no chunk has a size between these two.
+	// Chunk sizes between smallChunk and minLargeChunk are avoided, because gRPC zeroes a whole 1 MiB buffer for every
+	// message above 32 KiB.
 	smallChunk, minLargeChunk = 31 << 10, 256 << 10
-	// rampUp keeps chunks small while the bytes that were sent may all still be in buffers.
+	// rampUp is added to the elapsed time when the rate is estimated. It keeps the first chunks small, while the bytes
+	// sent so far may all still be in buffers.
 	rampUp = 32 * time.Second
 )
 
-// Time returns how long a number of bytes may take to arrive.
+// Time returns how long the given number of bytes take to arrive at MinRate.
 func Time(bytes int64) time.Duration { return time.Duration(bytes/MinRate) * time.Second }
 
 // Meter estimates the rate of a link from what a sender has sent.
@@ -34,7 +37,8 @@ func NewMeter() *Meter { return &Meter{began: time.Now()} }
 // Add records that bytes were sent.
 func (m *Meter) Add(bytes int) { m.sent += int64(bytes) }
 
-// Chunk returns the size of the next message. On a fast link, it tends to what the link carries in a second.
+// Chunk returns the size in bytes for the next message. On a fast link it approaches the amount that the link carries
+// in one second, up to MaxChunk.
 func (m *Meter) Chunk() int64 {
 	rate := int64(float64(m.sent) / (time.Since(m.began) + rampUp).Seconds())
 	if rate < minLargeChunk {
