@@ -1,6 +1,8 @@
-// Package speed measures how fast an engine multiplies matrices, for the cost model: in float32, with frozen
-// int8 weights, and in mixed precision. A speed is the operations per second of one thread while all threads
-// compute, and a speedup is a speed over that of float32. Workers measure once, when they start.
+// Package speed measures how fast a tensor engine multiplies matrices in float32, with frozen int8 weights, and in
+// mixed precision. The cost model uses the results, which each worker measures once at startup.
+//
+// A speed is the number of operations per second of one thread while all threads are computing. A speedup is a speed
+// relative to float32.
 package speed
 
 import (
@@ -12,11 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// size is N and K of the timed products.
+// size is the dimension N and the dimension K of the matrix products that are timed.
 const size = cost.ProbeWidth
 
-// Measure returns the worker that computes with eng, with those of its threads that run. It takes about 60 ms, and longer on Windows.
-// The speeds are 0 if the clock stands still, as under testing/synctest.
+// Measure benchmarks an engine and returns its speeds, together with the number of threads that actually run. It takes
+// about 60 ms, and longer on Windows. The speeds are 0 if the clock stands still, as under testing/synctest.
 func Measure(eng *tensor.Engine) cost.Worker {
 	watch := fine(time.Now)
 	if runtime.GOOS == "windows" {
@@ -37,8 +39,10 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	if w.Speed == 0 {
 		return w
 	}
-	rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))            // 3 ms in float32, so that slow kernels do not delay a worker
-	many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true} // as in a forward pass
+	// Size the products to take 3 ms in float32, so that slow kernels do not delay the worker's start. Their layout is
+	// the same as in a forward pass.
+	rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))
+	many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true}
 	speeds := watch.fastest(60*time.Millisecond, few,
 		product{rows, func() { eng.GemmInt8(c, a, frozen, many) }},
 		product{rows, func() { eng.GemmInt8Mixed(c, a, frozen, many) }},
@@ -48,13 +52,14 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	return w
 }
 
-// product multiplies some rows on each thread.
+// product is a matrix multiplication to be timed, with the number of rows that each thread computes.
 type product struct {
 	rows     int
 	multiply func()
 }
 
-// stopwatch times a product by running it minRuns to maxRuns times, until the clock moves during a run.
+// stopwatch times a matrix product. It runs the product at least minRuns and at most maxRuns times, and stops after a
+// run during which the clock ticked.
 type stopwatch struct {
 	now              func() time.Time
 	minRuns, maxRuns int
@@ -63,7 +68,8 @@ type stopwatch struct {
 // fine returns a stopwatch for a clock that can time a single run.
 func fine(now func() time.Time) stopwatch { return stopwatch{now, 1, 1} }
 
-// coarse returns a stopwatch for a clock that ticks every 0.5 to 16 ms. Its times are at most one run in eight too short.
+// coarse returns a stopwatch for a clock that ticks only every 0.5 to 16 ms. It underestimates times by at most one
+// eighth.
 func coarse(now func() time.Time) stopwatch { return stopwatch{now, 8, 1000} }
 
 // seconds returns the time of one run, or 0 if the clock stands still.
@@ -80,8 +86,9 @@ func (s stopwatch) seconds(p product) float64 {
 	return 0
 }
 
-// fastest returns the operations per second of a thread in each product. The fastest of several runs counts, so
-// other programs disturb it little. The products take turns, so a busy spell slows all of them or none.
+// fastest returns the operations per second and thread for each product. It takes the fastest of several runs, so that
+// other programs hardly affect the result. The products are run in turns, so that a busy period slows all of them
+// alike.
 func (s stopwatch) fastest(budget time.Duration, products ...product) []float64 {
 	const minRounds, maxRounds = 3, 100
 	speeds := make([]float64, len(products))
