@@ -8,19 +8,22 @@ import (
 )
 
 const (
-	// Pings go on for pingFor, because a busy machine delays most of them.
+	// Latency sends between minPings and maxPings pings, for about pingFor. It needs many because a busy machine delays
+	// most of them.
 	minPings, maxPings = 3, 200
 	pingFor            = 500 * time.Millisecond
-	// A transfer doubles from minBytes until it takes minTransfer longer than a ping, or has maxBytes.
+	// The size of a test transfer starts at minBytes. It doubles until the transfer takes minTransfer longer than a
+	// ping, or reaches maxBytes.
 	minBytes, maxBytes = 64 << 10, 128 << 20
 	minTransfer        = 300 * time.Millisecond
-	// The fastest of such transfers counts. They end after maxSamples, or once they have taken sampleFor.
+	// Rate uses the fastest of the full-size transfers. It stops after maxSamples of them, or once they have taken
+	// sampleFor in total.
 	maxSamples, sampleFor = 3, 1500 * time.Millisecond
 	// A transfer is sent in concurrent chunks, so that encoding and round trips overlap with sending.
 	chunkBytes, maxChunks = 1 << 20, 32
 )
 
-// Send returns once the other end of a link has confirmed a payload. It is called concurrently.
+// Send transmits a payload over a link, and returns once the other end has acknowledged it. It is called concurrently.
 type Send func(payload []byte) error
 
 // Latency returns half of the shortest of several round trips. It is positive even with a coarse clock.
@@ -37,8 +40,8 @@ func Latency(send Send) (time.Duration, error) {
 	return max(shortest/2, 1), nil
 }
 
-// Rate returns the bits per second of a link. Only long transfers count: the shorter ones open TCP's
-// window, and use up the burst that a traffic shaper allows.
+// Rate measures the bandwidth of a link in bits per second. Only long transfers count. The shorter ones before them
+// open TCP's window, and use up any burst that a traffic shaper allows.
 func Rate(send Send, latency time.Duration) (best float64, err error) {
 	chunk := make([]byte, chunkBytes)
 	samples, sampled := 0, time.Duration(0)

@@ -8,17 +8,19 @@ import (
 	"strings"
 )
 
-// maxSlowSpeed includes a worker with half of the cores, but not the noise of measured speeds.
+// maxSlowSpeed is the relative speed below which a worker counts as slow. It is high enough to catch a worker with half
+// of the cores, and low enough to ignore measurement noise.
 const maxSlowSpeed = 0.55
 
 // SlowWorker is a worker that computes much slower than the median one.
 type SlowWorker struct {
 	ID string
-	// Speed is a fraction of the median.
+	// Speed is the worker's speed as a fraction of the median speed.
 	Speed float64
 }
 
-// FindSlow returns the slow workers, the fastest first. speeds has those of all workers by id, in any unit.
+// FindSlow returns the workers that are much slower than the median, the fastest of them first. The map holds the speed
+// of every worker by id, in any unit.
 func FindSlow(speeds map[string]float64) (slow []SlowWorker) {
 	if len(speeds) == 0 {
 		return nil
@@ -39,11 +41,11 @@ func Uneven(speeds []float64) bool {
 	return len(speeds) > 0 && slices.Min(speeds) < maxSlowSpeed*slices.Max(speeds)
 }
 
-// Useful returns the number of workers that are not slow. A plan without speeds gives its machines equal work, so one
-// slow worker would halve the speed of all.
+// Useful returns the number of workers that are not slow. Slow workers are excluded because a plan without per-worker
+// speeds gives every machine equal work, so one slow worker would halve the speed of all.
 func (c Cluster) Useful() int { return c.Workers() - len(c.Slow) }
 
-// SlowNote names the slowest of the slow workers. There must be some.
+// SlowNote returns a message that lists the slowest workers. Call it only if Slow is not empty.
 func (c Cluster) SlowNote() string {
 	const maxNames = 5
 	var names []string

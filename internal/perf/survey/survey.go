@@ -1,5 +1,5 @@
-// Package survey describes a real cluster in the terms of the field scale: workers, cores, link rate and latency.
-// It also probes a link, which takes a few seconds and sends at most 512 MiB.
+// Package survey describes a real cluster in the terms that the job field scale uses: workers, cores, link bandwidth
+// and latency. It can also probe a link, which takes a few seconds and sends at most 512 MiB.
 package survey
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// Source says where the link rate of a Cluster comes from. The values are those of SurveyResponse.Source.
+// Source identifies how the link bandwidth of a Cluster was determined. Its values match SurveyResponse.Source.
 type Source int32
 
 const (
@@ -19,24 +19,24 @@ const (
 	Assumed Source = iota
 	// OneMachine means that the workers need no network.
 	OneMachine
-	// Jobs have measured the rate while they trained.
+	// Jobs means that running jobs have measured the bandwidth.
 	Jobs
-	// Probed means that every machine has probed its link to the next.
+	// Probed means that every machine has probed its link to the next machine.
 	Probed
-	// PartlyProbed means that only some machines have.
+	// PartlyProbed means that only some machines have probed their links.
 	PartlyProbed
 )
 
-// Cluster describes the workers that a job may use. A plan counts each worker as a machine.
+// Cluster describes the workers that a job may use. The planner treats each worker as a separate machine.
 type Cluster struct {
-	// Memory has the bytes of each worker, or 0 if they are unknown. It is not empty.
+	// Memory holds each worker's memory in bytes, or 0 where it is unknown. The slice is never empty.
 	Memory []int64
-	// Slow lists those that compute much slower than the others, the fastest first.
+	// Slow lists the workers that compute much slower than the others, the fastest first.
 	Slow []SlowWorker
-	// Cores is the median of the threads of the Useful ones.
+	// Cores is the median thread count of the workers that are not slow.
 	Cores int
-	// Speeds has the operations per second of a core of each worker, the fastest first, as if all had Cores.
-	// Coordinators of release 0.9 leave it empty.
+	// Speeds holds each worker's operations per second and core, the fastest first. The values are scaled as if every
+	// worker had Cores cores. Coordinators of release 0.9 leave it empty.
 	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64
@@ -48,16 +48,17 @@ type Cluster struct {
 // Workers returns the number of workers.
 func (c Cluster) Workers() int { return len(c.Memory) }
 
-// Measured reports whether the link rate is more than an assumption.
+// Measured reports whether the link bandwidth was measured and not just assumed.
 func (c Cluster) Measured() bool { return c.Source != Assumed && c.Source != OneMachine }
 
-// Rounded returns the cluster with usual values, so that noise and small differences rarely change a plan.
+// Rounded returns the cluster with its cores, bandwidth and latency rounded to standard values, so that noise and small
+// differences rarely change a job's planned settings.
 func (c Cluster) Rounded() Cluster {
 	c.Cores = usualCores(c.Cores)
 	c.BitsPerSecond = usual(c.BitsPerSecond)
 	if c.Latency >= time.Millisecond {
 		c.Latency = time.Duration(usual(int64(c.Latency)))
-	} else if c.Latency > 0 { // mostly the time of the calls themselves
+	} else if c.Latency > 0 { // Below 1 ms, the measurement is mostly the overhead of the calls.
 		c.Latency = 200 * time.Microsecond
 	}
 	return c
