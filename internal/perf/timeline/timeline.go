@@ -1,9 +1,8 @@
 // Package timeline records what a worker spends its time on.
 //
-// A worker does two things at once: its loop computes, and its ring sums gradients. A Recorder
-// has a track for each. A track is a sequence of spans; each is a phase with a beginning and an
-// end. The recorder adds up the time of every phase, and keeps the last spans, so that one can
-// look at what happened after it did.
+// A worker does two things at once: its training loop computes, and its ring all-reduces gradients. A Recorder has one
+// track for each. A track is a sequence of spans, and each span is a phase with a start and an end. The recorder sums
+// the time of every phase, and keeps the most recent spans so that they can be inspected afterwards.
 //
 //	loop  |data| forward | backward |waiting| update |data| forward | …
 //	ring                    | sum | | sum | |sum|
@@ -16,21 +15,21 @@ import (
 	"time"
 )
 
-// Phase is a kind of work.
+// Phase is a kind of activity on which a worker spends time.
 type Phase uint8
 
-// The phases of the loop, and that of the ring.
+// These are the phases of the training loop, followed by Ring for the concurrent all-reduce.
 const (
-	Idle         Phase = iota // between trainings
-	Data                      // waits for records
+	Idle         Phase = iota // not training
+	Data                      // waiting for records
 	Forward                   // forward pass and loss
 	Backward                  // backward pass
-	Waiting                   // waits for the sum of the gradients, while nothing is computed
-	Update                    // optimizer
-	Evaluation                // measures the model on test or validation data
-	Checkpoint                // compares the replicas, and copies the state
-	Verification              // recomputes the lanes of another worker
-	Ring                      // sums over the ring, at the same time as the others
+	Waiting                   // waiting for the gradient all-reduce, without computing
+	Update                    // optimizer step
+	Evaluation                // evaluating the model on test or validation data
+	Checkpoint                // comparing the replicas and copying the state
+	Verification              // recomputing another worker's part of the batch
+	Ring                      // all-reduce, which overlaps with the other phases
 	Phases                    // the number of phases
 )
 
@@ -39,25 +38,25 @@ func (p Phase) String() string {
 	return [...]string{"idle", "data", "forward", "backward", "waiting", "update", "evaluation", "checkpoint", "verification", "ring"}[p]
 }
 
-// kept is the number of spans that a track keeps.
+// kept is the number of most recent spans that each track retains.
 const kept = 4096
 
-// Span is a stretch of time on one track.
+// Span is a time interval that a worker spent in one phase.
 type Span struct {
 	Phase Phase
-	Step  int64         // the step of the job that it belongs to
+	Step  int64         // the training step to which the span belongs
 	Begin time.Duration // on the recorder's clock
 	Took  time.Duration
-	Work  float64 // see Recorder.Work
+	Work  float64 // the batch size that was passed to Recorder.Work, or 0
 }
 
 // Totals counts what a worker has done since its recorder was made.
 type Totals struct {
 	Steps   int64
-	Records int64 // of this worker's lanes
+	Records int64 // the number of records that this worker has processed
 	Time    [Phases]time.Duration
-	Sent    int64         // bytes of sums that went to the right neighbour
-	At      time.Duration // when this was counted, on the recorder's clock
+	Sent    int64         // the bytes of all-reduce data that this worker has sent
+	At      time.Duration // the time of this snapshot, on the recorder's clock
 }
 
 // Recorder records the time of one worker. One goroutine calls Enter, Step, Work and Stepped;
@@ -65,18 +64,18 @@ type Totals struct {
 type Recorder struct {
 	start time.Time
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // guards the fields below
 	job        string
 	loop, ring track
-	phase      Phase         // the present one of the loop
-	since      time.Duration // when it began
+	phase      Phase         // the current phase of the training loop
+	since      time.Duration // when the current phase began
 	step       int64
-	work       float64 // for the next span of the loop
+	work       float64 // the Work value for the training loop's next span
 	totals     Totals
-	lastStep   Totals // as they were when the last step ended
+	lastStep   Totals // a snapshot of totals at the end of the last step
 }
 
-// track is a ring buffer with the last spans.
+// track is a ring buffer of the most recent spans.
 type track struct {
 	spans []Span
 	next  int
@@ -87,13 +86,13 @@ func New() *Recorder {
 	return &Recorder{start: time.Now(), loop: track{spans: make([]Span, 0, kept)}, ring: track{spans: make([]Span, 0, kept)}}
 }
 
-// Start returns when the recorder's clock was 0.
+// Start returns the wall-clock time at which the recorder's clock was 0.
 func (r *Recorder) Start() time.Time { return r.start }
 
 // Now returns the time on the recorder's clock, which starts at 0 and never jumps.
 func (r *Recorder) Now() time.Duration { return time.Since(r.start) }
 
-// Begin records that the spans from now on belong to a job. It forgets those of another one.
+// Begin attributes all further spans to the given job. It discards the spans of any other job.
 func (r *Recorder) Begin(job string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,8 +102,8 @@ func (r *Recorder) Begin(job string) {
 	}
 }
 
-// Enter ends the loop's present phase and begins the next. It returns the phase that has
-// ended, to which the caller may want to return.
+// Enter ends the training loop's current phase and begins the next. It returns the phase that ended, so that the caller
+// can resume it later.
 func (r *Recorder) Enter(next Phase) (was Phase) {
 	now := r.Now()
 	r.mu.Lock()
@@ -124,14 +123,16 @@ func (r *Recorder) Step(step int64) {
 	r.step = step
 }
 
-// Work records that the present span begins to compute a batch of this size, in records of mean length.
+// Work annotates the current span with the size of the batch that it starts to compute, measured in records of mean
+// length.
 func (r *Recorder) Work(records float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.work = records
 }
 
-// Stepped records that steps have ended, with this number of records on this worker.
+// Stepped records that the given number of steps have finished, in which this worker processed the given number of
+// records.
 func (r *Recorder) Stepped(steps, records int) {
 	now := r.Now()
 	r.mu.Lock()
@@ -141,8 +142,8 @@ func (r *Recorder) Stepped(steps, records int) {
 	r.lastStep = r.totalsLocked(now)
 }
 
-// Summed records a sum over the ring that began at that time and ends now, and for which this
-// worker sent this many bytes.
+// Summed records an all-reduce that began at the given time and ends now, and in which this worker sent the given
+// number of bytes.
 func (r *Recorder) Summed(began time.Duration, sent int) {
 	now := r.Now()
 	r.mu.Lock()
@@ -151,8 +152,8 @@ func (r *Recorder) Summed(began time.Duration, sent int) {
 	r.totals.Sent += int64(sent)
 }
 
-// addLocked adds a span to a track, in place of the oldest if it is full. Spans of less than a
-// microsecond, which nobody would see, only count.
+// addLocked adds a span to a track, replacing the oldest span if the track is full. A span of less than a microsecond
+// would be invisible, so it is only added to the totals.
 func (r *Recorder) addLocked(t *track, p Phase, began, ended time.Duration) {
 	r.totals.Time[p] += ended - began
 	if p == Idle || ended-began < time.Microsecond {
@@ -170,7 +171,7 @@ func (r *Recorder) addLocked(t *track, p Phase, began, ended time.Duration) {
 	t.next = (t.next + 1) % len(t.spans)
 }
 
-// Totals returns what was counted so far. The present phase counts up to now.
+// Totals returns the counters so far, including the elapsed time of the current phase.
 func (r *Recorder) Totals() Totals {
 	now := r.Now()
 	r.mu.Lock()
@@ -185,7 +186,7 @@ func (r *Recorder) totalsLocked(now time.Duration) Totals {
 	return t
 }
 
-// LastStep returns what had been counted when the last step ended.
+// LastStep returns the counters as they were at the end of the last step.
 func (r *Recorder) LastStep() Totals {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,8 +200,8 @@ func (r *Recorder) Idle() bool {
 	return r.phase == Idle
 }
 
-// Spans returns the last spans of a job, those of each track in order. It returns none if the
-// worker has worked on another job since.
+// Spans returns the most recent spans of a job: first those of the training loop, then those of the all-reduce, each in
+// order. It returns nil if the worker has since worked on another job.
 func (r *Recorder) Spans(job string) []Span {
 	r.mu.Lock()
 	defer r.mu.Unlock()
