@@ -14,11 +14,11 @@ type DataVersion struct {
 	Bytes   int64     `json:"bytes"`
 	Added   time.Time `json:"added_at"`
 	By      string    `json:"added_by,omitempty"`
-	Jobs    []string  `json:"jobs"`             // that have not ended
-	Labels  []string  `json:"labels,omitempty"` // that workers must have
+	Jobs    []string  `json:"jobs"`             // the unfinished jobs that use this version
+	Labels  []string  `json:"labels,omitempty"` // the labels that a worker must have to read the data
 }
 
-// DataOf returns the view of datasets.
+// DataOf converts dataset versions to their JSON form.
 func DataOf(all []*pb.DataVersion) []DataVersion {
 	out := []DataVersion{}
 	for _, v := range all {

@@ -6,37 +6,38 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Nodes holds the machines of a cluster.
+// Nodes is the JSON form of a cluster's coordinators and workers.
 type Nodes struct {
 	Coordinators []Coordinator `json:"coordinators"`
 	Workers      []Worker      `json:"workers"`
 	// ClusterID is empty for releases before 0.6.
 	ClusterID string `json:"cluster_id,omitempty"`
-	// JobsWithoutModel has the succeeded jobs of whose model no coordinator has an intact copy.
+	// JobsWithoutModel lists the succeeded jobs whose model is lost, because no coordinator has an intact copy.
 	JobsWithoutModel []string `json:"jobs_without_model,omitempty"`
 	// Upgrade is nil unless the nodes have different releases.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
 }
 
-// Coordinator holds one coordinator.
+// Coordinator is the JSON form of a coordinator's status.
 type Coordinator struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Leader  bool   `json:"leader"`
 	Alive   bool   `json:"alive"`
-	// CertificateEnds is when the certificate ends, if there is one.
+	// CertificateEnds is when the coordinator's certificate expires, if it has one.
 	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
-	// Trouble says why it takes no part in the group although it answers, or "".
+	// Trouble explains why a coordinator that responds does not take part in the Raft group. It is "" for a healthy
+	// coordinator.
 	Trouble string `json:"trouble,omitempty"`
 	Version string `json:"version,omitempty"`
 	Disk    *Disk  `json:"disk,omitempty"`
-	// StoreAvailable is the bytes that still fit into its blob store.
+	// StoreAvailable is the free capacity of the coordinator's blob store, in bytes.
 	StoreAvailable int64 `json:"store_available_bytes"`
-	// Backlog is nil unless it has yet to copy files from the others.
+	// Backlog describes the files that the coordinator still has to copy from its peers. It is nil if there are none.
 	Backlog *Backlog `json:"backlog,omitempty"`
 }
 
-// Backlog is the view of a pb.Backlog.
+// Backlog is the JSON form of a pb.Backlog: the files that a coordinator still has to copy from its peers.
 type Backlog struct {
 	Files   int64    `json:"files"`
 	Bytes   int64    `json:"bytes"`
@@ -44,7 +45,7 @@ type Backlog struct {
 	Problem string   `json:"problem,omitempty"`
 }
 
-// Worker holds one worker.
+// Worker is the JSON form of a worker's status.
 type Worker struct {
 	ID       string     `json:"id"`
 	Address  string     `json:"address"`
@@ -55,34 +56,37 @@ type Worker struct {
 	Threads  int32      `json:"threads"`
 	Version  string     `json:"version"`
 	LastSeen *time.Time `json:"last_seen,omitempty"`
-	// CertificateEnds is when the certificate ends, if there is one.
+	// CertificateEnds is when the worker's certificate expires, if it has one.
 	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
 	Lanes           []int32    `json:"lanes,omitempty"`
 	MemoryLimit     int64      `json:"memory_limit_bytes,omitempty"`
 	Load            *Load      `json:"load,omitempty"`
-	// Unreachable says why the worker cannot be reached at its address, so that it trains over outbound connections.
+	// Unreachable explains why the worker cannot be reached at its address. Such a worker trains over outbound
+	// connections only.
 	Unreachable string   `json:"unreachable,omitempty"`
 	Disk        *Disk    `json:"disk,omitempty"`
 	Labels      []string `json:"labels,omitempty"`
-	// Drained means that it is out of service, and Draining that it still has a job or the only copy of a checkpoint.
+	// Drained is true if the worker has been taken out of service. Draining is true while it still has a job or the
+	// only copy of a checkpoint.
 	Drained  bool `json:"drained,omitempty"`
 	Draining bool `json:"draining,omitempty"`
 	Revoked  bool `json:"revoked,omitempty"`
-	// Incompatible says why the leader refuses its version.
+	// Incompatible explains why the leader rejects the worker's version.
 	Incompatible string `json:"incompatible,omitempty"`
-	// Stopped means that it is not alive because it was told to stop.
+	// Stopped is true if the worker is down because it was shut down deliberately.
 	Stopped bool `json:"stopped,omitempty"`
 }
 
-// Load says what a worker does. Times and rates are means over its last steps.
+// Load describes a worker's current activity. Times and rates are averaged over its most recent steps.
 type Load struct {
 	RecordsPerSecond float64 `json:"records_per_second"`
 	MemoryBytes      int64   `json:"memory_bytes"`
 	// StepSeconds is the time of a step by phase: data, forward, backward, waiting, …
 	StepSeconds map[string]float64 `json:"step_seconds,omitempty"`
-	// RingBytesPerSecond is what it sends to the next worker of the ring.
+	// RingBytesPerSecond is the rate at which the worker sends all-reduce data to the next worker in the ring.
 	RingBytesPerSecond float64 `json:"ring_bytes_per_second"`
-	// AvailableMemoryBytes is what it uses or could get now, beside other programs; 0 if it is unknown.
+	// AvailableMemoryBytes is the memory that the worker uses plus the memory that other programs leave free, or 0 if
+	// unknown.
 	AvailableMemoryBytes int64 `json:"available_memory_bytes,omitempty"`
 }
 
@@ -92,7 +96,7 @@ type Disk struct {
 	TotalBytes int64 `json:"total_bytes"`
 }
 
-// NodesOf returns the view of the nodes.
+// NodesOf converts the status of a cluster's nodes to its JSON form.
 func NodesOf(r *pb.NodesResponse) Nodes {
 	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId(), JobsWithoutModel: r.GetJobsWithoutModel(), Upgrade: UpgradeOf(r)}
 	for _, c := range r.GetCoordinators() {

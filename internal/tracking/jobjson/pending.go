@@ -8,7 +8,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Pending is a job that is not queued yet. Its fields are named as those of Job.
+// Pending is the JSON form of a submitted job that is not queued yet. Its fields have the same names as in Job.
 type Pending struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
@@ -22,7 +22,7 @@ type Pending struct {
 	SubmittedAt *time.Time `json:"submitted_at,omitempty"`
 }
 
-// PendingOf converts a message.
+// PendingOf converts a pending job to its JSON form.
 func PendingOf(j *pb.PendingJob) Pending {
 	p := j.GetProgress()
 	reason := p.GetDoing()

@@ -6,7 +6,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Search holds a hyperparameter search on a cluster.
+// Search is the JSON form of a hyperparameter search on a cluster.
 type Search struct {
 	ID          string     `json:"id"`
 	Name        string     `json:"name"`
@@ -20,23 +20,23 @@ type Search struct {
 	Planned     int32      `json:"planned"`
 	Done        int32      `json:"done"`
 	Best        *Trial     `json:"best,omitempty"`
-	Trials      []*Trial   `json:"trials,omitempty"` // absent in lists
+	Trials      []*Trial   `json:"trials,omitempty"` // omitted when several searches are listed
 }
 
-// Trial holds one training of a Search.
+// Trial is the JSON form of one training run in a hyperparameter search.
 type Trial struct {
-	Number   int32    `json:"number"` // from 1; 0 is the baseline
+	Number   int32    `json:"number"` // Trials count from 1. Number 0 is the baseline, which is the unchanged job.
 	Settings []string `json:"settings,omitempty"`
 	Job      string   `json:"job,omitempty"`
 	Done     bool     `json:"done"`
-	// Result is the search's metric; absent until the trial is done.
+	// Result is the value of the metric that the search optimizes. It is absent until the trial is done.
 	Result        *Number `json:"result,omitempty"`
-	Stopped       int32   `json:"stopped,omitempty"` // the epoch after which it was stopped
+	Stopped       int32   `json:"stopped,omitempty"` // the epoch after which the trial was stopped early
 	Error         string  `json:"error,omitempty"`
 	WeightsSHA256 string  `json:"weights_sha256,omitempty"`
 }
 
-// SearchOf returns the view of a search.
+// SearchOf converts a hyperparameter search to its JSON form.
 func SearchOf(s *pb.Search) Search {
 	v := Search{ID: s.GetId(), Name: s.GetName(), State: State(s.GetState()), Reason: s.GetReason(), Owner: s.GetOwner(),
 		SubmittedAt: TimeOf(s.GetSubmittedAt()), EndedAt: TimeOf(s.GetEndedAt()), Metric: s.GetMetric(), Split: s.GetSplit(),

@@ -9,21 +9,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Upgrade says how far a rolling upgrade has come.
+// Upgrade describes the progress of a rolling upgrade.
 type Upgrade struct {
-	// Release is the newest one among the nodes.
+	// Release is the newest release that any node runs.
 	Release string `json:"release"`
-	// CoordinatorsLeft and WorkersLeft name those that lack it. A lost coordinator counts while the upgrade
-	// is Reversible; a lost worker never does.
+	// CoordinatorsLeft and WorkersLeft list the nodes that do not run Release yet. A coordinator that is down is listed
+	// only while the upgrade is Reversible. A worker that is down is never listed.
 	CoordinatorsLeft []string `json:"coordinators_left"`
 	WorkersLeft      []string `json:"workers_left"`
-	// Reversible means that the previous release can still be put back on the coordinators.
+	// Reversible is true if the coordinators can still be downgraded to the previous release.
 	Reversible bool `json:"reversible"`
-	// Summary says all that in a line.
+	// Summary describes the progress in one line for users.
 	Summary string `json:"summary"`
 }
 
-// UpgradeOf returns nil unless an upgrade is under way. The leader may be of the previous release.
+// UpgradeOf returns the progress of a rolling upgrade, or nil if none is under way. It also works with the response of
+// a leader that runs the previous release.
 func UpgradeOf(r *pb.NodesResponse) *Upgrade {
 	coordinators := r.GetCoordinators()
 	workers := slices.DeleteFunc(slices.Clone(r.GetWorkers()), func(w *pb.Worker) bool { return !w.Alive && w.Incompatible == "" })
@@ -49,7 +50,9 @@ func UpgradeOf(r *pb.NodesResponse) *Upgrade {
 
 	u.Summary = fmt.Sprintf("upgrade to %s: %d of %d coordinators, %d of %d workers; left: %s", u.Release,
 		len(coordinators)-len(u.CoordinatorsLeft), len(coordinators), len(workers)-len(u.WorkersLeft), len(workers), suggest.Shortened(left))
-	u.Reversible = u.Reversible && len(u.CoordinatorsLeft) > 0 // otherwise the leader is about to raise the log version
+	// Once all coordinators are upgraded, the leader is about to raise the Raft log version, which rules out a
+	// downgrade.
+	u.Reversible = u.Reversible && len(u.CoordinatorsLeft) > 0
 	if u.Reversible {
 		u.Summary += "; the previous release can still be put back"
 	}

@@ -2,9 +2,9 @@ package jobjson
 
 import pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 
-// User says what the jobs of a user have of the cluster, and may have if there is a limit.
+// User describes how many workers and jobs a user currently has, and the user's limits if there are any.
 type User struct {
-	User        string `json:"user"` // empty for the limits of all who have none of their own
+	User        string `json:"user"` // empty for the default limits, which apply to users without their own
 	Workers     int32  `json:"workers"`
 	Jobs        int32  `json:"jobs"`
 	MaxWorkers  *int32 `json:"max_workers,omitempty"`
@@ -12,7 +12,7 @@ type User struct {
 	MaxPriority *int32 `json:"max_priority,omitempty"`
 }
 
-// UsersOf returns the view of users.
+// UsersOf converts the usage and limits of users to their JSON form.
 func UsersOf(all []*pb.UserLimit) []User {
 	out := []User{}
 	for _, u := range all {

@@ -1,5 +1,5 @@
-// Package jobjson has the JSON form of jobs, steps and nodes, which commands print with --json,
-// runs are kept in, and the web UI reads. Names may be added, never changed.
+// Package jobjson defines the JSON form of jobs, steps and nodes. Commands print it with --json, recorded runs are
+// stored in it, and the web UI reads it. JSON names may be added, but never changed.
 package jobjson
 
 import (
@@ -14,7 +14,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Job holds one training job.
+// Job is the JSON form of a training job.
 type Job struct {
 	ID               string       `json:"id"`
 	Name             string       `json:"name"`
@@ -46,32 +46,33 @@ type Job struct {
 	WeightsSHA256    string       `json:"weights_sha256,omitempty"`
 	// RepeatedSteps counts the steps of the finished epochs that were computed again because a gradient overflowed.
 	RepeatedSteps int64 `json:"repeated_steps"`
-	// StepFraction says how much of the current step is computed, from 0 to 1, if steps take seconds.
+	// StepFraction is the progress within the current step, from 0 to 1. It is reported only if steps take several
+	// seconds.
 	StepFraction Number `json:"step_fraction,omitempty"`
-	// Owner is the user who submitted it, if they had a certificate.
+	// Owner is the user who submitted the job, if that user had a certificate.
 	Owner string `json:"owner,omitempty"`
-	// Settings are the fields of the job file that --set replaced.
+	// Settings lists the --set overrides that were applied to the job file.
 	Settings []string `json:"settings,omitempty"`
-	// Naive has the metrics of the naive forecast of a series.
+	// Naive holds the metrics of the naive baseline forecast for a time series.
 	Naive Metrics `json:"naive,omitempty"`
-	// Labels lists those that its workers must have.
+	// Labels lists the labels that a worker must have to train the job.
 	Labels []string `json:"labels,omitempty"`
-	// Archived means that History has only the epochs that describe the model.
+	// Archived is true if History has been cut down to the epochs that describe the final model.
 	Archived bool `json:"archived,omitempty"`
-	// WaitsForClient means that it cannot go on without a callback or a batch.
+	// WaitsForClient is true if the job is blocked until its client answers a callback or sends a batch.
 	WaitsForClient bool `json:"waits_for_client,omitempty"`
-	// Replaced means that another client has taken it over from this one.
+	// Replaced is true if another client has taken the job over from the requesting client.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Member holds a worker that trains a job, with its lanes.
+// Member is a worker that trains a job, with the lanes (batch slices) that it computes.
 type Member struct {
 	Worker  string  `json:"worker"`
 	Address string  `json:"address"`
 	Lanes   []int32 `json:"lanes"`
 }
 
-// Epoch holds what one epoch measured.
+// Epoch holds the losses and metrics of one epoch.
 type Epoch struct {
 	Epoch        int32   `json:"epoch"`
 	TrainLoss    Number  `json:"train_loss"`
@@ -84,15 +85,16 @@ type Epoch struct {
 
 	Seconds    Number `json:"seconds"`
 	GlobalStep int64  `json:"global_step"`
-	Kept       bool   `json:"kept,omitempty"`        // the best so far, of a job that restores the best
-	RefitSteps int64  `json:"refit_steps,omitempty"` // that follow the last epoch, on all records
-	Seen       bool   `json:"seen,omitempty"`        // a start that may have been trained on the evaluated records
-	// Start is the evaluation of the job's start weights, with epoch -1. The first and the last epoch have it.
+	Kept       bool   `json:"kept,omitempty"`        // whether this is the best epoch so far, in a job that restores its best epoch
+	RefitSteps int64  `json:"refit_steps,omitempty"` // the number of steps of retraining on all records after the last epoch
+	Seen       bool   `json:"seen,omitempty"`        // for Start: whether the starting model may have been trained on the evaluated records
+	// Start is the evaluation of the job's starting weights, and has epoch number -1. It is set in the first and the
+	// last epoch.
 	Start *Epoch `json:"start,omitempty"`
 }
 
-// Outcome returns the loss and metrics on the test data or, if there is none, on the validation
-// or training data, and which it is.
+// Outcome returns the name, loss and metrics of the most meaningful split that was evaluated: test, else validation,
+// else training.
 func (e *Epoch) Outcome() (data string, loss Number, metrics Metrics) {
 	switch {
 	case e.TestLoss != nil:
@@ -103,18 +105,18 @@ func (e *Epoch) Outcome() (data string, loss Number, metrics Metrics) {
 	return "training", e.TrainLoss, e.TrainMetrics
 }
 
-// Checkpoint holds a saved state.
+// Checkpoint describes a saved training state, and where it is stored.
 type Checkpoint struct {
 	Epoch   int32    `json:"epoch"`
 	Step    int64    `json:"step"`
 	SHA256  string   `json:"sha256"`
 	Bytes   int64    `json:"bytes"`
 	Workers []string `json:"workers"`
-	Copied  bool     `json:"copied,omitempty"` // to S3
-	Stored  bool     `json:"stored,omitempty"` // on a quorum of the coordinators
+	Copied  bool     `json:"copied,omitempty"` // whether it has been copied to S3
+	Stored  bool     `json:"stored,omitempty"` // whether it is stored on a quorum of the coordinators
 }
 
-// Point holds what one step measured.
+// Point holds the measurements of one training step.
 type Point struct {
 	GlobalStep       int64   `json:"global_step"`
 	Epoch            int32   `json:"epoch"`
@@ -127,7 +129,7 @@ type Point struct {
 	GradientNorm Number `json:"gradient_norm,omitempty"`
 }
 
-// Event holds a line of a job's log.
+// Event is one line of a job's log.
 type Event struct {
 	At      *time.Time `json:"at"`
 	Node    string     `json:"node"`
@@ -136,7 +138,8 @@ type Event struct {
 	Routine bool `json:"routine,omitempty"`
 }
 
-// UnmarshalJSON also marks the routine events of runs that older releases have stored.
+// UnmarshalJSON decodes an event. Older releases did not store the Routine flag, so it is also derived from the
+// message.
 func (e *Event) UnmarshalJSON(text []byte) error {
 	type fields Event
 	err := json.Unmarshal(text, (*fields)(e))
@@ -144,13 +147,13 @@ func (e *Event) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// Number is a float64 whose NaN and infinities, which JSON lacks, become null.
+// Number is a float64 that marshals NaN and infinities as null, because JSON cannot represent them.
 type Number = number.JSON
 
 // Metrics holds the values of metrics by their names.
 type Metrics map[string]Number
 
-// MetricsOf returns the view of metrics.
+// MetricsOf converts metric values to their JSON form.
 func MetricsOf(m map[string]float64) Metrics {
 	out := Metrics{}
 	for k, v := range m {
@@ -159,7 +162,7 @@ func MetricsOf(m map[string]float64) Metrics {
 	return out
 }
 
-// TimeOf returns the time, nil if there is none.
+// TimeOf converts a protobuf timestamp to a time. It returns nil for a nil timestamp.
 func TimeOf(t *timestamppb.Timestamp) *time.Time {
 	if t == nil {
 		return nil
@@ -168,7 +171,7 @@ func TimeOf(t *timestamppb.Timestamp) *time.Time {
 	return &at
 }
 
-// JobOf returns the view of a job.
+// JobOf converts a job to its JSON form.
 func JobOf(j *pb.Job) Job {
 	v := Job{
 		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: j.GetReason(), Error: j.GetError(),
@@ -193,7 +196,7 @@ func JobOf(j *pb.Job) Job {
 	return v
 }
 
-// EpochOf returns the view of an epoch.
+// EpochOf converts the results of an epoch to their JSON form.
 func EpochOf(e *pb.EpochResult) Epoch {
 	v := Epoch{
 		Epoch: e.GetEpoch(), TrainLoss: Number(e.GetTrainLoss()), TrainMetrics: MetricsOf(e.GetTrainMetrics()),
@@ -213,7 +216,7 @@ func EpochOf(e *pb.EpochResult) Epoch {
 	return v
 }
 
-// PointOf returns the view of a step.
+// PointOf converts the measurements of a step to their JSON form.
 func PointOf(p *pb.StepPoint) Point {
 	return Point{
 		p.GetGlobalStep(), p.GetCursor().GetEpoch(), p.GetCursor().GetStep(), Number(p.GetLoss()), MetricsOf(p.GetMetrics()),
@@ -221,12 +224,12 @@ func PointOf(p *pb.StepPoint) Point {
 	}
 }
 
-// EventOf returns the view of an event.
+// EventOf converts a log event to its JSON form.
 func EventOf(e *pb.Event) Event {
 	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage(), Routine: e.GetRoutine() || oldtext.Routine(e.GetMessage())}
 }
 
-// Proto returns the step that p is the view of.
+// Proto converts the measurements of a step back to a protobuf message.
 func (p Point) Proto() *pb.StepPoint {
 	metrics := make(map[string]float64, len(p.Metrics))
 	for name, v := range p.Metrics {
@@ -236,13 +239,13 @@ func (p Point) Proto() *pb.StepPoint {
 		Metrics: metrics, RecordsPerSecond: float64(p.RecordsPerSecond), LearningRate: float64(p.LearningRate), GradientNorm: float64(p.GradientNorm)}
 }
 
-// State returns a state as people write it: "running".
+// State returns the lower-case name of a job state, such as "running".
 func State(s pb.JobState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "JOB_STATE_"))
 }
 
-// AtWork returns the workers that a job has now: the members of its last generation, if it
-// runs, or waits for its client without being suspended.
+// AtWork returns the workers that a job currently occupies. A job occupies workers while it is running, and while it
+// waits for its client without being suspended.
 func AtWork(j *pb.Job) []*pb.Member {
 	if w := oldtext.ClientWait(j); j.GetState() != pb.JobState_JOB_STATE_RUNNING && (w == nil || w.Suspended) {
 		return nil
