@@ -1,7 +1,7 @@
-// Package metrics serves what a node counts to Prometheus.
+// Package metrics serves a node's metrics to Prometheus.
 //
-// A node describes its metrics as a list of families. Their values are read at each scrape, so
-// that nothing has to be kept up to date in between.
+// A node describes its metrics as a list of families. Their values are read at each scrape, so nothing has to be kept
+// up to date in between.
 package metrics
 
 import (
@@ -25,25 +25,28 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// Path is the usual path of metrics.
+// Path is the URL path at which the metrics are served.
 const Path = "/metrics"
 
 // Family is a metric, with one value for each combination of its labels.
 type Family struct {
-	// Name ends in the unit. If it ends in _total, the values never fall, except after a restart.
+	// Name is the metric's name, and ends in its unit. A name that ends in _total denotes a counter, which never
+	// decreases except after a restart.
 	Name, Help string
-	// Labels names the labels. Their values must be few, whatever the cluster does.
+	// Labels lists the label names. Each label must have only a few distinct values, whatever happens in the cluster.
 	Labels []string
-	// Read calls add for each value, with those of the labels. Scrapes call it at any time.
+	// Read reports the current values by calling add for each, together with its label values. A scrape may call Read
+	// at any time.
 	Read func(add func(value float64, labels ...string))
 }
 
-// One returns the Read of a family with a single value.
+// One returns a Family.Read function for a metric that has a single value and no labels.
 func One(value func() float64) func(func(float64, ...string)) {
 	return func(add func(float64, ...string)) { add(value()) }
 }
 
-// DroppedLines returns the count of the lines that a log has lost. It stays 0 unless the log has the method Dropped.
+// DroppedLines returns the metric that counts the lines which a log writer has dropped. The count stays 0 unless the
+// writer has a Dropped method.
 func DroppedLines(log any) Family {
 	return Family{Name: "lockstep_log_dropped_lines_total", Help: "Log lines that were dropped, because standard error was blocked or closed.", Read: One(func() float64 {
 		if queue, ok := log.(interface{ Dropped() int64 }); ok {
@@ -53,12 +56,12 @@ func DroppedLines(log any) Family {
 	})}
 }
 
-// seldom is the least time between two measurements of what takes long to measure.
+// seldom is the minimum time between two measurements of a metric that is expensive to compute.
 const seldom = time.Minute
 
-// Seldom returns a value for One that is measured once a minute at most.
+// Seldom caches an expensive measurement, so that it runs at most once a minute. Pass the result to One.
 func Seldom(measure func() int64) func() float64 {
-	var mu sync.Mutex // guards what follows
+	var mu sync.Mutex // guards value and at
 	var value float64
 	var at time.Time
 	return func() float64 {
@@ -71,8 +74,8 @@ func Seldom(measure func() int64) func() float64 {
 	}
 }
 
-// Handler returns the handler that answers scrapes with these metrics, and with those that every
-// process has. conf names the certificate of the process.
+// Handler returns an HTTP handler that serves the given metrics, together with the standard metrics of every process.
+// The TLS configuration is used to report when the process's certificate expires.
 func Handler(conf secure.Config, families []Family, histograms ...Histogram) (http.Handler, error) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -98,12 +101,13 @@ func Handler(conf secure.Config, families []Family, histograms ...Histogram) (ht
 // Histogram counts observations in buckets, for each combination of its labels.
 type Histogram struct{ vec *prometheus.HistogramVec }
 
-// NewHistogram returns a histogram with count buckets, whose upper bounds double from the first.
+// NewHistogram returns a histogram with the given number of buckets. Their upper bounds start at first and double each
+// time.
 func NewHistogram(name, help string, first float64, count int, labels ...string) Histogram {
 	return Histogram{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(first, 2, count)}, labels)}
 }
 
-// Observe counts a value.
+// Observe adds a value to the histogram.
 func (h Histogram) Observe(value float64, labels ...string) {
 	h.vec.WithLabelValues(labels...).Observe(value)
 }
@@ -133,8 +137,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	})
 }
 
-// Serve answers scrapes at the listener until ctx ends. conf is nil without TLS. names lists the
-// names of the server, besides localhost.
+// Serve answers Prometheus scrapes on the listener until ctx ends. The TLS configuration is nil for plain HTTP. The
+// names are the host names that the server accepts in addition to localhost and IP addresses.
 func Serve(ctx context.Context, l net.Listener, conf *tls.Config, names []string, h http.Handler) error {
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, h)
@@ -159,7 +163,7 @@ func Serve(ctx context.Context, l net.Listener, conf *tls.Config, names []string
 	return fmt.Errorf("metrics: %w", err)
 }
 
-// Flag returns the value of a metric that is 1 or 0.
+// Flag converts a boolean to the metric value 1 or 0.
 func Flag(yes bool) float64 {
 	if yes {
 		return 1
