@@ -10,11 +10,11 @@ import (
 
 // Difference is a field in which the job files of some runs differ.
 type Difference struct {
-	Field  string   `json:"field"`  // optimizer.adam.lr
+	Field  string   `json:"field"`  // the field's path, such as optimizer.adam.lr
 	Values []string `json:"values"` // one for each run; empty where the field is not set
 }
 
-// Compare returns the fields in which job files differ, by name.
+// Compare returns the fields in which the given job files differ, sorted by path.
 func Compare(files [][]byte) ([]Difference, error) {
 	fields := make([]map[string]string, len(files))
 	names := map[string]bool{}
@@ -42,7 +42,7 @@ func Compare(files [][]byte) ([]Difference, error) {
 	return out, nil
 }
 
-// flatten puts the leaves of a tree into fields, by their paths.
+// flatten adds the leaves of a decoded YAML tree to the fields map, keyed by their paths.
 func flatten(fields map[string]string, path string, tree any) {
 	switch node := tree.(type) {
 	case map[string]any:

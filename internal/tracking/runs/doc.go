@@ -1,5 +1,4 @@
-// Package runs records training runs: a folder for each, which people and other programs
-// can read.
+// Package runs records training runs. Each run is a folder of plain files that people and other programs can read:
 //
 //	digits-20261219-183301/
 //	  run.json    job, settings, machine, result
@@ -14,7 +13,7 @@
 //
 // An Index lists the runs, and caches what it has read in a bbolt file beside the folders.
 //
-// A Recorder writes a run while it goes on. Files are replaced whole, so that a reader never
-// sees half of one; the events of TensorBoard are appended. A run has at most MaxSteps steps:
-// of a longer one every second, fourth, … is kept.
+// A Recorder writes a run while it is training. It replaces files atomically, so that a reader never sees a partial
+// file. Only the TensorBoard events are appended. A run stores at most MaxSteps steps, so a longer run keeps only every
+// second step, or every fourth, and so on.
 package runs

@@ -9,17 +9,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Follows says that the present job of a run continues earlier ones. The run has their curves too, and counts on from them.
+// Follows records that a run's current job continues the training of earlier jobs. The run then includes their curves,
+// and numbers its epochs and steps after theirs.
 type Follows struct {
-	// Run has recorded the job before. That is this run, except on a cluster, whose runs have the ids of their jobs.
+	// Run is the ID of the run that recorded the previous job. For local training that is this same run. On a cluster
+	// it is another run, because each job there has its own.
 	Run string `json:"run"`
-	// Epochs and Steps count the training before the job.
+	// Epochs and Steps are the totals that were trained before the current job.
 	Epochs int32 `json:"epochs"`
 	Steps  int64 `json:"steps"`
 }
 
-// Extend makes the job of a recorder continue the curves of f.Run. If that is another run, lists no longer show it.
-// If it cannot be read, the curves only begin later.
+// Extend makes a recorder continue the curves of the earlier run f.Run. If that is a different run, it is hidden from
+// lists from now on. If it cannot be read, the curves merely lack their beginning.
 func (s Store) Extend(rec *Recorder, f Follows) {
 	if rec.run.Follows == f {
 		return
@@ -43,16 +45,17 @@ func (s Store) Extend(rec *Recorder, f Follows) {
 
 	earlier.ContinuedIn, earlier.Job.History = rec.ID(), []jobjson.Epoch{}
 	if text, err := encode(earlier); err == nil {
-		_ = replace(s.file(f.Run, runFile), text) // otherwise both are listed
+		_ = replace(s.file(f.Run, runFile), text) // If this fails, both runs appear in lists.
 	}
 }
 
-// historyOf returns the epochs of a run that have ended before the job.
+// historyOf returns the epochs of a run that finished before the current job began.
 func (f Follows) historyOf(r *Run) []jobjson.Epoch {
 	return slices.DeleteFunc(slices.Clone(r.Job.History), func(e jobjson.Epoch) bool { return e.Epoch >= f.Epochs })
 }
 
-// shift returns copies of a job, which may be nil, and of its steps that count from the start of the training.
+// shift returns copies of a job and its steps, with the epoch and step numbers offset by the earlier jobs' totals. The
+// job may be nil.
 func (f Follows) shift(job *pb.Job, steps []*pb.StepPoint) (*pb.Job, []*pb.StepPoint) {
 	if f == (Follows{}) {
 		return job, steps
@@ -78,7 +81,7 @@ func (f Follows) shift(job *pb.Job, steps []*pb.StepPoint) (*pb.Job, []*pb.StepP
 		if e != nil {
 			e.Epoch += f.Epochs
 			e.GlobalStep += f.Steps
-			e.Start = nil // those weights are not the start of the training
+			e.Start = nil // This job's starting weights are not those of the whole training.
 		}
 	}
 	return job, steps

@@ -19,44 +19,44 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// Index lists the runs of a store. It caches what it has read, in memory and in a file that all
-// processes share, and reads only the runs that have changed since. It is safe for concurrent use.
+// Index lists the runs in a store. It caches their summaries, both in memory and in a file that all processes share,
+// and rereads only the runs that have changed. It is safe for concurrent use.
 type Index struct {
 	store Store
 
-	name string // tells its revisions from those of other indexes
+	name string // a random name that distinguishes this index's revisions from those of other indexes
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	known    map[string]*Row
 	unsaved  map[string]bool // IDs whose rows in the index file are outdated
-	revision int64           // grows with each change that is noticed
+	revision int64           // incremented whenever a run is found to have changed
 }
 
 // Listing holds the runs that an Index found.
 type Listing struct {
-	Rows  []*Row // the newest first; the caller must not change them
+	Rows  []*Row // sorted newest first; the caller must not modify them
 	Total int    // number of runs in the store
-	At    string // for Since
+	At    string // a token for this point in time, which can be passed to Index.Since
 }
 
-// Row is a run in a list.
+// Row is the entry for one run in a list of runs.
 type Row struct {
 	ID    string
-	Begun int64  // when its job was submitted, in microseconds since 1970
-	Ended bool   // its training is over, whatever its outcome
-	Text  []byte // its Summary as JSON; nil if the folder is not a run, or another has taken it in
+	Begun int64  // when the run's job was submitted, in microseconds since 1970
+	Ended bool   // whether the training is over, whatever its outcome
+	Text  []byte // the run's Summary as JSON; nil if the folder is not a run, or if a later run continues it
 
-	// Changed and Size are those of the file that the row is of.
+	// Changed and Size are the modification time and size of the run.json file from which the row was read.
 	Changed, Size int64
-	// Lost says that the training is over only because nobody records it any more.
+	// Lost is true if the run counts as ended only because no process is recording it any more.
 	Lost bool
 
-	revision int64 // of the index when it read the row
+	revision int64 // the index's revision at the time when it read the row
 }
 
-// Summary returns what lists show of the run.
+// Summary decodes the summary of the run that lists display.
 func (r *Row) Summary() (s Summary) {
-	_ = json.Unmarshal(r.Text, &s) // which json.Marshal wrote
+	_ = json.Unmarshal(r.Text, &s) // This cannot fail, because json.Marshal wrote the text.
 	return s
 }
 
@@ -67,8 +67,8 @@ func NewIndex(s Store) *Index {
 	return x
 }
 
-// Since returns the runs that have changed since an earlier listing, but does not say which were
-// deleted. If at is of another index, or empty, it returns all.
+// Since returns the runs that have changed since an earlier listing, which is identified by its At token. Deleted runs
+// are not reported. If the token is empty or comes from another index, Since returns all runs.
 func (x *Index) Since(at string) (Listing, error) {
 	l, err := x.List()
 	if of, ok := strings.CutPrefix(at, x.name+"-"); ok {
@@ -86,7 +86,7 @@ func (x *Index) List() (Listing, error) {
 	}
 	files := x.files(names)
 	for part := range slices.Chunk(files, 512) {
-		x.mu.Lock() // only for a part, because Newest must not wait for all
+		x.mu.Lock() // Lock for one chunk at a time, so that Newest does not have to wait for all.
 		x.read(part)
 		x.mu.Unlock()
 	}
@@ -100,8 +100,8 @@ func (x *Index) List() (Listing, error) {
 	return x.listing(all, len(all)), nil
 }
 
-// Prune deletes the oldest runs that have ended, until at most the given number is left. It keeps
-// those in use.
+// Prune deletes the finished runs that are not among the newest limit runs. It spares the runs that the callback
+// reports as in use.
 func (x *Index) Prune(limit int, used func(id string) bool) error {
 	all, err := x.List()
 	for i := len(all.Rows) - 1; i >= limit; i-- {
@@ -112,7 +112,7 @@ func (x *Index) Prune(limit int, used func(id string) bool) error {
 	return err
 }
 
-// forget leaves out the runs that are known but have no file any more.
+// forget removes the cached runs whose files no longer exist.
 func (x *Index) forget(files []file) {
 	if len(x.known) <= len(files) {
 		return
@@ -133,8 +133,8 @@ func (x *Index) listing(rows []*Row, total int) Listing {
 	return Listing{rows, total, fmt.Sprintf("%s-%d", x.name, x.revision)}
 }
 
-// Newest returns the n newest runs. It looks at no other that it knows, and reads no other, so that it
-// is quick with many runs.
+// Newest returns the n newest runs. It is fast even with many runs, because it does not recheck older cached runs and
+// reads only the most recently changed of the new ones.
 func (x *Index) Newest(n int) (Listing, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -177,13 +177,13 @@ func (x *Index) names() ([]string, error) {
 	return names, nil
 }
 
-// file is the run.json of a run.
+// file identifies a version of a run's run.json by its modification time and size.
 type file struct {
 	id            string
 	changed, size int64
 }
 
-// files finds the files of these runs.
+// files stats the run.json of each given run, and omits the runs that have none.
 func (x *Index) files(ids []string) []file {
 	found := make([]file, len(ids))
 	parallel(len(ids), func(i int) {
@@ -198,7 +198,7 @@ func newestFirst(a, b *Row) int {
 	return cmp.Or(cmp.Compare(b.Begun, a.Begun), cmp.Compare(b.ID, a.ID))
 }
 
-// read brings what is known of these files up to date. It reads only those that have changed.
+// read updates the cached rows for the given run.json files. It reads only the files that have changed.
 func (x *Index) read(files []file) {
 	found := make([]*Row, len(files))
 	parallel(len(files), func(i int) { found[i] = x.row(files[i]) })
@@ -209,13 +209,13 @@ func (x *Index) read(files []file) {
 		x.revision++
 		r.revision = x.revision
 		x.known[r.ID] = r
-		if r.Ended { // others change soon
+		if r.Ended { // Do not save unfinished runs, which will change again soon.
 			x.unsaved[r.ID] = true
 		}
 	}
 }
 
-// rows returns what is known of these files, the newest first.
+// rows returns the cached rows for the given run.json files, newest first.
 func (x *Index) rows(files []file) []*Row {
 	var all []*Row
 	for _, f := range files {
@@ -227,7 +227,7 @@ func (x *Index) rows(files []file) []*Row {
 	return all
 }
 
-// parallel calls do with 0 to n-1, on all processors.
+// parallel calls do for each index from 0 to n-1, using all CPUs.
 func parallel(n int, do func(int)) {
 	const part = 64
 	var g errgroup.Group
@@ -240,11 +240,11 @@ func parallel(n int, do func(int)) {
 			return nil
 		})
 	}
-	_ = g.Wait() // none returns an error
+	_ = g.Wait() // The goroutines never return an error.
 }
 
-// row returns the run of a file: the row that is known, or another if that has changed. The caller
-// holds the lock, and writes to known only after all calls of row.
+// row returns the up-to-date row for a run.json file. That is the cached row unless the run has changed. The caller
+// must hold the lock, and must not modify x.known until all concurrent calls of row have returned.
 func (x *Index) row(f file) *Row {
 	old := x.known[f.id]
 	if old != nil && old.Changed == f.changed && old.Size == f.size && (old.Text == nil || old.Ended && !old.Lost || old.Lost != x.store.recording(f.id)) {
@@ -259,11 +259,11 @@ func (x *Index) row(f file) *Row {
 	b.Run.ID, b.Run.Job = f.id, b.Job.Job
 	r := x.store.settled(&b.Run)
 	row.Begun, row.Ended, row.Lost = begun(r).UnixMicro(), r.Ended(), r.Ended() && !b.Run.Ended()
-	row.Text, _ = json.Marshal(r.Summary()) // has nothing that JSON lacks
+	row.Text, _ = json.Marshal(r.Summary()) // A Summary can always be marshaled.
 	return row
 }
 
-// brief reads a run without what lists do not show, which saves time.
+// brief is a Run for fast decoding. It skips the fields that lists do not display.
 type brief struct {
 	Run
 	Events skipped `json:"events"`
@@ -275,5 +275,5 @@ type brief struct {
 
 type skipped struct{}
 
-// UnmarshalJSON reads anything and keeps nothing.
+// UnmarshalJSON accepts any JSON value and discards it.
 func (*skipped) UnmarshalJSON([]byte) error { return nil }

@@ -19,25 +19,27 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// The index file is a bbolt database with one bucket, named by layout, that maps the IDs of ended
-// runs to their rows. It is a cache: a file that is missing, damaged or of another layout is
-// rebuilt, and a row counts only while its run.json has the same modification time and size.
+// The index file is a bbolt database with one bucket, which maps the IDs of finished runs to their rows. The function
+// layout gives the bucket's name. The file is only a cache. It is rebuilt if it is missing, damaged or has another
+// layout, and a row is valid only while its run.json has the same modification time and size.
 //
-// bbolt locks the file while it is open, so it is open for one transaction at a time. A process
-// that does not get the lock soon reads the runs' own files, and saves its rows later.
+// bbolt locks the file while it is open, so it is opened for one transaction at a time. A process that cannot get the
+// lock quickly reads the runs' own files instead, and saves its rows later.
 const (
-	// indexPrefix begins the names of this file and of the index of release 0.2.
+	// indexPrefix is the common prefix of the names of the index file and of the index that release 0.2 wrote.
 	indexPrefix      = ".index"
 	indexFile        = indexPrefix + ".db"
 	indexLockTimeout = 250 * time.Millisecond
 )
 
-// maxUnsaved is the number of rows that cost about as much to read again as a synced transaction.
+// maxUnsaved is the number of changed rows above which the index file is updated. Rereading that many runs costs about
+// as much as one synced transaction.
 const maxUnsaved = 64
 
-// layout names the fields of a Summary: an index with other fields is outdated.
+// layout returns the name of the index's bucket. The name lists the fields of Summary and Trial, so that adding a field
+// invalidates existing indexes.
 func layout() []byte {
-	name := []byte("2") // counts other changes of what the rows say
+	name := []byte("2") // Increment this number for any other change to the content of the rows.
 	for _, t := range []reflect.Type{reflect.TypeFor[Summary](), reflect.TypeFor[Trial]()} {
 		for _, f := range reflect.VisibleFields(t) {
 			name = append(append(name, ' '), f.Name...)
@@ -46,7 +48,7 @@ func layout() []byte {
 	return name
 }
 
-// load fills known with the rows of the file, if it can be used.
+// load fills the in-memory cache from the index file, if that file is usable.
 func (x *Index) load() {
 	known := map[string]*Row{}
 	ok := x.transact(false, func(tx *bolt.Tx) error {
@@ -74,8 +76,8 @@ func (x *Index) save() {
 		if err != nil {
 			return err
 		}
-		rows.FillPercent = 1                                     // rows rarely change
-		for _, id := range slices.Sorted(maps.Keys(x.unsaved)) { // bbolt inserts fastest in order
+		rows.FillPercent = 1                                     // Fill pages completely, because rows rarely change.
+		for _, id := range slices.Sorted(maps.Keys(x.unsaved)) { // bbolt inserts fastest in key order.
 			if r := x.known[id]; r == nil {
 				err = rows.Delete([]byte(id))
 			} else {
@@ -92,19 +94,19 @@ func (x *Index) save() {
 	}
 }
 
-// transact runs one transaction and reports whether it succeeded. It removes a file that is
-// unusable for any other reason than another process's lock or missing permission.
+// transact runs one transaction on the index file and reports whether it succeeded. After a failure it removes the
+// file, unless the cause was another process's lock or a missing permission.
 func (x *Index) transact(write bool, do func(*bolt.Tx) error) bool {
 	path := filepath.Join(x.store.Dir, indexFile)
 	err := withBolt(path, write, do)
 	if err != nil && !errors.Is(err, bolterrors.ErrTimeout) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
-		_ = os.Remove(path) // if this fails too, lists are only slower
+		_ = os.Remove(path) // If this fails too, listing runs is merely slower.
 	}
 	return err == nil
 }
 
-// withBolt opens the database for one transaction. bbolt panics on damaged pages, and faults on a
-// truncated file; both become errors.
+// withBolt opens the database for one transaction. bbolt panics on damaged pages, and causes a memory fault on a
+// truncated file. Both are returned as errors.
 func withBolt(path string, write bool, do func(*bolt.Tx) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -116,22 +118,24 @@ func withBolt(path string, write bool, do func(*bolt.Tx) error) (err error) {
 	if err != nil {
 		return err
 	}
-	if write { // Close is not deferred: after a panic it could wait for the writer's mutex forever
+	// Do not defer Close for a write transaction. After a panic, it could wait for the writer's mutex forever.
+	if write {
 		return errors.Join(db.Update(do), db.Close())
 	}
 	defer db.Close()
 	return db.View(do)
 }
 
-// rowHeader is the stored form of a row, between a CRC-32 of ID and row, and the row's Text. bbolt
-// has no checksums of its own for values.
+// rowHeader holds the fixed-size fields of a stored row. A stored row consists of a CRC-32 over its ID and content,
+// this header, and the row's Text. The CRC is needed because bbolt does not checksum values.
 type rowHeader struct {
 	Begun, Changed, Size int64
 	Ended, Lost          bool
 }
 
 func encodeRow(r *Row) []byte {
-	value, _ := binary.Append(make([]byte, crc32.Size), binary.LittleEndian, rowHeader{r.Begun, r.Changed, r.Size, r.Ended, r.Lost}) // has a fixed size
+	// Appending cannot fail, because the header has a fixed size.
+	value, _ := binary.Append(make([]byte, crc32.Size), binary.LittleEndian, rowHeader{r.Begun, r.Changed, r.Size, r.Ended, r.Lost})
 	value = append(value, r.Text...)
 	binary.LittleEndian.PutUint32(value, checksum([]byte(r.ID), value[crc32.Size:]))
 	return value
@@ -145,7 +149,7 @@ func decodeRow(id, value []byte) (*Row, error) {
 	n, err := binary.Decode(value[crc32.Size:], binary.LittleEndian, &h)
 	r := &Row{ID: string(id), Begun: h.Begun, Changed: h.Changed, Size: h.Size, Ended: h.Ended, Lost: h.Lost}
 	if text := value[crc32.Size+n:]; len(text) > 0 {
-		r.Text = bytes.Clone(text) // value ends with the transaction
+		r.Text = bytes.Clone(text) // The value is valid only during the transaction.
 	}
 	return r, err
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// lockFile is locked by the recorder of a run. It tells a run that goes on from one whose
+// lockFile is the file that a run's recorder keeps locked. The lock distinguishes a run in progress from a run whose
 // recorder was killed.
 const lockFile = "lock"
 
-// recorderLockTimeout bounds the wait for the lock, which readers hold for a moment.
+// recorderLockTimeout is how long a recorder waits for a run's lock file, which readers hold briefly.
 const recorderLockTimeout = time.Second
 
 // lock marks the run as being recorded until the result is closed.
@@ -28,13 +28,13 @@ func (s Store) lock(id string) (io.Closer, error) {
 		case errors.As(err, new(*fs.PathError)):
 			return nil, fmt.Errorf("keep runs: %w", err)
 		case !errors.Is(err, filelock.ErrLocked):
-			return io.NopCloser(nil), nil // a run is worth recording without its lock
+			return io.NopCloser(nil), nil // Record the run even if the file cannot be locked.
 		}
 	}
 	return nil, fmt.Errorf("keep runs: another process records %s", id)
 }
 
-// recording reports whether somebody records the run. If that is unknown, it is true.
+// recording reports whether any process is recording the run. It returns true if that is unknown.
 func (s Store) recording(id string) bool {
 	path := s.file(id, lockFile)
 	if _, err := os.Stat(path); err != nil {
@@ -43,8 +43,8 @@ func (s Store) recording(id string) bool {
 	return filelock.Held(path)
 }
 
-// settled returns the run, or a copy that says that it was interrupted if its file says that it
-// goes on and nobody records it.
+// settled detects an abandoned run, which is still in progress according to its file although no process is recording
+// it. For such a run it returns a copy that is marked as interrupted. Any other run is returned unchanged.
 func (s Store) settled(r *Run) *Run {
 	if r.Ended() || s.recording(r.ID) {
 		return r
@@ -54,7 +54,7 @@ func (s Store) settled(r *Run) *Run {
 	return &over
 }
 
-// interrupt ends a run whose job had not ended when it was last recorded.
+// interrupt marks an unfinished run as interrupted at the time of its last update.
 func (r *Run) interrupt() {
 	at := r.UpdatedAt
 	r.Job.State, r.Job.EndedAt = interrupted, &at

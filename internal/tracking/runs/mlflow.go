@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// MLflow writes runs to a folder in the layout of MLflow's file store:
+// MLflow exports runs to a folder with the layout of MLflow's file store:
 //
 //	EXPERIMENT/meta.yaml      one experiment for the runs of each job name
 //	EXPERIMENT/RUN/meta.yaml
@@ -30,10 +30,10 @@ import (
 //	               tags/      machine, build, and hash of the weights
 //	               artifacts/job.yaml
 //
-// Ids follow from names, so a run that is exported again replaces its old copy.
+// IDs are derived from names, so exporting a run again replaces its old copy.
 type MLflow struct{ Dir string }
 
-// The states of runs in MLflow.
+// These are MLflow's status codes for runs.
 const (
 	flowRunning  = 1
 	flowFinished = 3
@@ -41,7 +41,7 @@ const (
 	flowKilled   = 5
 )
 
-// Add writes a run of a store.
+// Add exports one run from a store to the MLflow folder.
 func (m MLflow) Add(s Store, r *Run) error {
 	experiment, err := m.experiment(r)
 	if err != nil {
@@ -71,10 +71,11 @@ func (m MLflow) Add(s Store, r *Run) error {
 		writeAll(filepath.Join(dir, "metrics"), r.flowMetrics(steps)),
 		writeAll(filepath.Join(dir, "tags"), r.flowTags()),
 		writeAll(filepath.Join(dir, "artifacts"), map[string]string{jobFile: string(job)}),
-		writeAll(dir, map[string]string{"meta.yaml": meta})) // at last: it makes the folder a run
+		writeAll(dir, map[string]string{"meta.yaml": meta})) // Write this last, because it makes MLflow see the run.
 }
 
-// experiment returns the id of the experiment for a run, which it creates if there is none.
+// experiment returns the ID of the MLflow experiment for a run's job name, and creates the experiment if it does not
+// exist.
 func (m MLflow) experiment(r *Run) (string, error) {
 	all, err := filepath.Glob(filepath.Join(m.Dir, "*", "meta.yaml"))
 	if err != nil {
@@ -90,22 +91,23 @@ func (m MLflow) experiment(r *Run) (string, error) {
 		}
 	}
 	sum := sha256.Sum256([]byte(r.Job.Name))
-	id := strconv.FormatUint(1e17+binary.LittleEndian.Uint64(sum[:])%9e17, 10) // 18 digits, as MLflow's own
+	// 18 digits, like the IDs that MLflow generates
+	id := strconv.FormatUint(1e17+binary.LittleEndian.Uint64(sum[:])%9e17, 10)
 	dir := filepath.Join(m.Dir, id)
 	now := time.Now().UnixMilli()
 	meta, err := flowFile(dir, map[string]any{"name": r.Job.Name, "experiment_id": id, "creation_time": now, "last_update_time": now}, "artifact_location")
 	return id, errors.Join(err, writeAll(dir, map[string]string{"meta.yaml": meta}))
 }
 
-// flowFile returns the text of a meta.yaml, as JSON, which is also YAML. The key where names the
-// folder for artifacts.
+// flowFile returns the text of an MLflow meta.yaml file. It is written as JSON, which is valid YAML. The URL of the
+// artifact folder dir is stored under the key given by where.
 func flowFile(dir string, fields map[string]any, where string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
 	}
 	path := filepath.ToSlash(dir)
-	if !strings.HasPrefix(path, "/") { // C:/…
+	if !strings.HasPrefix(path, "/") { // A Windows path such as C:/… needs a leading slash in a URL.
 		path = "/" + path
 	}
 	fields[where] = (&url.URL{Scheme: "file", Path: path}).String()
@@ -141,10 +143,11 @@ func (r *Run) flowTags() map[string]string {
 	return tags
 }
 
-// longestName is the limit of MLflow and of file systems, in bytes.
+// longestName is the maximum length in bytes of a parameter name, as limited by MLflow and by file systems.
 const longestName = 250
 
-// flowParams returns the fields of a job file. What MLflow allows in no name becomes an underscore.
+// flowParams converts the fields of a job file into MLflow parameters. Characters that MLflow does not allow in names
+// are replaced with underscores.
 func flowParams(job []byte) (map[string]string, error) {
 	var tree any
 	if err := yaml.Unmarshal(job, &tree); err != nil {
@@ -161,13 +164,13 @@ func flowParams(job []byte) (map[string]string, error) {
 			return '_'
 		}, name)
 		name = strings.ToValidUTF8(name[:min(len(name), longestName)], "")
-		params[name] = strings.Join(strings.Fields(value), " ") // one line
+		params[name] = strings.Join(strings.Fields(value), " ") // Collapse the value into one line.
 	}
 	return params, nil
 }
 
-// flowMetrics returns the measurements by the names that TensorBoard shows. The times of single
-// steps are not known, so all have that of the last.
+// flowMetrics returns the contents of MLflow's metric files, using the same metric names as TensorBoard. The times of
+// individual steps are not recorded, so all values get the time of the run's last update.
 func (r *Run) flowMetrics(steps []jobjson.Point) map[string]string {
 	files := map[string]*strings.Builder{}
 	add := func(name string, value jobjson.Number, step int64) {

@@ -19,7 +19,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The files of a run.
+// These are the names of the files in a run's folder.
 const (
 	runFile    = "run.json"
 	jobFile    = "job.yaml"
@@ -29,30 +29,30 @@ const (
 	stepsFile  = "steps.csv"
 )
 
-// writeEvery is the least time between two writes of a run's files.
+// writeEvery is the minimum time between two routine writes of a run's files.
 const writeEvery = time.Second
 
-// Recorder writes a run while it goes on. One goroutine uses it at a time.
+// Recorder writes the files of a run while it is training. It is not safe for concurrent use.
 type Recorder struct {
 	dir     string
 	run     Run
-	earlier *Run            // the run before Resume, or nil
-	before  []jobjson.Epoch // of the jobs that this one follows
+	earlier *Run            // the state of the run before it was resumed, or nil
+	before  []jobjson.Epoch // the epochs of the earlier jobs that the current job continues
 	job     *pb.Job
 	steps   Series
-	epochs  int // of TensorBoard's
+	epochs  int // the number of epochs that have been written for TensorBoard
 	board   *os.File
-	lock    io.Closer // see Store.lock
+	lock    io.Closer // holds the run's lock file while it is being recorded
 	scalars scalars
 	written time.Time
-	texts   map[string][]byte // of files that rarely change, by name
-	closed  time.Time         // zero before Close
+	texts   map[string][]byte // the last written content of the files that rarely change, by file name
+	closed  time.Time         // when Close was called; zero until then
 }
 
 // interrupted is the state of a run whose recorder was closed, or killed, before the job ended.
 const interrupted = "interrupted"
 
-// Continue resumes the run of that name, or begins it.
+// Continue resumes recording the run with the given ID, or begins it if it does not exist.
 func (s Store) Continue(id string) (*Recorder, error) {
 	r, err := s.open(id)
 	var steps []jobjson.Point
@@ -60,7 +60,8 @@ func (s Store) Continue(id string) (*Recorder, error) {
 		steps, err = s.Steps(id)
 	}
 	if err != nil {
-		if err := os.RemoveAll(s.file(id, "")); err != nil { // half of a run
+		// Remove whatever exists of an unreadable or partially written run.
+		if err := os.RemoveAll(s.file(id, "")); err != nil {
 			return nil, fmt.Errorf("keep runs: %w", err)
 		}
 		return s.Begin(Run{ID: id, Machine: ThisMachine()})
@@ -68,7 +69,8 @@ func (s Store) Continue(id string) (*Recorder, error) {
 	return s.reopen(*r, steps, r.Job.Rollbacks)
 }
 
-// reopen records a run whose steps so far already reflect the given rollbacks of its job.
+// reopen returns a recorder for an existing run. The given steps must already reflect the given rollbacks of the run's
+// job.
 func (s Store) reopen(r Run, steps []jobjson.Point, rollbacks []int64) (*Recorder, error) {
 	rec, err := s.record(r)
 	if err != nil {
@@ -85,8 +87,8 @@ func (s Store) reopen(r Run, steps []jobjson.Point, rollbacks []int64) (*Recorde
 	return rec, nil
 }
 
-// Begin makes the folder of a run. r.ID is a suggestion: if there is a run of this name, a
-// number follows it.
+// Begin creates the folder of a new run and returns its recorder. If a run with the ID r.ID already exists, a number is
+// appended to the ID.
 func (s Store) Begin(r Run) (*Recorder, error) {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("keep runs: %w", err)
@@ -105,7 +107,7 @@ func (s Store) Begin(r Run) (*Recorder, error) {
 	return s.record(r)
 }
 
-// record opens the event file of a run whose folder is there.
+// record returns a recorder for a run whose folder exists. It locks the run and creates a TensorBoard event file.
 func (s Store) record(r Run) (*Recorder, error) {
 	rec := &Recorder{dir: filepath.Join(s.Dir, r.ID), run: r, texts: map[string][]byte{}}
 	now := time.Now()
@@ -121,7 +123,7 @@ func (s Store) record(r Run) (*Recorder, error) {
 	return rec, nil
 }
 
-// LastStep returns the newest step of the job that was recorded, 0 if there is none.
+// LastStep returns the number of the current job's last recorded step, or 0 if there is none.
 func (rec *Recorder) LastStep() int64 {
 	return max(rec.steps.last.GetGlobalStep()-rec.run.Follows.Steps, 0)
 }
@@ -129,8 +131,7 @@ func (rec *Recorder) LastStep() int64 {
 // ID returns the name of the run.
 func (rec *Recorder) ID() string { return rec.run.ID }
 
-// Update takes in the job as it now is, nil if it has not changed, and the steps since the
-// last call.
+// Update records the job's current state and the steps since the last call. The job may be nil if it has not changed.
 func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 	now := time.Now()
 	job, steps = rec.run.Follows.shift(job, steps)
@@ -142,7 +143,8 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 			rec.boardStep(now, p)
 		}
 	}
-	// What the job waits for must not wait itself: the next update may be hours away.
+	// Write a change of state, reason or warnings at once. If the job is now waiting for something, the next update may
+	// be hours away.
 	urgent := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
 	if job != nil {
 		rec.job = job
@@ -157,7 +159,8 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 	return rec.write(now)
 }
 
-// Describe writes what is known of the job's network, data and model. What d lacks stays as it was.
+// Describe writes the descriptions of the job's network, data and trained model. If a part is missing from the
+// response, its file is left unchanged.
 func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 	var errs []error
 	for name, text := range map[string][]byte{aboutFile: d.GetAbout(), examFile: d.GetExamination()} {
@@ -168,16 +171,16 @@ func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 	return errors.Join(errs...)
 }
 
-// ExamineLater records where the data are for an examination that the run lacks.
+// ExamineLater records the location of the data, so that the model's error analysis can be computed later.
 func (rec *Recorder) ExamineLater(dataRoot string) { rec.run.DataRoot = dataRoot }
 
-// SetJobFile writes the job file now, so that updates need not carry it.
+// SetJobFile writes the job file at once, so that later updates need not include it.
 func (rec *Recorder) SetJobFile(text []byte) error {
-	rec.texts[jobFile] = nil // so that an update without one changes nothing
+	rec.texts[jobFile] = nil // Keep an update without a job file from overwriting this file.
 	return replace(filepath.Join(rec.dir, jobFile), jobtext.File(text))
 }
 
-// Log takes in all events of the job so far. They are written with the next update.
+// Log sets the job's event log, and must be given all events so far. They are written with the next update.
 func (rec *Recorder) Log(events []*pb.Event) {
 	if rec.run.Events = nil; rec.earlier != nil {
 		rec.run.Events = slices.Clone(rec.earlier.Events)
@@ -187,8 +190,8 @@ func (rec *Recorder) Log(events []*pb.Event) {
 	}
 }
 
-// Close writes what is left. Model is the model file, empty if there is none. A run that never
-// had a job, as its data were wrong, is removed.
+// Close writes the final state of the run. The model argument is the path of the model file, or "" if there is none. A
+// run that never got a job, for example because its data were invalid, is removed.
 func (rec *Recorder) Close(events []*pb.Event, model string) error {
 	if rec.job == nil && rec.run.Job.State == "" {
 		return errors.Join(rec.board.Close(), rec.lock.Close(), os.RemoveAll(rec.dir))
@@ -210,7 +213,7 @@ func (rec *Recorder) boardStep(now time.Time, p *pb.StepPoint) {
 	rec.scalars.add(now, p.GetGlobalStep(), "records_per_second", p.GetRecordsPerSecond())
 }
 
-// boardEpoch writes the results of an epoch.
+// boardEpoch writes the results of an epoch for TensorBoard.
 func (rec *Recorder) boardEpoch(now time.Time, e *pb.EpochResult) {
 	rec.boardValues(now, e.GetGlobalStep(), "train_epoch", &e.TrainLoss, e.GetTrainMetrics())
 	rec.boardValues(now, e.GetGlobalStep(), "validation", e.ValidationLoss, e.GetValidationMetrics())
@@ -229,7 +232,8 @@ func (rec *Recorder) boardValues(now time.Time, step int64, of string, loss *flo
 
 // write replaces the files of the run.
 func (rec *Recorder) write(now time.Time) error {
-	defer func() { rec.written = time.Now() }() // slow writes must not follow each other without a pause
+	// Take the time after writing, so that there is a pause even between slow writes.
+	defer func() { rec.written = time.Now() }()
 	if rec.job == nil {
 		return nil
 	}
@@ -271,7 +275,7 @@ func (rec *Recorder) keep(name string, text []byte) error {
 	return err
 }
 
-// keepJobFile is keep for the job, which is converted only when it has changed.
+// keepJobFile converts and writes the job file, unless the job's text is unchanged since the last write.
 func (rec *Recorder) keepJobFile() error {
 	text := rec.job.GetSpecYaml()
 	if old, ok := rec.texts[jobFile]; ok && bytes.Equal(old, text) {
@@ -294,7 +298,7 @@ func replaceBy(path string, write func(io.Writer) error) error {
 	return nil
 }
 
-// writeSteps writes steps as a table.
+// writeSteps writes the steps as CSV.
 func writeSteps(w io.Writer, steps []*pb.StepPoint) error {
 	out := csv.NewWriter(w)
 	var names []string

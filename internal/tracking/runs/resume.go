@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// Resume goes on with the run of a local training that was interrupted, and that a new job on a new
-// cluster continues. The run keeps its times, its events and the durations of its epochs.
+// Resume continues recording an interrupted local training, which a new job on a new local cluster picks up. The run
+// keeps its start times, its events and the durations of its epochs.
 func (s Store) Resume(id string) (*Recorder, error) {
 	earlier, err := s.open(id)
 	if err != nil {
@@ -25,14 +25,15 @@ func (s Store) Resume(id string) (*Recorder, error) {
 	return rec, err
 }
 
-// follow adds to r what an earlier job of the same run has recorded, and the present one does not know.
+// follow merges into the run what was recorded for its earlier, interrupted job and is unknown to the current job.
 func (r *Run) follow(earlier *Run) {
 	now, then := &r.Job, earlier.Job
 	now.SubmittedAt = then.SubmittedAt
 	if then.StartedAt != nil {
 		now.StartedAt = then.StartedAt
 	}
-	if now.Epoch == 0 && now.Step == 0 && len(now.History) == 0 { // the workers are reading the checkpoint
+	// While the workers are still loading the checkpoint, keep showing the earlier progress.
+	if now.Epoch == 0 && now.Step == 0 && len(now.History) == 0 {
 		now.Epoch, now.Step, now.History = then.Epoch, then.Step, slices.Clone(then.History)
 	}
 	seconds := map[int32]jobjson.Number{}

@@ -16,23 +16,25 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Run is one training, as run.json has it. Names may be added, never changed.
+// Run describes one training run, and is stored as run.json. JSON names may be added, but never changed.
 type Run struct {
-	ID string `json:"id"` // the name of its folder
-	// Job has no History if the run comes from a list.
+	ID string `json:"id"` // the name of the run's folder
+	// Job is the state of the run's job. Its History is empty if the run was read for a list.
 	Job jobjson.Job `json:"job"`
-	// Result is the epoch that the model is of; nil before the first has ended.
+	// Result holds the metrics of the epoch that produced the model. It is nil until the first epoch has ended.
 	Result *jobjson.Epoch `json:"result,omitempty"`
-	// File is the job file as it was given, Settings are the fields that --set replaced.
+	// File is the path of the job file as the user gave it. Settings lists the --set overrides.
 	File     string   `json:"file,omitempty"`
 	Settings []string `json:"settings,omitempty"`
 	// Trial is nil unless the run belongs to a hyperparameter search.
 	Trial *Trial `json:"trial,omitempty"`
-	// Model is the model file; empty if there is none.
+	// Model is the path of the model file, or "" if there is none.
 	Model string `json:"model,omitempty"`
-	// DataRoot is set if the model was not examined when its training ended. The web UI then examines it on the data there.
+	// DataRoot is set if the model's error analysis was not computed when training ended. The web UI then computes it
+	// on demand from the data in this directory.
 	DataRoot string `json:"data_root,omitempty"`
-	// Follows is set if Job is not the first of the training. ContinuedIn names a later run that has taken this one in.
+	// Follows is set if Job continues the training of an earlier job. ContinuedIn is the ID of a later run that
+	// continues this run and includes its curves.
 	Follows     Follows `json:"follows,omitzero"`
 	ContinuedIn string  `json:"continued_in,omitempty"`
 
@@ -41,27 +43,30 @@ type Run struct {
 	UpdatedAt time.Time       `json:"updated_at"`
 }
 
-// Machine says where a run was recorded, and by which build.
+// Machine describes the host and the build of lockstep that recorded a run.
 type Machine struct {
 	Host    string `json:"host"`
-	System  string `json:"system"` // linux/amd64
+	System  string `json:"system"` // the operating system and architecture, such as linux/amd64
 	Cores   int    `json:"cores"`
 	Version string `json:"version"`
 	Edition uint32 `json:"edition"`
 }
 
-// ThisMachine describes the machine and the build that run.
+// ThisMachine describes the current host and this build of lockstep.
 func ThisMachine() Machine {
-	host, _ := os.Hostname() // it may have none
+	host, _ := os.Hostname() // The host name stays empty if it is unavailable.
 	return Machine{Host: host, System: runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU(), Version: buildinfo.Version(), Edition: edition.Newest}
 }
 
 // Ended reports whether the training is over, whatever its outcome.
 func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
 
-// Result returns the results of a job's model: those of the last epoch, or of the best if the job restores that, which
-// may be its Start. It is nil if no epoch has ended. Where Job.result is not set, as by a leader of release 0.9, it
-// derives them from the history. That is also how the leader fills in the field.
+// Result returns the metrics of the model that a job delivers. They come from the last epoch, or from the best epoch if
+// the job restores it. The best may also be the evaluation of the starting weights. Result returns nil if no epoch has
+// ended.
+//
+// If the job's result field is not set, as with a leader of release 0.9, the result is derived from the history. The
+// leader itself uses this function to fill in that field.
 func Result(j *pb.Job) *pb.EpochResult {
 	history := j.GetHistory()
 	if j.GetResult() != nil || len(history) == 0 {
@@ -89,8 +94,8 @@ func Start(history []*pb.EpochResult) *pb.EpochResult {
 	return cmp.Or(history[len(history)-1].GetStart(), history[0].GetStart())
 }
 
-// Epochs returns the number of epochs that a history covers. That of a very long training has the
-// results of only some of them.
+// Epochs returns the number of epochs that a history spans. That can exceed its length, because the history of a very
+// long training keeps only some epochs.
 func Epochs(history []*pb.EpochResult) int {
 	if len(history) == 0 {
 		return 0
@@ -98,8 +103,9 @@ func Epochs(history []*pb.EpochResult) int {
 	return int(history[len(history)-1].GetEpoch()) + 1
 }
 
-// Since returns the part of a history after the first n epochs, with the results before any calibration. A caller
-// that follows a job thus sees the same, whether or not the job has ended meanwhile.
+// Since returns the results that follow the first n epochs of a history, with the metrics as they were before any
+// calibration. A caller that follows a job therefore sees the same values whether or not the job has ended in the
+// meantime.
 func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 	i := len(history)
 	for i > 0 && int(history[i-1].GetEpoch()) >= n {
@@ -116,7 +122,7 @@ func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 	return later
 }
 
-// take fills in what the cluster says of the job.
+// take copies the job's state and result, as reported by the cluster, into the run.
 func (r *Run) take(j *pb.Job) {
 	r.Job = jobjson.JobOf(j)
 	if e := Result(j); e != nil {

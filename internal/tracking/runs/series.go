@@ -6,20 +6,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// MaxSteps bounds the steps that are kept of a run.
+// MaxSteps is the maximum number of steps whose measurements are stored for a run.
 const MaxSteps = 4096
 
-// Series is a bounded list of steps, in ascending order. When it is full every other one is
-// dropped, so that those left are spread evenly over the whole run. The zero Series is empty.
+// Series is a bounded list of step measurements in ascending order. When it is full, every other step is dropped, so
+// that the remaining steps are spread evenly over the whole run. The zero Series is empty.
 type Series struct {
-	rollbacks int   // that RollBack has applied
-	stride    int64 // only steps that it divides are kept; 0 counts as 1
+	rollbacks int   // the number of rollbacks that RollBack has already applied
+	stride    int64 // only steps whose number is a multiple of stride are kept; 0 means 1
 	kept      []*pb.StepPoint
-	last      *pb.StepPoint // the newest, kept or not
+	last      *pb.StepPoint // the newest step, even if it is not in kept
 }
 
-// Add appends a step and reports whether it is kept. One that is not newer than the last is
-// dropped: steps that are computed again have the same values.
+// Add appends a step and reports whether it is kept. A step that is not newer than the last step is ignored, because a
+// recomputed step has the same values as before.
 func (s *Series) Add(point *pb.StepPoint) bool {
 	if point == nil || s.last != nil && point.GlobalStep <= s.last.GlobalStep {
 		return false
@@ -48,7 +48,8 @@ func (s *Series) Add(point *pb.StepPoint) bool {
 // Last returns the newest step, nil if there is none.
 func (s *Series) Last() *pb.StepPoint { return s.last }
 
-// After returns the steps after the given one, the newest always included.
+// After returns the kept steps that follow the given step number. The newest step is included even if downsampling
+// would drop it.
 func (s *Series) After(step int64) []*pb.StepPoint {
 	i := len(s.kept)
 	for i > 0 && s.kept[i-1].GlobalStep > step {
@@ -61,8 +62,9 @@ func (s *Series) After(step int64) []*pb.StepPoint {
 	return out
 }
 
-// RollBack drops the steps that are void after the rollbacks of a job (see pb.Job), except those
-// that it has applied before. It reports whether there were new rollbacks.
+// RollBack drops the steps that a job's rollbacks have invalidated. The argument lists the steps to which the job has
+// rolled back, as in pb.Job. Rollbacks that an earlier call has applied are skipped. RollBack reports whether there
+// were any new ones.
 func (s *Series) RollBack(rollbacks []int64) bool {
 	if len(rollbacks) <= s.rollbacks {
 		return false

@@ -40,14 +40,15 @@ func DefaultDir() (string, error) {
 	return filepath.Join(home, "lockstep", "runs"), nil
 }
 
-// Read returns these runs without their epochs, and leaves out those that are gone.
+// Read returns the runs with the given IDs, without their epochs. It omits the runs that no longer exist.
 func (s Store) Read(ids []string) []*Run {
 	all := make([]*Run, len(ids))
 	parallel(len(ids), func(i int) { all[i], _ = s.read(ids[i]) })
 	return slices.DeleteFunc(all, func(r *Run) bool { return r == nil })
 }
 
-// file returns the path of a file of a run. An id that is not the name of a folder leads nowhere.
+// file returns the path of one of a run's files. If the ID is not a plain folder name, the path is made invalid, so
+// that it cannot escape from the store.
 func (s Store) file(id, name string) string {
 	if id != filepath.Base(id) || id == "." || id == ".." {
 		id = "\x00"
@@ -64,12 +65,11 @@ func (s Store) read(id string) (*Run, error) {
 	if err := json.Unmarshal(text, r); err != nil {
 		return nil, fmt.Errorf("run %s: %s: %w", id, runFile, err)
 	}
-	r.ID = id // the folder may have another name now
+	r.ID = id // The folder may have been renamed.
 	return s.settled(r), nil
 }
 
-// Open returns a run with its epochs. id may be the beginning of a name if no other begins
-// like this.
+// Open returns a run with its epochs. The ID may be shortened to a unique prefix.
 func (s Store) Open(id string) (*Run, error) {
 	id, err := s.Find(id)
 	if err != nil {
@@ -102,7 +102,7 @@ func begun(r *Run) time.Time {
 	return *r.Job.SubmittedAt
 }
 
-// Find returns the full name of a run from its name, or from a beginning that no other run shares.
+// Find returns the full ID of a run, given the ID or a unique prefix of it.
 func (s Store) Find(id string) (string, error) {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -135,8 +135,8 @@ func (s Store) Job(id string) ([]byte, error) {
 	return os.ReadFile(s.file(id, jobFile))
 }
 
-// Description returns the network, data and model of a run as the Recorder took them in. What
-// is not there, as in runs of earlier releases, is nil.
+// Description returns the stored description of a run's network and data, and the error analysis of its model. Each is
+// nil if it is missing, as in the runs of earlier releases.
 func (s Store) Description(id string) (about, examination json.RawMessage) {
 	read := func(name string) json.RawMessage {
 		text, err := os.ReadFile(s.file(id, name))
@@ -148,18 +148,18 @@ func (s Store) Description(id string) (about, examination json.RawMessage) {
 	return read(aboutFile), read(examFile)
 }
 
-// SetExamination adds the examination of its model to a run that has ended.
+// SetExamination stores the error analysis of a finished run's model.
 func (s Store) SetExamination(id string, text []byte) error {
 	return replace(s.file(id, examFile), text)
 }
 
-// Has reports whether a run of this name was recorded to the end of its job.
+// Has reports whether the run with the given ID exists and was recorded until its job ended.
 func (s Store) Has(id string) bool {
 	r, err := s.read(id)
 	return err == nil && r.Ended() && r.Job.State != interrupted
 }
 
-// Delete removes a run, with those that it has taken in.
+// Delete removes a run, together with the earlier runs that it continues.
 func (s Store) Delete(id string) error {
 	r, err := s.read(id)
 	if err != nil {
@@ -173,7 +173,7 @@ func (s Store) Delete(id string) error {
 	return err
 }
 
-// Table opens the file with the steps of a run, which the caller must close.
+// Table opens the steps.csv file of a run. The caller must close it.
 func (s Store) Table(id string) (*os.File, error) {
 	f, err := atomicfile.Open(s.file(id, stepsFile))
 	if err != nil {

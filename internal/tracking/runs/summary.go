@@ -10,31 +10,32 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 )
 
-// Summary is a run as lists show it.
+// Summary holds the fields of a run that are displayed in lists.
 type Summary struct {
-	ID            string            `json:"id"`
-	Name          string            `json:"name"`
-	Owner         string            `json:"owner,omitempty"` // who submitted it, if they had a certificate
-	State         string            `json:"state"`
-	Reason        string            `json:"reason,omitempty"` // why it is in this state
-	Epoch         int32             `json:"epoch"`
-	Epochs        int32             `json:"epochs"`
-	Step          int64             `json:"step"`
-	StepsPerEpoch int64             `json:"steps_per_epoch"`
-	RefitSteps    int64             `json:"refit_steps,omitempty"`   // during a refit, whose steps count on in the last epoch
-	StepFraction  float64           `json:"step_fraction,omitempty"` // of the current step, if that is long
-	SubmittedAt   *time.Time        `json:"submitted_at,omitempty"`
-	StartedAt     *time.Time        `json:"started_at,omitempty"`
-	EndedAt       *time.Time        `json:"ended_at,omitempty"`
-	UpdatedAt     time.Time         `json:"updated_at"`
-	Workers       []string          `json:"workers,omitempty"` // that train it now, in the order of their ring
-	Settings      map[string]string `json:"settings,omitempty"`
-	Trial         *Trial            `json:"trial,omitempty"`
-	// WaitsForClient is as in jobjson.Job.
+	ID            string `json:"id"`
+	Name          string `json:"name"`
+	Owner         string `json:"owner,omitempty"` // the user who submitted the job, if that user had a certificate
+	State         string `json:"state"`
+	Reason        string `json:"reason,omitempty"` // why the job is in its current state
+	Epoch         int32  `json:"epoch"`
+	Epochs        int32  `json:"epochs"`
+	Step          int64  `json:"step"`
+	StepsPerEpoch int64  `json:"steps_per_epoch"`
+	// the length of the final retraining on all records while it runs; its steps count toward the last epoch
+	RefitSteps   int64             `json:"refit_steps,omitempty"`
+	StepFraction float64           `json:"step_fraction,omitempty"` // the progress within the current step, if steps are slow
+	SubmittedAt  *time.Time        `json:"submitted_at,omitempty"`
+	StartedAt    *time.Time        `json:"started_at,omitempty"`
+	EndedAt      *time.Time        `json:"ended_at,omitempty"`
+	UpdatedAt    time.Time         `json:"updated_at"`
+	Workers      []string          `json:"workers,omitempty"` // the workers that currently train the job, in ring order
+	Settings     map[string]string `json:"settings,omitempty"`
+	Trial        *Trial            `json:"trial,omitempty"`
+	// WaitsForClient is true if the job is blocked until its client answers a callback or sends a batch.
 	WaitsForClient bool `json:"waits_for_client,omitempty"`
-	// Results holds the results of the model's epoch on each split that was evaluated.
+	// Results holds the model's loss and metrics on each split that was evaluated.
 	Results Results `json:"results,omitempty"`
-	// Data names the split that Loss and Metrics are of: test, validation or training.
+	// Data is the split on which Loss and Metrics were measured: test, validation or training.
 	Data    string          `json:"data,omitempty"`
 	Loss    *jobjson.Number `json:"loss,omitempty"`
 	Metrics jobjson.Metrics `json:"metrics,omitempty"`
@@ -47,7 +48,7 @@ type Results map[string]jobjson.Metrics
 // Splits returns the names of the splits, in the order in which tables show them.
 func Splits() []string { return []string{"validation", "test", "training"} }
 
-// ResultsOf returns the results of an epoch; none if e is nil.
+// ResultsOf returns the loss and metrics of an epoch by split. It returns nil for a nil epoch.
 func ResultsOf(e *jobjson.Epoch) Results {
 	if e == nil {
 		return nil
@@ -57,7 +58,8 @@ func ResultsOf(e *jobjson.Epoch) Results {
 		if loss == nil && len(metrics) == 0 {
 			return
 		}
-		results[split] = jobjson.Metrics{"loss": jobjson.Number(math.NaN())} // a stored NaN reads as nil
+		// A NaN loss is stored as null and read back as nil.
+		results[split] = jobjson.Metrics{"loss": jobjson.Number(math.NaN())}
 		if loss != nil {
 			results[split]["loss"] = *loss
 		}
@@ -65,13 +67,13 @@ func ResultsOf(e *jobjson.Epoch) Results {
 	}
 	add("validation", e.ValidationLoss, e.ValidationMetrics)
 	add("test", e.TestLoss, e.TestMetrics)
-	if e.Epoch >= 0 { // the start has had no training
+	if e.Epoch >= 0 { // Epoch -1 evaluates the starting weights, and has no training loss.
 		add("training", &e.TrainLoss, e.TrainMetrics)
 	}
 	return results
 }
 
-// Summary returns what lists show of the run.
+// Summary returns the fields of the run that are displayed in lists.
 func (r *Run) Summary() Summary {
 	j := &r.Job
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
@@ -86,7 +88,7 @@ func (r *Run) Summary() Summary {
 		s.Workers = append(s.Workers, m.Worker)
 	}
 	settings := r.Settings
-	if len(settings) == 0 && r.Trial == nil { // a job of a cluster
+	if len(settings) == 0 && r.Trial == nil { // On a cluster, the overrides are recorded in the job.
 		settings = j.Settings
 	}
 	if len(settings) > 0 {

@@ -10,22 +10,22 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// scalars writes an event file of TensorBoard: records of a length, its checksum, an Event as
-// a protocol buffer, and its checksum.
+// scalars writes scalar values to a TensorBoard event file. Each record in the file consists of a length, the length's
+// checksum, an Event protocol buffer, and the Event's checksum.
 type scalars struct {
 	out     io.Writer
 	message []byte
-	err     error // of the first write that failed
+	err     error // the error of the first write that failed
 }
 
-// Field numbers of Event, Summary and Summary.Value.
+// These are the protobuf field numbers of TensorBoard's messages Event, Summary and Summary.Value.
 const (
 	eventTime, eventStep, eventVersion, eventSummary = 1, 2, 3, 5
 	summaryValue                                     = 1
 	valueTag, valueNumber                            = 1, 2
 )
 
-// begin writes what every file starts with.
+// begin writes the version record with which every event file starts.
 func (s *scalars) begin(now time.Time) {
 	m := appendTime(nil, now)
 	m = protowire.AppendTag(m, eventVersion, protowire.BytesType)
@@ -65,7 +65,7 @@ func (s *scalars) write(message []byte) {
 	_, s.err = s.out.Write(record)
 }
 
-// masked returns the checksum that the format wants.
+// masked returns the masked CRC-32C checksum that TensorBoard's record format requires.
 func masked(data []byte) uint32 {
 	c := crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))
 	return (c>>15 | c<<17) + 0xa282ead8

@@ -11,23 +11,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Trial describes the part of a run in a hyperparameter search. Names may be added, never changed.
+// Trial describes the role of a run in a hyperparameter search. JSON names may be added, but never changed.
 type Trial struct {
-	Search string `json:"search"` // the same for all runs of one search
-	// Number counts from 1. It is 0 for the baseline, unless a trial has the same job.
+	Search string `json:"search"` // the ID of the search, which all of its runs share
+	// Number counts the trials from 1. The baseline has number 0, unless one of the trials has the same settings.
 	Number   int  `json:"number"`
-	Baseline bool `json:"baseline,omitempty"` // the job file as it is
+	Baseline bool `json:"baseline,omitempty"` // whether the run trains the unchanged job file
 	// The search ranks trials by Metric on Split.
 	Metric   string `json:"metric"`
 	Split    string `json:"split"`
 	Maximize bool   `json:"maximize,omitempty"`
-	// Done says that the search has the trial's Result, which is NaN if it is undefined.
+	// Done is true once Result is final. Result is NaN if the metric is undefined.
 	Done   bool           `json:"done,omitempty"`
 	Result jobjson.Number `json:"result"`
-	// Stopped is the epoch after which successive halving stopped the trial, and which Result is
-	// of; 0 if it did not.
+	// Stopped is the epoch after which successive halving stopped the trial, or 0 if the trial was not stopped. Result
+	// then refers to that epoch.
 	Stopped int  `json:"stopped,omitempty"`
-	Best    bool `json:"best,omitempty"` // the winner when the search last ended
+	Best    bool `json:"best,omitempty"` // whether the trial was the winner when the search last ended
 }
 
 // stopped is the state of a trial that successive halving stopped.
@@ -36,8 +36,8 @@ const stopped = "stopped"
 // JoinSearch makes the run a trial of a search, unless it is one already.
 func (rec *Recorder) JoinSearch(t Trial) { rec.run.Trial = cmp.Or(rec.run.Trial, &t) }
 
-// SetTrial replaces the Trial and the settings of a run that has ended. It leaves a run of another
-// search alone. The run of a stopped trial then ends with the epoch after which it was stopped.
+// SetTrial updates the Trial and the settings of a finished run. It does nothing if the run belongs to another search.
+// If the trial was stopped early, the run is truncated to the epoch after which it was stopped.
 func (s Store) SetTrial(id string, t Trial, settings []string) error {
 	r, err := s.read(id)
 	if err != nil || r.Trial == nil || r.Trial.Search != t.Search {
@@ -59,11 +59,11 @@ func (s Store) SetTrial(id string, t Trial, settings []string) error {
 	return replace(s.file(id, runFile), text)
 }
 
-// Equal reports whether t and other are the same, also if their results are NaN.
+// Equal reports whether two trials are equal, treating NaN results as equal.
 func (t Trial) Equal(other Trial) bool { return fmt.Sprint(t) == fmt.Sprint(other) }
 
-// truncate drops the epochs and steps that a stopped trial computed before its job was cancelled,
-// which depend on timing. It returns the run as run.json must have it.
+// truncate cuts the files of a stopped trial down to the given number of epochs. How far the trial got before its job
+// was cancelled depends on timing, so that part is dropped. The caller must write the returned run to run.json.
 func (s Store) truncate(id string, epochs int32) (*Run, error) {
 	r, err := s.open(id)
 	if err != nil {
@@ -81,7 +81,9 @@ func (s Store) truncate(id string, epochs int32) (*Run, error) {
 	}
 	history := slices.DeleteFunc(r.Job.History, func(e jobjson.Epoch) bool { return e.Epoch >= epochs })
 	for i := range history {
-		if r.Result = &history[i]; r.Result.ValidationLoss != nil { // the test results are those of a finished model
+		// Drop the test results if there are validation results. Test results describe a finished model, which a
+		// stopped trial lacks.
+		if r.Result = &history[i]; r.Result.ValidationLoss != nil {
 			r.Result.TestLoss, r.Result.TestMetrics = nil, nil
 		}
 	}
