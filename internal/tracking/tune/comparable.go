@@ -9,13 +9,13 @@ import (
 
 // Task describes what the trials of a search are scored on.
 type Task struct {
-	// Format is that of the job's data.
+	// Format is the job's data format.
 	Format string
 	// Contrastive means that a record is scored against the other records of its batch.
 	Contrastive bool
 	// BatchLoss means that the loss depends on the size of the batch.
 	BatchLoss bool
-	// HeldOut means that the records are taken from the training file.
+	// HeldOut means that the evaluation records are split off from the training file.
 	HeldOut bool
 }
 
@@ -44,8 +44,8 @@ func (s *Search) Check(task Task) (warnings []string, err error) {
 	return warnings, nil
 }
 
-// names returns the names in the field's path, without indexes. It adds the keys in which the
-// values of a list differ, so that loss is found in `outputs[0]: [{loss: mse}, {loss: mae}]`.
+// names returns the components of the field's path, without list indexes. It adds the keys in which the field's values
+// differ, so that the name "loss" is found in `outputs[0]: [{loss: mse}, {loss: mae}]`.
 func (f *Field) names() []string {
 	var names []string
 	for name := range strings.SplitSeq(f.Path, ".") {
@@ -80,15 +80,15 @@ func differingKeys(a, b any) (keys []string) {
 	return keys
 }
 
-// changesLoss reports whether a field is a part of the loss of an output: the function itself, a
-// regularization term, or the scale of its target.
+// changesLoss reports whether a job field, given by its path components, affects the definition of the loss: the loss
+// function itself, a regularization term, or the scale of the target.
 func changesLoss(names []string) bool {
 	return containsAny(names, "loss", "normalise_target", "gaussian_sample") ||
 		names[0] == "recipe" && (len(names) == 1 || containsAny(names, "smoothing"))
 }
 
-// changesEvaluation reports whether a field defines a metric, or the records or targets that it is
-// computed on.
+// changesEvaluation reports whether a field changes a metric's definition, or the records or targets on which it is
+// computed.
 func (f *Field) changesEvaluation(names []string, task Task) bool {
 	switch names[0] {
 	case "metrics":
@@ -97,7 +97,7 @@ func (f *Field) changesEvaluation(names []string, task Task) bool {
 		return containsAny(names, "metrics", "target", "mask")
 	case "recipe":
 		return containsAny(names, "noise", "mask", "discriminator")
-	case "model": // another language model has other tokens
+	case "model": // A different language model uses different tokens.
 		return task.Format == "language" && (len(names) == 1 || containsAny(names[len(names)-1:], "pretrained", "model"))
 	case "data":
 		if f.Path != "data" {
@@ -115,9 +115,10 @@ func (f *Field) keepsRecords(key string, task Task) bool {
 	case "normalise", "normalise_target", "missing_indicator", "max_categories", "unknown", "window", "known", "calendar", "scaling", "season",
 		"image", "scale", "mean", "std", "size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background":
 		return true
-	case "tokens", "vocabulary", "lower", "tokenizer", "length": // in a running text they make the targets
+	// In a continuous text, these fields determine the target tokens.
+	case "tokens", "vocabulary", "lower", "tokenizer", "length":
 		return task.Format != "text"
-	case "columns", "inputs": // they make the candidates
+	case "columns", "inputs": // In a contrastive task, these determine the candidates.
 		return !task.Contrastive
 	case "train":
 		return !task.HeldOut

@@ -2,14 +2,14 @@ package tune
 
 import "encoding/json"
 
-// literal is a value of a list as --set takes it.
+// literal is a hyperparameter value that is already formatted as --set expects it.
 type literal string
 
 // plainField is a Field without its methods.
 type plainField Field
 
-// GobEncode lets a field reach a process that runs the trials but parses no YAML. The values of a
-// list become literals, which give the same settings.
+// GobEncode serializes a field for a process that runs the trials but does not parse YAML. The values of a list are
+// sent as formatted text, which yields the same settings.
 func (f Field) GobEncode() ([]byte, error) {
 	values := f.Values
 	f.Values = nil

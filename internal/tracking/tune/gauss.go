@@ -7,23 +7,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// process is a Gaussian process with a Matérn kernel (ν = 5/2) and a length scale for each field.
-// Its cost is O(n³) for n trials. All arithmetic gives the same bits on every machine.
+// process is a Gaussian process with a Matérn kernel (ν = 5/2) and one length scale per hyperparameter. Fitting it to n
+// trials takes O(n³) time. Its results are bit-identical on every machine.
 type process struct {
 	fields  []Field
-	x       [][]float64 // places of the trials
+	x       [][]float64 // the normalized hyperparameter values of each trial
 	lengths []float64
 	noise   float64
-	chol    [][]float64 // lower triangle
-	weights []float64   // K⁻¹ y
+	chol    [][]float64 // the lower-triangular Cholesky factor of the kernel matrix
+	weights []float64   // K⁻¹ y, where K is the kernel matrix and y holds the observed results
 }
 
-// kernel returns the covariance of the results at two places.
+// kernel returns the covariance of the results at two points in the search space.
 func (p *process) kernel(a, b []float64) float64 {
 	square := 0.0
 	for i := range a {
 		d := (a[i] - b[i]) / p.lengths[i]
-		if p.fields[i].Values != nil { // a list has no order
+		if p.fields[i].Values != nil { // A list is unordered, so only equality matters.
 			d = 0
 			if a[i] != b[i] {
 				d = 1 / p.lengths[i]
@@ -35,8 +35,8 @@ func (p *process) kernel(a, b []float64) float64 {
 	return float64((1 + r + float64(r*r)/3) * detmath.Exp(-r))
 }
 
-// fit computes what predictions need and returns the logarithm of the likelihood of y; ok is
-// false if the kernel is singular.
+// fit conditions the process on the results y, and returns their log likelihood. ok is false if the kernel matrix is
+// singular.
 func (p *process) fit(y []float64) (likelihood float64, ok bool) {
 	n := len(p.x)
 	p.chol = make([][]float64, n)
@@ -75,7 +75,7 @@ func (p *process) fit(y []float64) (likelihood float64, ok bool) {
 	return likelihood, true
 }
 
-// forward solves L v = y.
+// forward solves L v = y for v by forward substitution, where L is the Cholesky factor of the kernel matrix.
 func (p *process) forward(y []float64) []float64 {
 	v := make([]float64, len(y))
 	for i := range y {
@@ -88,7 +88,7 @@ func (p *process) forward(y []float64) []float64 {
 	return v
 }
 
-// predict returns the mean and the deviation at a place.
+// predict returns the posterior mean and standard deviation at a point in the search space.
 func (p *process) predict(x []float64) (mean, deviation float64) {
 	k := make([]float64, len(p.x))
 	for i := range p.x {
@@ -102,7 +102,7 @@ func (p *process) predict(x []float64) (mean, deviation float64) {
 	return mean, math.Sqrt(max(variance, 1e-12))
 }
 
-// improvement returns how much lower than best a result at x is expected to be.
+// improvement returns the expected improvement at point x over the best result so far.
 func (p *process) improvement(x []float64, best float64) float64 {
 	mean, deviation := p.predict(x)
 	z := (best - mean) / deviation
@@ -110,8 +110,8 @@ func (p *process) improvement(x []float64, best float64) float64 {
 	return float64((best-mean)*normal(z)) + float64(deviation*density)
 }
 
-// normal returns the distribution function of the normal distribution, with an error below 1e-7
-// (Abramowitz and Stegun 26.2.17).
+// normal returns the standard normal cumulative distribution function at z, with an error below 1e-7 (Abramowitz and
+// Stegun 26.2.17).
 func normal(z float64) float64 {
 	t := 1 / (1 + float64(0.2316419*math.Abs(z)))
 	sum := 0.0
@@ -125,8 +125,8 @@ func normal(z float64) float64 {
 	return 1 - tail
 }
 
-// learn fits a process to results, which are standardized here, with the lengths and the noise that
-// make them likeliest among some that are drawn.
+// learn standardizes the results and fits a Gaussian process to them. It tries random length scales and noise levels,
+// and keeps those with the highest likelihood. It also returns the standardized results.
 func learn(fields []Field, x [][]float64, results []float64, draw philox.Stream) (best *process, y []float64) {
 	const tries = 40
 	y = standardized(results)
@@ -135,9 +135,9 @@ func learn(fields []Field, x [][]float64, results []float64, draw philox.Stream)
 		p := &process{fields: fields, x: x, lengths: make([]float64, len(fields))}
 		number := func(i int) float64 { return float64(draw.Float32(uint64(try*(len(fields)+1) + i))) }
 		for i := range p.lengths {
-			p.lengths[i] = float64(0.1 * detmath.Exp(float64(number(i)*detmath.Log(40)))) // 0.1 to 4
+			p.lengths[i] = float64(0.1 * detmath.Exp(float64(number(i)*detmath.Log(40)))) // log-uniform from 0.1 to 4
 		}
-		p.noise = float64(1e-4 * detmath.Exp(float64(number(len(fields))*detmath.Log(3e3)))) // 1e-4 to 0.3
+		p.noise = float64(1e-4 * detmath.Exp(float64(number(len(fields))*detmath.Log(3e3)))) // log-uniform from 1e-4 to 0.3
 		if likelihood, ok := p.fit(y); ok && (best == nil || likelihood > maxLikelihood) {
 			best, maxLikelihood = p, likelihood
 		}

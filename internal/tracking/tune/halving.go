@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// reduction is the reduction factor of successive halving: one trial in this many passes a rung.
+// reduction is the reduction factor of successive halving: at each decision point, one in this many trials continues.
 const reduction = 3
 
-// rungs returns the epochs after which bad trials stop: at most three.
+// rungs returns the epochs, at most three, after which successive halving stops bad trials.
 func rungs(epochs int) []int {
 	var out []int
 	for n := (epochs + reduction - 1) / reduction; n >= 1 && n < epochs; n = (n + reduction - 1) / reduction {
@@ -21,8 +21,9 @@ func rungs(epochs int) []int {
 	return out[max(0, len(out)-3):]
 }
 
-// judge returns the first rung at which a trial stops, or 0 if it passes all that it has reached.
-// decided is false as long as an earlier trial is on its way to one of them.
+// judge applies successive halving to one trial. It returns the first rung (decision epoch) at which the trial must
+// stop, or 0 if it passes all rungs that it has reached. decided is false while the answer depends on an earlier trial
+// that has not reached such a rung yet.
 func judge(trials []Trial, number int, rungs []int) (stop int, decided bool) {
 	for _, rung := range rungs {
 		if len(trials[number].Results) < rung {
@@ -34,7 +35,7 @@ func judge(trials []Trial, number int, rungs []int) (stop int, decided bool) {
 			t := &trials[i]
 			switch {
 			case t.Stopped > 0 && t.Stopped < rung || (t.Done || t.ended) && len(t.Results) < rung:
-				continue // it never gets there
+				continue // This earlier trial ended before the rung.
 			case len(t.Results) < rung:
 				return 0, false
 			}

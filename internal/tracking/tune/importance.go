@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Importance is the fraction of the variance of the results that a field explains alone.
+// Importance is the fraction of the variance in the results that one hyperparameter explains on its own.
 type Importance struct {
 	Field string  `json:"field"`
 	Share float64 `json:"share"` // from 0 to 1
@@ -18,9 +18,10 @@ func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
 	return s.Explain(x, results, seed)
 }
 
-// Explain estimates the importance of each field from results at these places of the fields, each from 0 to 1: a
-// Gaussian process is fitted to them, and the variance of its mean over each field compared with
-// that over all. It returns nil for fewer than five results.
+// Explain estimates the importance of each hyperparameter. Each row of x holds the hyperparameter values for one
+// result, normalized to the range from 0 to 1. Explain fits a Gaussian process to the results, and compares the
+// variance of its predictions along each hyperparameter with their total variance. It returns nil for fewer than five
+// results.
 func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Importance {
 	const levels, others = 16, 64
 	if len(x) < 5 {

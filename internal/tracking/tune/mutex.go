@@ -2,8 +2,9 @@ package tune
 
 import "sync"
 
-// mutex is a lock that may be held while waiting for the network, as a study does when it commits a trial. Unlike
-// with sync.Mutex, the fake time of testing/synctest passes while a goroutine waits for it.
+// mutex is a lock that may be held while waiting for the network, as a study does when it commits a trial. It is built
+// on a channel so that the fake clock of testing/synctest advances while a goroutine waits for it, which sync.Mutex
+// would prevent.
 type mutex struct {
 	once sync.Once
 	held chan struct{}

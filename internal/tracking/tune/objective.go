@@ -17,10 +17,11 @@ type Objective struct {
 	Maximize bool
 }
 
-// String names the objective: validation loss.
+// String returns the name of the objective, such as "validation loss".
 func (o Objective) String() string { return o.Split + " " + o.Metric }
 
-// Signed converts between the metric and the result of a trial, in both directions.
+// Signed negates a value if the metric is maximized. This converts a metric into a trial result, for which lower is
+// always better, and back.
 func (o Objective) Signed(v jobjson.Number) jobjson.Number {
 	if o.Maximize {
 		return -v
@@ -28,7 +29,8 @@ func (o Objective) Signed(v jobjson.Number) jobjson.Number {
 	return v
 }
 
-// of returns the result of an epoch; NaN if it is undefined or e is nil.
+// of returns the objective's value in an epoch, signed so that lower is better. It returns NaN if the metric is
+// undefined or the epoch is nil.
 func (o Objective) of(e *pb.EpochResult) jobjson.Number {
 	if e != nil {
 		epoch := jobjson.EpochOf(e)
@@ -39,9 +41,9 @@ func (o Objective) of(e *pb.EpochResult) jobjson.Number {
 	return jobjson.Number(math.NaN())
 }
 
-// Follow returns a function that takes successive states of a job, and calls epoch once for each
-// finished epoch. Of a very long job only the epochs that always stay in its history count, because
-// seeing the others depends on timing; each of those repeats the result before it.
+// Follow returns a function that is fed successive states of a job, and calls the epoch callback once with the result
+// of each finished epoch. A very long job keeps only some epochs in its history, and seeing the others would depend on
+// timing. Each of the others therefore repeats the previous result.
 func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
 	reported, last := 0, math.NaN()
 	return func(j *pb.Job) {
@@ -72,7 +74,7 @@ func (o Objective) Label(search string, t Trial, best bool) runs.Trial {
 	return r
 }
 
-// Proto returns a trial as the Searches service sends it.
+// Proto converts a trial to the message that the Searches gRPC service sends.
 func (o Objective) Proto(t Trial) *pb.SearchTrial {
 	m := &pb.SearchTrial{Number: int32(t.Number + 1), Settings: t.Settings, Places: t.Places, JobId: t.Job, Baseline: t.Baseline, Done: t.Done,
 		Result: float64(o.Signed(t.Result)), Stopped: int32(t.Stopped), Error: t.Error, WeightsSha256: t.WeightsSHA256, Edition: t.Edition}

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Report holds the trainings of a study.
+// Report holds the baseline and the trials of a hyperparameter search.
 type Report struct {
 	Baseline Trial
 	Trials   []Trial
 }
 
-// Add adds the baseline or the next trial, or replaces the one with the same number.
+// Add adds the baseline or the next trial. If a trial with the same number exists, it is replaced.
 func (r *Report) Add(t Trial) {
 	switch {
 	case t.Number == BaselineNumber:
@@ -23,7 +23,7 @@ func (r *Report) Add(t Trial) {
 	}
 }
 
-// All returns the baseline, if it has begun, and the trials.
+// All returns the baseline followed by the trials, or nil if the baseline has not started.
 func (r *Report) All() []Trial {
 	if !r.Baseline.Baseline {
 		return nil
@@ -45,7 +45,7 @@ func (r *Report) Best() (best *Trial) {
 	return best
 }
 
-// Winner is Best for a study that has ended, or says why there is none.
+// Winner returns the best trial of a finished search, or an error that explains why there is none.
 func (r *Report) Winner(o Objective) (*Trial, error) {
 	if len(r.Trials) > 0 && !slices.ContainsFunc(r.Trials, func(t Trial) bool { return t.Error == "" }) {
 		return nil, fmt.Errorf("every trial failed; trial 1: %s", r.Trials[0].Error)

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// What the random numbers of a search are for.
+// These constants select an independent random stream for each use of randomness in a search.
 const (
 	drawTrial philox.Purpose = 100<<16 + iota
 	drawStart
@@ -17,12 +17,12 @@ const (
 	drawCandidates
 )
 
-// maxRedraws bounds the random draws for one trial. After this many repeats few combinations are
-// left, and the first of them is taken.
+// maxRedraws is the maximum number of random draws for one trial. If they all repeat earlier trials, few combinations
+// can be left, and the first untried one is taken.
 const maxRedraws = 100
 
-// propose returns the places of the next trial, one per field, or nil if every combination has
-// been tried. It may use the results of only the first known trials.
+// propose returns the normalized hyperparameter values for the next trial, or nil if every combination has been tried.
+// The argument known is the number of leading trials whose results it may use.
 func (s *Search) propose(trials []Trial, known int) []float64 {
 	tried := map[string]bool{}
 	for _, t := range trials {
@@ -43,7 +43,8 @@ func (s *Search) propose(trials []Trial, known int) []float64 {
 	return s.firstPlace(untried)
 }
 
-// sample returns the method's choice for the next trial, which may be a repeat, or nil.
+// sample returns the point that the search method chooses for the next trial. The point may repeat an earlier trial, or
+// be nil.
 func (s *Search) sample(trials []Trial, known int) []float64 {
 	switch i := len(trials); {
 	case s.Method == "grid":
@@ -56,7 +57,8 @@ func (s *Search) sample(trials []Trial, known int) []float64 {
 	return s.bestPlace(trials, known)
 }
 
-// settings returns the values at places x as --set takes them, and their exact places.
+// settings converts a point in the normalized search space into --set overrides. It also returns the point that
+// corresponds to the rounded values.
 func (s *Search) settings(x []float64) (settings []string, places []float64) {
 	for f, field := range s.Fields {
 		value, place := field.at(x[f])
@@ -65,8 +67,7 @@ func (s *Search) settings(x []float64) (settings []string, places []float64) {
 	return settings, places
 }
 
-// firstPlace returns the first combination of distinct values, in grid order, that passes accept;
-// nil if there is none.
+// firstPlace returns the first point in grid order that the accept callback accepts, or nil if there is none.
 func (s *Search) firstPlace(accept func([]float64) bool) []float64 {
 	places := make([][]float64, len(s.Fields))
 	for f := range places {
@@ -86,7 +87,7 @@ func (s *Search) firstPlace(accept func([]float64) bool) []float64 {
 	}
 }
 
-// gridPlace counts through all combinations, the last field first.
+// gridPlace returns point number i of the grid, in which the last hyperparameter varies fastest.
 func (s *Search) gridPlace(i int) []float64 {
 	x := make([]float64, len(s.Fields))
 	for f := len(x) - 1; f >= 0; f-- {
@@ -97,7 +98,8 @@ func (s *Search) gridPlace(i int) []float64 {
 	return x
 }
 
-// draw returns random places, the ith of their purpose; try numbers the redraws.
+// draw returns a uniformly random point in the normalized search space. The point is determined by the purpose, an
+// index such as the trial number, and the number of the attempt.
 func (s *Search) draw(purpose philox.Purpose, i, try int) []float64 {
 	draw := philox.New(s.Seed, purpose, i, try, 0)
 	x := make([]float64, len(s.Fields))
@@ -107,8 +109,9 @@ func (s *Search) draw(purpose philox.Purpose, i, try int) []float64 {
 	return x
 }
 
-// evenPlace spreads the first trials evenly over the space: multiples of powers of 1/g modulo
-// 1, where g solves g^(d+1) = g + 1 for d fields.
+// evenPlace returns point number i of a low-discrepancy sequence, which spreads the first trials evenly over the search
+// space. Coordinate k advances by g^-k modulo 1 from one point to the next, where g solves g^(d+1) = g + 1 for d
+// hyperparameters.
 func (s *Search) evenPlace(i int) []float64 {
 	d, g := len(s.Fields), 1.5
 	for range 50 {
@@ -128,8 +131,8 @@ func (s *Search) evenPlace(i int) []float64 {
 	return x
 }
 
-// bestPlace returns the place with the largest expected improvement among many random ones
-// and some near the best of the known trials; nil if all of them have been tried.
+// bestPlace returns the candidate point with the largest expected improvement. The candidates are many random points,
+// and some points near the best known trials. It returns nil if all candidates have been tried.
 func (s *Search) bestPlace(trials []Trial, known int) []float64 {
 	const anywhere, near, around = 1500, 100, 5
 	i := len(trials)
@@ -147,7 +150,8 @@ func (s *Search) bestPlace(trials []Trial, known int) []float64 {
 		at := make([]float64, len(s.Fields))
 		for f := range at {
 			at[f] = float64(draw.Float32(uint64(c*len(at) + f)))
-			if c >= anywhere && s.Fields[f].Values == nil { // a step of at most a tenth
+			// Move at most a tenth of the range away from one of the best trials.
+			if c >= anywhere && s.Fields[f].Values == nil {
 				from := x[order[min((c-anywhere)/near, len(order)-1)]]
 				at[f] = from[f] + float64((at[f]-0.5)/5)
 			}
@@ -163,7 +167,7 @@ func (s *Search) bestPlace(trials []Trial, known int) []float64 {
 	return best
 }
 
-// observations returns the places and results of the trials that are done.
+// observations returns the normalized hyperparameter values and the results of the finished trials.
 func observations(trials []Trial) (x [][]float64, results []float64) {
 	for _, t := range trials {
 		if t.Done {
@@ -173,8 +177,8 @@ func observations(trials []Trial) (x [][]float64, results []float64) {
 	return x, results
 }
 
-// standardized moves results to mean 0 and standard deviation 1. Very bad ones, and trials without a result,
-// count as bad as the worst of the others, so that they do not hide differences among these.
+// standardized scales results to mean 0 and standard deviation 1. Very bad and missing results are clipped first, so
+// that they do not hide the differences among the good ones.
 func standardized(results []float64) []float64 {
 	var good []float64
 	for _, r := range results {

@@ -14,9 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// Field is a field of the job file with the values that it may take: a list, or a range.
+// Field is a hyperparameter: a field of the job file, with a list or a range of values to try.
 type Field struct {
-	Path   string // optimizer.adam.lr
+	Path   string // the field's path, such as optimizer.adam.lr
 	Values []any
 	// From and To bound a range. A Step other than 0 allows only From, From+Step, …
 	From, To, Step float64
@@ -26,10 +26,10 @@ type Field struct {
 	Whole bool
 }
 
-// maxSteps bounds the values of a range with a step, so that counting combinations cannot overflow.
+// maxSteps limits the number of values in a range with a step, so that counting the combinations cannot overflow.
 const maxSteps = 1e12
 
-// rangeFields are those of a range in a job file.
+// rangeFields is the YAML form of a range in a job file.
 type rangeFields struct {
 	From  *float64 `yaml:"from"`
 	To    *float64 `yaml:"to"`
@@ -86,13 +86,13 @@ func whole(v any) bool {
 	return false
 }
 
-// Middle returns a setting with a value from the middle.
+// Middle returns a path=value override with a value from the middle of the field's list or range.
 func (f *Field) Middle() string {
 	value, _ := f.at(0.5)
 	return f.Path + "=" + value
 }
 
-// Choices returns a setting for each value of a list; none for a range.
+// Choices returns a path=value override for each value of a list. It returns nil for a range.
 func (f *Field) Choices() (settings []string) {
 	for _, v := range f.Values {
 		settings = append(settings, f.Path+"="+settingText(v))
@@ -100,8 +100,8 @@ func (f *Field) Choices() (settings []string) {
 	return settings
 }
 
-// distinct returns a place for each distinct value, in order. Ranges are rounded, so they too have
-// a finite number; of a wide one it returns a sample.
+// distinct returns one normalized position for each distinct value of the field, in ascending order. Even a continuous
+// range has finitely many values, because they are rounded. For a very wide range, the result is only a sample.
 func (f *Field) distinct() (places []float64) {
 	const samples = 1 << 14
 	n, seen := min(cmp.Or(f.steps(), samples), samples), map[string]bool{}
@@ -114,7 +114,7 @@ func (f *Field) distinct() (places []float64) {
 	return places
 }
 
-// steps returns how many values the field has, 0 if any number of a range.
+// steps returns the number of values that the field can take, or 0 for a continuous range.
 func (f *Field) steps() int {
 	switch {
 	case f.Values != nil:
@@ -125,7 +125,8 @@ func (f *Field) steps() int {
 	return 0
 }
 
-// at returns the value at a place between 0 and 1, and its exact place: values are rounded.
+// at returns the field's value, as text, at a normalized position from 0 to 1. Values are rounded, so it also returns
+// the position of the rounded value.
 func (f *Field) at(x float64) (value string, place float64) {
 	v, place := f.locate(x)
 	switch {
@@ -137,13 +138,14 @@ func (f *Field) at(x float64) (value string, place float64) {
 	return strconv.FormatFloat(v, 'g', -1, 64), place
 }
 
-// snap returns the exact place of the value at x.
+// snap moves a normalized position to the position of the rounded value that it stands for.
 func (f *Field) snap(x float64) float64 {
 	_, place := f.locate(x)
 	return place
 }
 
-// locate returns the number at place x, which for a list is an index, and its exact place.
+// locate returns the rounded value at a normalized position, and the exact position of that value. For a list, the
+// value is an index.
 func (f *Field) locate(x float64) (value, place float64) {
 	x = min(max(x, 0), 1)
 	if n := f.steps(); n > 0 {
@@ -172,11 +174,11 @@ func (f *Field) locate(x float64) (value, place float64) {
 
 // rounded rounds v to a number of significant digits.
 func rounded(v float64, digits int) float64 {
-	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // always parses
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // A formatted float always parses.
 	return v
 }
 
-// settingText writes a value as --set takes it.
+// settingText formats a value as --set expects it.
 func settingText(v any) string {
 	if text, ok := v.(literal); ok {
 		return string(text)
@@ -188,17 +190,18 @@ func settingText(v any) string {
 	return string(slices.DeleteFunc(text, func(b byte) bool { return b == '\n' }))
 }
 
-// Search is the search section of a job file. Study.key hashes its fields, with their names.
+// Search is the parsed search section of a job file. Study.key hashes the names and values of this struct's fields, so
+// changing them invalidates stored studies.
 type Search struct {
 	Method  string // bayes, random or grid
 	Trials  int
 	Metric  string // loss, or one of the job's metrics
 	Halving bool
 	Seed    uint64
-	Fields  []Field // by path
+	Fields  []Field // the hyperparameters, sorted by path
 }
 
-// sectionFields are those of the section.
+// sectionFields is the YAML form of a job file's search section.
 type sectionFields struct {
 	Method  string         `yaml:"method"`
 	Trials  int            `yaml:"trials"`
@@ -211,7 +214,7 @@ type sectionFields struct {
 // ErrNoSearch means that a file has no search section: tell the user how to write one.
 var ErrNoSearch = errors.New("no search section")
 
-// Unsearched is the warning for a job that HasSearch, and is trained once.
+// Unsearched is the warning for a job that has a search section but is trained only once.
 const Unsearched = "warning: search: the job is trained once, without its search; `lockstep tune` runs the search, and in Python Client.tune"
 
 // HasSearch reports whether a valid job file has a search section, with or without mistakes.
@@ -223,8 +226,8 @@ func HasSearch(text []byte) bool {
 	return !errors.Is(err, ErrNoSearch)
 }
 
-// Parse reads the search section of a job file, or of a file of its own. trials and method
-// replace those of the section unless they are 0 and "".
+// Parse reads the search section of a job file, or of a separate file. The trials and method arguments override the
+// section's values, unless they are 0 and "".
 func Parse(text []byte, trials int, method string) (*Search, error) {
 	var file struct {
 		Search *yaml.MapSlice `yaml:"search"`
@@ -268,7 +271,8 @@ func Parse(text []byte, trials int, method string) (*Search, error) {
 	return s, err
 }
 
-// checkGrid counts the combinations of a grid, which are its trials.
+// checkGrid validates a grid search and sets its number of trials to the number of combinations, or to the requested
+// number if that is lower.
 func (s *Search) checkGrid(asked int) error {
 	all := 1
 	for i := range s.Fields {

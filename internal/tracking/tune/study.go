@@ -13,42 +13,43 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// DefaultParallel is the default of Study.Parallel. It is a constant, so that the trials of
-// Bayesian search are the same on any number of workers.
+// DefaultParallel is the default of Study.Parallel. It is a constant, so that Bayesian search chooses the same trials
+// on any number of workers.
 const DefaultParallel = 4
 
-// ErrStopped is the cause with which the context of a trial ends when successive halving stops it:
-// cancel its training.
+// ErrStopped is the cancellation cause of a trial's context when successive halving stops the trial. The Run callback
+// should then cancel the training.
 var ErrStopped = errors.New("stopped by successive halving")
 
-// Study is a search with its trials.
+// Study runs a hyperparameter search and tracks its trials.
 type Study struct {
-	// Defaults is the version of the defaults that the trials get, for the study file.
+	// Defaults is the version of the job defaults that the trials get. It is recorded in the study file.
 	Defaults defaults.Version
-	// ID names the study in its runs. Do replaces it with the stored one if it resumes a study.
+	// ID identifies the study in the recorded runs of its trials. When Do resumes a study, it replaces ID with the
+	// stored value.
 	ID     string
 	Search *Search
 	// Job is the canonical job file that the trials share.
 	Job []byte
-	// Epochs is the length of a trial.
+	// Epochs is the number of epochs in a complete trial.
 	Epochs int
-	// EarlyStop says that the job may deliver the model of an earlier epoch than its last.
+	// EarlyStop is true if the job may deliver the model of an earlier epoch than its last.
 	EarlyStop bool
-	// Parallel is the maximum number of trials at a time. It is part of a Bayesian search, in which
-	// a trial learns only from those that must have ended before it began. 0 means that of the
-	// stored study or DefaultParallel for Bayesian search, and no maximum for the other methods.
+	// Parallel is the maximum number of concurrent trials. It affects the results of a Bayesian search, because a trial
+	// learns only from the trials that must have ended before it began. For Bayesian search, 0 means the value of the
+	// stored study, or else DefaultParallel. For the other methods, 0 means no limit.
 	Parallel int
-	// Workers, if not nil, returns the number of workers. No more trials than that run at a time.
+	// Workers, if not nil, returns the current number of workers, which also limits the number of concurrent trials.
 	Workers func() int
-	// File stores the study; empty: nothing is stored.
+	// File is the path at which the study is stored. If it is empty, nothing is stored.
 	File string
-	// Run trains with the settings of t, and calls epoch with the metric of each epoch. Once its
-	// context has ended it stops the training and returns.
+	// Run trains one trial, and passes the metric of each epoch to the epoch callback. When its context ends, it must
+	// stop the training and return.
 	Run func(ctx context.Context, t Trial, epoch func(float64)) (Outcome, error)
-	// Digests, if not nil, returns a digest of each file that the trials read, by name. They must
-	// not change during the study.
+	// Digests, if not nil, returns the digest of each file that the trials read, keyed by file name. The files must not
+	// change during the study.
 	Digests func(context.Context) (map[string]string, error)
-	// IsBaseline, if not nil, reports whether settings leave the job as it is.
+	// IsBaseline, if not nil, reports whether the given overrides leave the job unchanged.
 	IsBaseline func(settings []string) bool
 	// Finished, if not nil, is called for each trial that is done, one call at a time.
 	Finished func(Trial)
@@ -58,16 +59,16 @@ type Study struct {
 	Record func(Trial) error
 
 	data           map[string]string // what Digests returned at the start
-	storedParallel int               // the Parallel of the study in File; 0 if there is none
+	storedParallel int               // the value of Parallel in the stored study, or 0 if there is none
 
-	mu      mutex      // guards what follows
-	changed *sync.Cond // of mu: a trial changed
+	mu      mutex      // guards the fields below
+	changed *sync.Cond // signaled when any trial changes
 	report  Report
-	cancel  map[int]context.CancelCauseFunc // of running trials
+	cancel  map[int]context.CancelCauseFunc // cancels each running trial, by trial number
 }
 
-// Do trains the baseline and the trials that are not done yet. After an error, or the end of ctx,
-// the trials so far stay in the file.
+// Do runs the study, resuming from File if that exists. It trains the baseline and all trials that are not done yet.
+// After an error or cancellation, the trials so far remain in the file.
 func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if err := s.load(ctx); err != nil {
 		return nil, err
@@ -78,7 +79,8 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
-	// A result from before the first edition that this build computes is not exactly what it gets from the job file.
+	// Retrain a winner that was computed with an older numerics edition than this build supports. This build would not
+	// get exactly the same result from its job file.
 	for best := s.report.Best(); best != nil && best.Edition < edition.First; best = s.report.Best() {
 		if err := s.trainAlone(ctx, best); err != nil {
 			return nil, err
@@ -87,8 +89,8 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	return &s.report, nil
 }
 
-// Continue is Do from the trials that Record has stored. Those that are not done keep their
-// settings, and Run must report all their epochs again.
+// Continue runs the study like Do, but resumes from the trials that Record has stored. Unfinished trials keep their
+// settings, and Run must report all of their epochs again.
 func (s *Study) Continue(ctx context.Context, from Report) (*Report, error) {
 	s.report = from
 	if b := &s.report.Baseline; !b.Done {
@@ -110,7 +112,7 @@ func (s *Study) record(t Trial) error {
 	return s.Record(t)
 }
 
-// parallel returns the Parallel that counts for the choice of trials.
+// parallel returns the effective value of Parallel, which determines how Bayesian search chooses its trials.
 func (s *Study) parallel() int { return cmp.Or(s.Parallel, s.storedParallel, DefaultParallel) }
 
 // concurrency returns the number of trials that may run at a time.
@@ -125,9 +127,9 @@ func (s *Study) concurrency() int {
 	return n
 }
 
-// WorkersFor returns how many of these workers a trial should use at most, so that the others
-// are left for the trials that run with it. The baseline runs alone, and the last trials take
-// over the workers that no further trial needs.
+// WorkersFor returns the maximum number of the available workers that a trial should use, so that concurrent trials get
+// their share. The baseline runs alone and gets all workers. The last trials get more workers, because no further
+// trials need them.
 func (s *Study) WorkersFor(t Trial, workers int) int {
 	if t.Baseline {
 		return workers
@@ -136,7 +138,7 @@ func (s *Study) WorkersFor(t Trial, workers int) int {
 	return (workers + n - 1) / n
 }
 
-// trainAlone trains t to its end, replacing its results. No other trial may be running.
+// trainAlone trains a trial to completion and replaces its results. No other trial may be running.
 func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
 	t.Results, t.Edition = []jobjson.Number{}, edition.Newest
 	outcome, failure := s.Run(ctx, *t, func(v float64) { t.Results = append(t.Results, finite(v)) })
@@ -151,7 +153,7 @@ func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
 
 // trainTrials runs trials until there are enough, or no combination is left.
 func (s *Study) trainTrials(ctx context.Context) error {
-	changed := sync.NewCond(&s.mu) // the function below may outlive this call
+	changed := sync.NewCond(&s.mu) // Use a local variable, because the callback below may outlive this call.
 	s.changed, s.cancel = changed, map[int]context.CancelCauseFunc{}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -194,7 +196,7 @@ func (s *Study) next(ctx context.Context) (*Trial, error) {
 	if n >= s.Search.Trials {
 		return nil, nil
 	}
-	known := 0 // trial n learns from this many, and begins when they are done
+	known := 0 // the number of earlier trials that the new trial learns from and must wait for
 	if s.Search.Method == "bayes" {
 		known = max(0, n-s.parallel()+1)
 	}
@@ -215,7 +217,8 @@ func (s *Study) next(ctx context.Context) (*Trial, error) {
 	return &t, s.record(t)
 }
 
-// readyLocked reports whether the first known trials are done, and another may run.
+// readyLocked reports whether a new trial may start. The given number of leading trials must be done, and the
+// concurrency limit must not be reached.
 func (s *Study) readyLocked(known int) bool {
 	running := 0
 	for i, t := range s.report.Trials {
@@ -252,7 +255,8 @@ func (s *Study) train(ctx context.Context, t Trial) error {
 	defer s.mu.Unlock()
 	s.report.Trials[t.Number].Outcome, s.report.Trials[t.Number].ended = outcome, true
 	s.judgeLocked()
-	for ctx.Err() == nil { // earlier trials may still decide that it counts as stopped
+	// Wait until the earlier trials have got far enough to decide whether this trial counts as stopped.
+	for ctx.Err() == nil {
 		if _, decided := judge(s.report.Trials, t.Number, s.rungs()); decided || s.report.Trials[t.Number].Stopped > 0 {
 			defer s.changed.Broadcast()
 			return s.finishLocked(&s.report.Trials[t.Number], failure)
@@ -283,10 +287,11 @@ func (s *Study) addEpoch(number int, v float64) {
 	if slices.Contains(s.rungs(), len(t.Results)) {
 		s.judgeLocked()
 	}
-	s.changed.Broadcast() // workers may have joined
+	s.changed.Broadcast() // Workers may have joined, which would allow more trials.
 }
 
-// judgeLocked stops the running trials that fail at a rung, and wakes whoever waits for a change.
+// judgeLocked stops the running trials that successive halving eliminates, and wakes the goroutines that wait for a
+// trial to change.
 func (s *Study) judgeLocked() {
 	for i := range s.report.Trials {
 		if t := &s.report.Trials[i]; !t.Done && t.Stopped == 0 {

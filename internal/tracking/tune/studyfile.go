@@ -20,25 +20,26 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// studyFile is the stored form of a study. Names may be added, never changed.
+// studyFile is the stored form of a study. JSON names may be added, but never changed.
 type studyFile struct {
 	Version int    `json:"version"`
 	ID      string `json:"id,omitempty"`
-	Search  string `json:"search"` // Study.key
-	// Defaults is Study.Defaults; 0 up to release 0.7.
+	Search  string `json:"search"` // the hash that identifies the search; see Study.key
+	// Defaults is the version of the job defaults that the trials get. It is 0 in files of releases up to 0.7.
 	Defaults defaults.Version `json:"defaults,omitempty"`
-	// Data holds Study.Digests; nil in files of builds that did not record them.
+	// Data holds the digest of each data file. It is nil in study files from builds that did not record digests.
 	Data     map[string]string `json:"data,omitempty"`
 	Baseline Trial             `json:"baseline,omitzero"`
 	Trials   []Trial           `json:"trials"`
 }
 
-// ErrOther means that the file stores another search: the user must name another file, or
-// remove it.
+// ErrOther means that the study file belongs to a different search. The user must choose another file, or remove this
+// one.
 var ErrOther = errors.New("belongs to another search")
 
-// key hashes what the trials depend on, apart from the data. It leaves out their number, which may
-// grow. Stored studies depend on the text that is hashed, and so on the fields of Search.
+// key returns a hash of everything that the trials depend on, except the data. The number of trials is excluded, so
+// that a search can be extended. Stored studies depend on the exact text that is hashed, and therefore on the fields of
+// Search.
 func (s *Study) key(parallel int) string {
 	search := *s.Search
 	if search.Method != "grid" {
@@ -48,11 +49,12 @@ func (s *Study) key(parallel int) string {
 	return hex.EncodeToString(h[:])
 }
 
-// maxStoredParallel bounds the values of Parallel that matches tries.
+// maxStoredParallel is the largest value of Parallel that Study.matches tries when it recovers that value from a stored
+// hash.
 const maxStoredParallel = 1024
 
-// matches reports whether a stored key is that of this study. If Parallel is 0, the study adopts
-// the value that the key was made with.
+// matches reports whether a stored key belongs to this study. If Parallel is 0, it searches for the value with which
+// the key was computed, and adopts that value.
 func (s *Study) matches(key string) bool {
 	for n := 1; s.Parallel == 0 && s.storedParallel == 0 && n <= maxStoredParallel; n++ {
 		if s.key(n) == key {
@@ -62,7 +64,7 @@ func (s *Study) matches(key string) bool {
 	return s.key(s.parallel()) == key
 }
 
-// load hashes the data and reads the stored trials, up to the first that was not done.
+// load hashes the data and reads the stored trials, up to the first unfinished trial.
 func (s *Study) load(ctx context.Context) (err error) {
 	s.report, s.storedParallel = Report{}, 0
 	if s.Digests != nil {
@@ -88,7 +90,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 		return fmt.Errorf("%s is damaged; remove it to start the search over: %w", s.File, err)
 	}
 	if !slices.ContainsFunc(f.Trials, func(t Trial) bool { return t.Done && t.Error == "" }) {
-		f.Trials = nil // the cause of the failures may have been fixed
+		f.Trials = nil // No trial succeeded. Start over, because the cause may have been fixed.
 	}
 	if reason := s.mismatch(&f); reason != "" {
 		if f.Trials == nil {
@@ -109,7 +111,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 	return nil
 }
 
-// mismatch says why f stores another study; "" if it stores this one.
+// mismatch explains why a study file belongs to a different study. It returns "" if the file belongs to this study.
 func (s *Study) mismatch(f *studyFile) string {
 	if f.Version != 1 || !s.matches(f.Search) {
 		return "the job, its fields or --parallel changed"
@@ -120,7 +122,7 @@ func (s *Study) mismatch(f *studyFile) string {
 	return ""
 }
 
-// check returns an error if a trial does not fit a search with this number of fields.
+// check returns an error unless every stored trial has a value for each of the given number of hyperparameters.
 func (f *studyFile) check(fields int) error {
 	for _, t := range f.Trials {
 		if len(t.Places) != fields || len(t.Settings) != fields {
@@ -130,8 +132,9 @@ func (f *studyFile) check(fields int) error {
 	return nil
 }
 
-// estimate returns the result of a trial whose build stored only its epochs. With early stopping
-// the model's epoch is unknown, so it takes the best; Do trains the trial again if it wins.
+// estimate reconstructs the result of a trial from an old build, which stored only the results of its epochs. With
+// early stopping it is unknown which epoch's model was kept, so the best epoch is assumed. Do trains the trial again if
+// it wins.
 func (s *Study) estimate(t *Trial) jobjson.Number {
 	epochs := len(t.Results)
 	if t.Stopped > 0 {
@@ -179,15 +182,16 @@ func (s *Study) saveLocked() error {
 	return atomicfile.Write(s.File, atomicfile.Bytes(append(text, '\n')))
 }
 
-// Beginning says how a stored search began.
+// Beginning holds the versions with which a stored search was started.
 type Beginning struct {
-	// Defaults is 0 if the file does not name them.
+	// Defaults is the version of the job defaults, or 0 if the study file does not record it.
 	Defaults defaults.Version
-	// Edition is the oldest among its results.
+	// Edition is the oldest numerics version among the results of the trials.
 	Edition uint32
 }
 
-// Begun returns the beginning of a study file, or false if that has no result. Study.Do reports a file that cannot be read.
+// Begun returns the versions with which the search in a study file was started. It returns false if the file has no
+// successful trial or cannot be read. Study.Do reports read errors.
 func Begun(file string) (b Beginning, ok bool) {
 	var f studyFile
 	text, err := os.ReadFile(file)

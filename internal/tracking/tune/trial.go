@@ -12,31 +12,31 @@ const BaselineNumber = -1
 
 // Trial is one training of a search. Studies are stored, so JSON names may be added, never changed.
 type Trial struct {
-	Number   int       `json:"number"` // from 0, or BaselineNumber
+	Number   int       `json:"number"` // counts from 0, or is BaselineNumber
 	Settings []string  `json:"settings"`
-	Places   []float64 `json:"places"` // of the values in the ranges of the fields, from 0 to 1
+	Places   []float64 `json:"places"` // each value's position in its hyperparameter's range, from 0 to 1
 	// Results holds the metric after each epoch; NaN where it is undefined.
 	Results []jobjson.Number `json:"results"`
 	Outcome
-	// Stopped is the epoch after which successive halving stopped the trial; 0 if it did not.
+	// Stopped is the epoch after which successive halving stopped the trial, or 0 if the trial was not stopped.
 	Stopped int    `json:"stopped,omitempty"`
 	Error   string `json:"error,omitempty"`
 	Done    bool   `json:"done"`
-	// Baseline is set for the baseline, and for a trial that has the same job and therefore shares
-	// its training.
+	// Baseline is true for the training of the unchanged job. It is also true for a trial whose settings leave the job
+	// unchanged, and which therefore reuses the baseline's results.
 	Baseline bool `json:"baseline,omitempty"`
-	// Edition is that of the build that trained the trial; 0 if the build did not record it.
+	// Edition is the numerics version of the build that trained the trial, or 0 if that build did not record it.
 	Edition uint32 `json:"edition,omitempty"`
 
-	ended bool // training is over, though earlier trials may yet decide that it counts as stopped
+	ended bool // Training is over, but successive halving may still mark the trial as stopped.
 }
 
-// Outcome is what a training delivered.
+// Outcome holds the result of one training run.
 type Outcome struct {
 	Job string `json:"job,omitempty"`
-	Run string `json:"run,omitempty"` // empty if runs are not recorded
-	// Result is the metric of the delivered model or, if the trial was stopped, of the epoch
-	// after which it was. It is NaN if the metric is undefined or the trial failed.
+	Run string `json:"run,omitempty"` // the ID of the recorded run; empty if runs are not recorded
+	// Result is the metric of the delivered model. For a stopped trial, it is the metric of the epoch after which the
+	// trial was stopped. It is NaN if the metric is undefined or the trial failed.
 	Result        jobjson.Number `json:"result"`
 	WeightsSHA256 string         `json:"weights_sha256,omitempty"`
 }
@@ -55,8 +55,8 @@ func (t *Trial) Complete() bool {
 	return t.Done && t.Stopped == 0 && t.Error == "" && !math.IsNaN(float64(t.Result))
 }
 
-// finish marks a trial as done, given the error of its training. It drops what a stopped trial
-// computed after its rung, which depends on timing.
+// finish marks a trial as done, given the error of its training. For a stopped trial it drops the epochs after the
+// stopping point, because their number depends on timing.
 func (t *Trial) finish(err error) {
 	t.Done, t.Result = true, finite(float64(t.Result))
 	switch {
@@ -68,7 +68,7 @@ func (t *Trial) finish(err error) {
 	}
 }
 
-// finite turns infinities into NaN, as storing them does.
+// finite turns infinities into NaN, which also happens when a result is stored as JSON.
 func finite(v float64) jobjson.Number {
 	if math.IsInf(v, 0) {
 		v = math.NaN()
@@ -76,7 +76,7 @@ func finite(v float64) jobjson.Number {
 	return jobjson.Number(v)
 }
 
-// bestOf returns the best result of the first epochs, NaN if none is defined.
+// bestOf returns the best result within the given number of initial epochs, or NaN if none is defined.
 func (t *Trial) bestOf(epochs int) float64 {
 	best := math.NaN()
 	for _, r := range t.Results[:min(epochs, len(t.Results))] {
