@@ -22,27 +22,28 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Access says who may use a web UI that other machines can reach: whoever has a certificate of the
-// cluster, which the server marks with Trusted, or the token. A browser shows the token as a cookie,
-// which it gets for the token in the sign-in form, and a program as `Authorization: Bearer TOKEN`.
+// Access controls who may use a web UI that other machines can reach. A client needs either a certificate of the
+// cluster or the token. The server marks connections that have a certificate with Trusted. A browser enters the token
+// in the sign-in form and receives a cookie, while a program sends `Authorization: Bearer TOKEN`.
 type Access struct {
-	// Token is empty if only certificates count.
+	// Token is the shared secret. If it is empty, only certificates are accepted.
 	Token string
-	// File is where users find the token, for the sign-in form.
+	// File is the path of the token file, which the sign-in form shows to users.
 	File string
-	// Loopback lets programs on this machine in without either. It is for servers without TLS.
+	// Loopback admits connections from this machine without a certificate or token. It is meant for servers without
+	// TLS.
 	Loopback bool
 }
 
 const (
-	minToken   = 16 // characters
+	minToken   = 16 // the minimum length of a token, in characters
 	cookieName = "lockstep-page"
 	cookieLife = 30 * 24 * time.Hour
-	// maxForm bounds the sign-in form, in bytes.
+	// maxForm is the maximum size of a submitted sign-in form, in bytes.
 	maxForm = 4096
 )
 
-// ReadToken returns the token in a file. If there is no file, it makes one with a random token.
+// ReadToken returns the token that is stored in a file. If the file does not exist, it is created with a random token.
 func ReadToken(path string) (string, error) {
 	var text []byte
 	read := func() (err error) {
@@ -81,7 +82,7 @@ func makeToken(path string) error {
 	if err := os.Link(f.Name(), path); err == nil || errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	return atomicfile.Rename(f.Name(), path) // on a disk without links
+	return atomicfile.Rename(f.Name(), path) // Fall back to renaming on file systems without hard links.
 }
 
 type trusted struct{}
@@ -89,10 +90,11 @@ type trusted struct{}
 // Trusted marks the requests of a connection that has shown a certificate of the cluster.
 func Trusted(ctx context.Context) context.Context { return context.WithValue(ctx, trusted{}, true) }
 
-// free lists what the sign-in form needs itself.
+// free lists the paths that need no authentication, because the sign-in form loads them.
 var free = map[string]bool{"/style.css": true, "/icon.svg": true}
 
-// admit lets only those pass who may use the web UI. Others get the sign-in form.
+// admit wraps a handler so that only authenticated requests reach it. Other requests get the sign-in form, or an error
+// if they are API calls.
 func (a *Access) admit(next http.Handler) http.Handler {
 	if a == nil {
 		return next
@@ -125,18 +127,18 @@ func (a *Access) knows(r *http.Request) bool {
 	return err == nil && a.Token != "" && same(c.Value, a.cookie())
 }
 
-// fits reports whether this is the token.
+// fits reports whether the given string is the correct token.
 func (a *Access) fits(token string) bool {
 	return a.Token != "" && same(strings.TrimSpace(token), a.Token)
 }
 
-// same compares secrets in a time that says nothing about them.
+// same compares two secrets in constant time.
 func same(a, b string) bool {
 	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
 
-// cookie returns what a browser keeps. It does not reveal the token.
+// cookie returns the value of the session cookie. It is a hash, and does not reveal the token.
 func (a *Access) cookie() string {
 	sum := sha256.Sum256([]byte("lockstep page\x00" + a.Token))
 	return hex.EncodeToString(sum[:])
@@ -158,7 +160,7 @@ var formText string
 
 var formPage = template.Must(template.New("sign-in").Parse(formText))
 
-// remedy says how to get access.
+// remedy returns the text that tells a user how to get access.
 func (a *Access) remedy() string {
 	if a.Token == "" {
 		return "the coordinators have no token for browsers; start them with --page-token FILE"
@@ -166,9 +168,10 @@ func (a *Access) remedy() string {
 	return "the token is in " + cmp.Or(a.File, "the file that --page-token names") + " on the coordinator's machine"
 }
 
-// form answers with the sign-in form.
+// form responds with the sign-in form.
 func (a *Access) form(w http.ResponseWriter, problem string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(http.StatusUnauthorized)
-	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != "", "TLS": !a.Loopback}) // the browser has gone
+	// Ignore the error, which means that the browser has disconnected.
+	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != "", "TLS": !a.Loopback})
 }

@@ -12,11 +12,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxJobFile bounds a submitted job file, in bytes.
+// maxJobFile is the maximum size of a submitted job file, in bytes.
 const maxJobFile = 4 << 20
 
-// nodes answers with the coordinators and workers. next names the worker to which each member of a
-// ring sends.
+// nodes responds with the status of the coordinators and workers. The response's "next" field maps each training worker
+// to its successor in the all-reduce ring.
 func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
 	nodes, err := s.conf.Cluster.Nodes(r.Context())
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
 	answer(w, body)
 }
 
-// data answers with the named datasets.
+// data responds with the list of named datasets.
 func (s *server) data(w http.ResponseWriter, _ *http.Request) {
 	var all []*pb.DataVersion
 	if s.conf.Data != nil {
@@ -71,13 +71,14 @@ func (s *server) users() []jobjson.User {
 // submission is a job file that a user wrote in the web UI.
 type submission struct {
 	File     string `json:"file"`
-	DataRoot string `json:"data_root"` // for relative paths, as the machines of the cluster see it
-	Check    bool   `json:"check"`     // do not queue it
-	// DataOf is a job whose data root replaces DataRoot. The cluster checks the visitor's right to it.
+	DataRoot string `json:"data_root"` // the base of relative paths, as seen by the cluster's machines
+	Check    bool   `json:"check"`     // only validate the job, and do not queue it
+	// DataOf is the ID of an existing job whose data root is used instead of DataRoot. The cluster checks that the user
+	// may access those data.
 	DataOf string `json:"data_of"`
-	// Uploaded files replace both.
+	// If files were uploaded, they are used instead of DataRoot and DataOf.
 	listing
-	// RequestID lets the page ask for the progress.
+	// RequestID identifies the submission, so that the web UI can poll its progress.
 	RequestID string `json:"request_id"`
 	// AllMachines plans the job for the cluster, as --machines all does.
 	AllMachines bool `json:"all_machines"`
@@ -118,7 +119,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"id": made.GetJobId(), "notes": append([]string{}, made.GetNotes()...)})
 }
 
-// progress answers with what the cluster is doing for a submission.
+// progress responds with the cluster's progress in preparing a submitted job.
 func (s *server) progress(w http.ResponseWriter, r *http.Request) {
 	p, err := s.conf.Progress(r.Context(), r.PathValue("id"))
 	if err != nil {
@@ -128,7 +129,7 @@ func (s *server) progress(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"doing": p.GetDoing(), "done": p.GetDone(), "total": p.GetTotal()})
 }
 
-// announce lists a job whose files are being uploaded.
+// announce adds a job to the list of pending jobs while its files are still being uploaded.
 func (s *server) announce(w http.ResponseWriter, r *http.Request) {
 	const maxBytes = 16 << 20
 
@@ -170,7 +171,8 @@ func (s *server) steer(resume bool) http.HandlerFunc {
 	}
 }
 
-// download answers with the model of a job. If it breaks off, the browser notices by the length.
+// download responds with the trained model of a job. If the transfer fails midway, the browser detects that from the
+// Content-Length header.
 func (s *server) download(w http.ResponseWriter, r *http.Request) {
 	begun := false
 	err := s.conf.Model(r.Context(), r.PathValue("id"), func(size int64) io.Writer {

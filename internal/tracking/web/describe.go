@@ -9,14 +9,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Uploads examines the uploads of visitors, as the gRPC service of that name does. Errors are texts for the user.
+// Uploads inspects the files that web UI users upload, like the gRPC service of the same name. Its errors are shown to
+// the user.
 type Uploads interface {
 	CheckRoom(context.Context, *pb.SubmitRequest) error
 	// Describe may return a *MissingFiles.
 	Describe(context.Context, *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error)
 }
 
-// checkRoom refuses files that would not fit, before they are sent. The job file may be empty.
+// checkRoom rejects an upload before it is sent if the cluster lacks the disk space for it. The job file in the request
+// may be empty.
 func (s *server) checkRoom(w http.ResponseWriter, r *http.Request) {
 	var job struct {
 		submission
@@ -36,7 +38,7 @@ func (s *server) checkRoom(w http.ResponseWriter, r *http.Request) {
 	answer(w, struct{}{})
 }
 
-// describe answers with the splits of uploaded files, and a job file for them.
+// describe responds with the splits that are detected in uploaded files, and a generated job file for them.
 func (s *server) describe(w http.ResponseWriter, r *http.Request) {
 	var asked struct {
 		listing

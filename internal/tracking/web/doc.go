@@ -1,29 +1,29 @@
-// Package web serves the web UI that shows runs in a browser: curves, tables and the cluster.
+// Package web serves the web UI, which shows training curves, tables of runs and the state of the cluster in a browser.
 //
-// The web UI is plain HTML, CSS and JavaScript in the folder static, embedded in the program, and
-// loads nothing from elsewhere. It reads JSON:
+// The web UI is plain HTML, CSS and JavaScript in the folder static. It is embedded in the program and loads nothing
+// from other servers. It uses this JSON API:
 //
 //	GET  /api/runs                 a runs.Summary of each run, the newest first
-//	GET  /api/runs?since=AT        only those that have changed since the answer with this "at"
-//	GET  /api/runs?limit=NUMBER    only the newest
+//	GET  /api/runs?since=AT        only the runs that have changed since the response with this "at"
+//	GET  /api/runs?limit=NUMBER    only the newest runs
 //	GET  /api/runs/ID              one run with its epochs and events, and its job file
-//	GET  /api/runs/ID/steps?after=STEP   Curves of its steps
-//	GET  /api/runs/ID/steps.csv    the same as the run's file has them
-//	GET  /api/runs/ID/model        its network, its data, and how its model behaves
+//	GET  /api/runs/ID/steps?after=STEP   the run's steps, as Curves
+//	GET  /api/runs/ID/steps.csv    the run's steps, as stored in its file
+//	GET  /api/runs/ID/model        the run's network, its data, and the error analysis of its model
 //	GET  /api/compare?run=ID&run=ID      the settings in which runs differ
 //	GET  /api/importance?of=JSON   the importance of each hyperparameter
-//	POST /api/runs/ID/delete       deletes it; only without a cluster
+//	POST /api/runs/ID/delete       deletes the run; only without a cluster
 //
-// and on a cluster
+// On a cluster it also has these routes:
 //
-//	GET  /api/nodes                coordinators, workers, and what each user takes of them
+//	GET  /api/nodes                coordinators, workers, and each user's usage
 //	GET  /api/data                 named datasets
-//	GET  /api/jobs/ID/model        the file with its trained model
-//	POST /api/files/missing        which of some files must be uploaded
-//	POST /api/files                takes their content (upload.go)
+//	GET  /api/jobs/ID/model        the job's trained model file
+//	POST /api/files/missing        which of the listed files must be uploaded
+//	POST /api/files                receives the content of files (upload.go)
 //	POST /api/jobs                 checks or submits a job file
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume
 //
-// A browser runs code of any site the user visits, so the server checks that requests come from
-// the same origin (guard.go). access.go decides who may use a web UI that other machines can reach.
+// A browser runs the code of any site that the user visits, so the server checks that requests come from the same
+// origin (guard.go). access.go decides who may use a web UI that other machines can reach.
 package web

@@ -7,12 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// policy lets the web UI load nothing but files of this server, and run no code but theirs.
+// policy is the Content-Security-Policy. It allows the web UI to load files and run scripts only from this server.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
-// guard protects the web UI against other sites in the user's browser. Text that got into the web UI
-// must not run as code, and no site may frame the web UI. For the rest see own.
+// guard protects the web UI against other sites in the user's browser. It sets headers that keep injected text from
+// running as code and other sites from framing the web UI. It also rejects cross-origin requests.
 func guard(hosts []string, next http.Handler) http.Handler { return withPolicy(own(hosts, next)) }
 
 // withPolicy adds the security headers to every response.
@@ -28,12 +28,12 @@ func withPolicy(next http.Handler) http.Handler {
 	})
 }
 
-// own lets only requests of this page pass:
+// own admits only requests that come from the web UI itself. It prevents two attacks:
 //
-//   - A site may point its own name to this server's address (DNS rebinding) and then counts as
-//     the same origin. So the host must be an IP address, localhost, or one of hosts.
-//   - A site may send requests here, without seeing the answers. So requests that change
-//     something must come from this page.
+//   - Another site can point its own name to this server's address (DNS rebinding), and then counts as the same
+//     origin. The Host header must therefore be an IP address, localhost, or one of the given hosts.
+//   - Another site can send requests here without seeing the responses (cross-site request forgery). Requests
+//     that change something must therefore come from the same origin.
 func own(hosts []string, next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,21 +9,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
-// maxExplained bounds the results of one estimate, whose time grows with their cube.
+// maxExplained is the maximum number of results for which hyperparameter importances are estimated, because the time
+// grows cubically.
 const maxExplained = 150
 
-// search is what runs tried and measured.
+// search is the request for hyperparameter importances. It holds the values that some runs tried, and their results.
 type search struct {
 	Fields []struct {
 		Name   string `json:"name"`
-		Values int    `json:"values"` // number of values of a field without an order; 0 for numbers
+		Values int    `json:"values"` // the number of values of a categorical hyperparameter; 0 if it is numeric
 	} `json:"fields"`
-	// Places has a row for each result, with the place from 0 to 1 at which each field was.
+	// Places has one row per result, with the value of each hyperparameter normalized to the range from 0 to 1.
 	Places  [][]float64 `json:"places"`
 	Results []float64   `json:"results"`
 }
 
-// importance answers with the importance of each hyperparameter for the results of some runs.
+// importance responds with the estimated importance of each hyperparameter, given the settings and results of some
+// runs.
 func importance(w http.ResponseWriter, r *http.Request) {
 	var of search
 	err := json.Unmarshal([]byte(r.FormValue("of")), &of)

@@ -12,18 +12,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// keepAliveEvery is well below the 60 seconds after which nginx and load balancers end a silent response.
+// keepAliveEvery is the interval between keep-alive bytes. It is well below the 60 seconds after which nginx and load
+// balancers close a silent response.
 const keepAliveEvery = 20 * time.Second
 
-// keepAlive sends spaces while a handler works on its JSON, if the query has keep_alive. Once it has begun, the
-// status is 200, and only the field error marks a refusal.
+// keepAlive wraps a slow JSON handler so that proxies do not time out. If the query has the parameter keep_alive, it
+// sends spaces until the handler has finished. Once a space has been sent the status is fixed at 200, and only the
+// response's "error" field indicates a failure.
 func keepAlive(handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !r.URL.Query().Has("keep_alive") {
 			handle(w, r)
 			return
 		}
-		body, err := io.ReadAll(bodyOf(w, r, maxListing)) // HTTP/1 cannot read it once the response has begun
+		// Read the whole request first, because HTTP/1 cannot read it once the response has begun.
+		body, err := io.ReadAll(bodyOf(w, r, maxListing))
 		if err != nil {
 			refuse(w, http.StatusBadRequest, fmt.Errorf("read the request: %w", err))
 			return
@@ -35,11 +38,12 @@ func keepAlive(handle http.HandlerFunc) http.HandlerFunc {
 		if padded := padDuring(r.Context(), w, func() { handle(held, r) }); !padded {
 			w.WriteHeader(held.status)
 		}
-		_, _ = held.WriteTo(w) // the browser has gone
+		_, _ = held.WriteTo(w) // An error means that the browser has disconnected.
 	}
 }
 
-// padDuring writes a space now and then until work returns, and reports whether it has written any.
+// padDuring calls work, and writes a space to the response at regular intervals until work returns. It reports whether
+// it wrote anything.
 func padDuring(ctx context.Context, w http.ResponseWriter, work func()) (padded bool) {
 	var padding sync.WaitGroup
 	ctx, stop := context.WithCancel(ctx)
@@ -47,7 +51,7 @@ func padDuring(ctx context.Context, w http.ResponseWriter, work func()) (padded 
 	padding.Go(func() {
 		for ctxtime.Sleep(ctx, keepAliveEvery) == nil {
 			padded = true
-			_, _ = io.WriteString(w, " ") // ctx ends with the connection
+			_, _ = io.WriteString(w, " ") // If the connection is lost, ctx ends and stops the loop.
 			_ = http.NewResponseController(w).Flush()
 		}
 	})
@@ -57,7 +61,7 @@ func padDuring(ctx context.Context, w http.ResponseWriter, work func()) (padded 
 	return padded
 }
 
-// heldResponse is a response that has not been sent.
+// heldResponse is an http.ResponseWriter that buffers a response, so that it can be sent later.
 type heldResponse struct {
 	bytes.Buffer
 	header http.Header

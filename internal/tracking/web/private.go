@@ -19,19 +19,19 @@ const privateCookie = "lockstep-ui"
 
 // Private keeps the other users of this machine out of a web UI on 127.0.0.1.
 //
-// Linux tells who holds the other end of a connection, so this user and root need no secret there. All other
-// connections need a token: in the URL, which a browser trades for a cookie, or as `Authorization: Bearer TOKEN`.
-// The token is kept in a file, so that open tabs and bookmarks work with the next server.
+// Linux reveals which user owns the other end of a local connection, so the current user and root need no secret there.
+// All other connections need a token, either in the URL, which a browser exchanges for a cookie, or as `Authorization:
+// Bearer TOKEN`. The token is stored in a file, so that open tabs and bookmarks still work after a restart.
 type Private struct {
 	file    string
 	token   func() string
 	uid     int
-	sockets fs.FS // see socketUser; nil on other systems
-	open    bool  // see WaiveToken
+	sockets fs.FS // /proc/net, which lists the owners of sockets; nil outside Linux
+	open    bool  // whether WaiveToken has turned off the token check
 }
 
-// NewPrivate returns a Private whose token is in a file, which is created when it is first needed. If that
-// fails, the token lasts as long as this process.
+// NewPrivate returns a Private whose token is stored in the given file. The file is created when the token is first
+// needed. If that fails, a random token is used for the lifetime of this process.
 func NewPrivate(file string) *Private {
 	p := &Private{file: file, uid: os.Geteuid(), token: sync.OnceValue(func() string {
 		if file != "" && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
@@ -47,8 +47,9 @@ func NewPrivate(file string) *Private {
 	return p
 }
 
-// WaiveToken admits every user of the machine on systems other than Linux, and reports whether it
-// does. Scripts for `lockstep ui` know of no token. Call it before URL and Server.
+// WaiveToken turns off the token check on systems other than Linux, which admits every user of the machine. It reports
+// whether it did so. This is needed because existing scripts for `lockstep ui` send no token. Call it before URL and
+// Server.
 func (p *Private) WaiveToken() bool {
 	p.open = p.sockets == nil
 	return p.open
@@ -56,7 +57,8 @@ func (p *Private) WaiveToken() bool {
 
 func (p *Private) needsToken(l net.Listener) bool { return !p.owns(l.Addr().String(), "0.0.0.0:0") }
 
-// URL returns the link that lets this user in. It has the token only if the system does not name the users of sockets.
+// URL returns the link with which the current user opens the web UI. It includes the token only if the system does not
+// reveal the owners of sockets.
 func (p *Private) URL(l net.Listener) string {
 	if p.open || !p.needsToken(l) {
 		return fmt.Sprint("http://", l.Addr())
@@ -64,19 +66,19 @@ func (p *Private) URL(l net.Listener) string {
 	return fmt.Sprintf("http://%s/?token=%s", l.Addr(), url.QueryEscape(p.token()))
 }
 
-// owns reports whether this user or root holds a socket.
+// owns reports whether the socket with the given addresses belongs to the current user or to root.
 func (p *Private) owns(local, remote string) bool {
 	if p.sockets == nil {
 		return false
 	}
 	uid, ok := socketUser(p.sockets, local, remote)
-	if !ok { // a table that changes while it is read can skip a row
+	if !ok { // Try again: a row can be missed if the table changes while it is read.
 		uid, ok = socketUser(p.sockets, local, remote)
 	}
 	return ok && (uid == p.uid || uid == 0)
 }
 
-// Server is like the function Server, but admits only this user.
+// Server returns an HTTP server like the package-level function Server, but admits only the current user.
 func (p *Private) Server(handler http.Handler) *http.Server {
 	server := Server(p.admit(handler))
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
@@ -106,7 +108,7 @@ func (p *Private) admit(next http.Handler) http.Handler {
 				"or /?token=TOKEN with the token in "+p.file))
 			return
 		}
-		dropCookie(r, privateCookie) // Proxy would pass it on
+		dropCookie(r, privateCookie) // Otherwise Proxy would forward the cookie to the coordinator.
 		next.ServeHTTP(w, r)
 	}))
 }

@@ -10,13 +10,15 @@ import (
 	"time"
 )
 
-// maxSilence is how long a coordinator may have answered nothing when a browser gives up a request. An open page asks more often.
+// maxSilence decides whether a request that the browser cancels counts as a failure of the coordinator. It does if the
+// coordinator has answered nothing for this long. An open web UI polls more often than that.
 const maxSilence = 10 * time.Second
 
-// Proxy returns the web UI of a cluster whose coordinators have these addresses, host:port. So a
-// browser on this machine needs no certificate: requests carry that of conf, nil without TLS. When
-// a coordinator does not answer or is unavailable, the next request goes to another. through chooses the proxy on the
-// way to them, as http.Transport has it; nil means none.
+// Proxy returns a reverse proxy to the web UI of a cluster, given the host:port addresses of its coordinators. The
+// proxy authenticates with the certificate in conf, which is nil without TLS, so a local browser needs no certificate.
+// If a coordinator does not respond or is unavailable, the next request goes to another coordinator.
+//
+// The through argument selects an HTTP proxy for reaching the coordinators, like http.Transport.Proxy. It may be nil.
 func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*url.URL, error)) http.Handler {
 	scheme := "http"
 	if conf != nil {
@@ -24,13 +26,14 @@ func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*u
 	}
 	coordinators := &failover{
 		addresses: addresses,
-		transport: &http.Transport{Proxy: through, TLSClientConfig: conf, ForceAttemptHTTP2: true}, // as browsers do; see forBrowsers in pkg/coordinator
+		// Use HTTP/2, as browsers do. See forBrowsers in pkg/coordinator.
+		transport: &http.Transport{Proxy: through, TLSClientConfig: conf, ForceAttemptHTTP2: true},
 	}
 
 	return own(nil, &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: scheme, Host: coordinators.address()})
-			r.Out.Header.Del("Origin") // own has checked it, and the coordinator knows another
+			r.Out.Header.Del("Origin") // The origin was checked here, and would not match the coordinator's.
 		},
 		Transport: coordinators,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
@@ -39,12 +42,13 @@ func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*u
 	})
 }
 
-// failover stays with one coordinator while that works, because only it has the beginning of an upload.
+// failover sends all requests to one coordinator, and switches only when that fails. It must not alternate, because
+// only one coordinator has the beginning of an upload in progress.
 type failover struct {
 	addresses []string
 	transport http.RoundTripper
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	current  int
 	answered time.Time
 }
@@ -62,7 +66,7 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case r.URL.Host != f.addresses[f.current]: // another request has failed first
+	case r.URL.Host != f.addresses[f.current]: // Another request has already caused a switch.
 	case err == nil && !refusesAll(response):
 		f.answered = time.Now()
 	case r.Context().Err() == nil || time.Since(f.answered) > maxSilence:
@@ -71,7 +75,8 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// refusesAll reports whether a coordinator serves no web UI, as when it is fenced. Errors of single routes are in JSON.
+// refusesAll reports whether a response means that the coordinator cannot serve the web UI at all, for example because
+// it is fenced. An error from an individual route is recognized by its JSON body.
 func refusesAll(r *http.Response) bool {
 	return r.StatusCode == http.StatusServiceUnavailable && r.Header.Get("Content-Type") != "application/json"
 }

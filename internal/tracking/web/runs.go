@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// list answers with all runs, those that have changed since another answer, or a number of the
-// newest. Total tells the web UI whether it knows all of them, and no others.
+// list responds with all runs, with the runs that have changed since an earlier response, or with a limited number of
+// the newest runs. The response includes the total number of runs, from which the web UI can tell whether its own list
+// is complete and has no deleted runs.
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	limit, err := strconv.Atoi(cmp.Or(r.FormValue("limit"), "0"))
 	if err != nil || limit < 0 {
@@ -32,7 +33,8 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusInternalServerError, err)
 		return
 	}
-	// With ten thousand runs, json.Marshal would take longer than everything else.
+	// Concatenate the cached JSON of the rows. With ten thousand runs, json.Marshal would take longer than everything
+	// else.
 	size := 200
 	for _, r := range found.Rows {
 		size += len(r.Text) + 1
@@ -45,10 +47,10 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		text = append(text, r.Text...)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(text, "]}"...)) // the browser has gone
+	_, _ = w.Write(append(text, "]}"...)) // An error means that the browser has disconnected.
 }
 
-// run answers with one run.
+// run responds with the details and the job file of one run.
 func (s *server) run(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	found, err := s.conf.Runs.Open(id)
@@ -64,8 +66,9 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"run": found, "summary": found.Summary(), "file": string(file)})
 }
 
-// model answers with the network and the data of a run, and with the examination of its model.
-// Each is null if there is none. pending says that a request with the parameter examine would make the examination.
+// model responds with the description of a run's network and data, and with the error analysis of its model. Each is
+// null if it does not exist. The response's "pending" field means that the analysis can be computed by repeating the
+// request with the parameter examine.
 func (s *server) model(w http.ResponseWriter, r *http.Request) {
 	about, examination := s.conf.Runs.Description(r.PathValue("id"))
 	found, owner := map[string]any{"about": about}, ""
@@ -91,10 +94,10 @@ func (s *server) model(w http.ResponseWriter, r *http.Request) {
 	answer(w, found)
 }
 
-// maxCompared bounds the runs of one comparison.
+// maxCompared is the maximum number of runs in one comparison.
 const maxCompared = 50
 
-// compare answers with the fields in which the job files of some runs differ.
+// compare responds with the fields in which the job files of the requested runs differ.
 func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 	ids := r.URL.Query()["run"]
 	if len(ids) > maxCompared {
@@ -118,16 +121,16 @@ func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 	answer(w, fields)
 }
 
-// Curves holds the steps of a run, one list for each thing that was measured.
+// Curves holds the per-step measurements of a run, with one list of values for each metric.
 type Curves struct {
-	Steps  []int64            `json:"steps"` // counted over all epochs
+	Steps  []int64            `json:"steps"` // step numbers, counted across all epochs
 	Values map[string][]value `json:"values"`
 }
 
-// value has as many digits as a plot needs.
+// value is a float that is marshaled with only six digits, which is enough for a plot.
 type value float32
 
-// MarshalJSON writes null for what JSON lacks.
+// MarshalJSON writes the number, or null if it is NaN or infinite.
 func (v value) MarshalJSON() ([]byte, error) {
 	if v-v != 0 { // NaN or infinite
 		return []byte("null"), nil
@@ -135,7 +138,7 @@ func (v value) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(v), 'g', 6, 32), nil
 }
 
-// steps answers with the steps of a run after the given one.
+// steps responds with the measurements of a run's steps that follow the step number in the parameter after.
 func (s *server) steps(w http.ResponseWriter, r *http.Request) {
 	after, err := strconv.ParseInt("0"+r.FormValue("after"), 10, 64)
 	if err != nil {
@@ -143,7 +146,7 @@ func (s *server) steps(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	points, err := s.conf.Runs.Steps(r.PathValue("id"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run has no steps yet when it begins
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // A run that has just begun has no steps file yet.
 		refuse(w, http.StatusInternalServerError, err)
 		return
 	}
@@ -169,7 +172,7 @@ func curves(points []jobjson.Point, after int64) Curves {
 	return c
 }
 
-// measured returns NaN for 0, which stands for what was not measured in a step.
+// measured converts 0, which means that a value was not measured in a step, to NaN.
 func measured(v jobjson.Number) jobjson.Number {
 	if v == 0 {
 		return jobjson.Number(math.NaN())
@@ -177,7 +180,7 @@ func measured(v jobjson.Number) jobjson.Number {
 	return v
 }
 
-// table answers with the steps of a run as its file has them, for other programs.
+// table responds with a run's steps.csv file, for use in other programs.
 func (s *server) table(w http.ResponseWriter, r *http.Request) {
 	f, err := s.conf.Runs.Table(r.PathValue("id"))
 	if err != nil {
@@ -186,7 +189,7 @@ func (s *server) table(w http.ResponseWriter, r *http.Request) {
 	}
 	defer f.Close()
 	w.Header().Set("Content-Type", "text/csv")
-	_, _ = io.Copy(w, f) // the browser has gone
+	_, _ = io.Copy(w, f) // An error means that the browser has disconnected.
 }
 
 // remove deletes a run that has ended.

@@ -10,9 +10,10 @@ import (
 	"strings"
 )
 
-// socketUser returns the user who holds the TCP socket with these two ends, from Linux's tables in /proc/net.
+// socketUser returns the ID of the user who owns the TCP socket with the given local and remote addresses. It reads
+// Linux's tables in /proc/net.
 func socketUser(tables fs.FS, local, remote string) (uid int, ok bool) {
-	for _, name := range []string{"tcp", "tcp6"} { // a socket for IPv6 can call an IPv4 address
+	for _, name := range []string{"tcp", "tcp6"} { // An IPv6 socket can connect to an IPv4 address.
 		f, err := tables.Open(name)
 		if err != nil {
 			continue
@@ -24,7 +25,7 @@ func socketUser(tables fs.FS, local, remote string) (uid int, ok bool) {
 				continue
 			}
 			const user, inode = 7, 9
-			// A socket that was closed has no inode, and is listed as root's.
+			// Skip closed sockets, which have no inode and are listed as belonging to root.
 			if row := strings.Fields(rows.Text()); len(row) > inode && row[inode] != "0" {
 				uid, err := strconv.Atoi(row[user])
 				return uid, err == nil
@@ -34,7 +35,7 @@ func socketUser(tables fs.FS, local, remote string) (uid int, ok bool) {
 	return 0, false
 }
 
-// tableAddress spells host:port as those tables do.
+// tableAddress formats a host:port address as it appears in /proc/net/tcp or /proc/net/tcp6.
 func tableAddress(address string, v6 bool) (text string) {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil {

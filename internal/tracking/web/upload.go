@@ -16,13 +16,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A browser uploads as other clients do: it hashes its files, asks which are missing, sends those, and
-// lists them with the job. This server only translates, so limits and rights are those of the blob store.
+// A browser uploads like any other client. It hashes its files, asks which of them are missing, sends those, and lists
+// all of them with the job. This server only translates the requests, so the blob store's limits and permissions apply.
 
 const (
-	// maxListing bounds a request that lists files, in bytes. A longer list is uploaded as a file.
+	// maxListing is the maximum size in bytes of a request that lists files. A longer list is uploaded as a file.
 	maxListing = 48 << 20
-	// maxBatch bounds a request with the content of files, in bytes. Larger files take several.
+	// maxBatch is the maximum size in bytes of a request with file content. A larger file is sent in several requests.
 	maxBatch = 64 << 20
 	// chunkBytes is how much of a request is in memory at a time.
 	chunkBytes = 256 << 10
@@ -30,31 +30,33 @@ const (
 	idleTimeout = time.Minute
 )
 
-// Files takes the uploads of visitors. Errors are texts for the user.
+// Files receives the files that web UI users upload. Its errors are shown to the user.
 type Files interface {
-	// Missing makes room for files, and returns those that the visitor has yet to send.
+	// Missing reserves disk space for the given files, and returns the files that the user still has to send.
 	Missing(context.Context, []*pb.FilePart) ([]*pb.FilePart, error)
 	// Send stores the chunks that next returns until io.EOF.
 	Send(ctx context.Context, next func() (*pb.FileChunk, error)) error
 }
 
-// MissingFiles is the error of Cluster.Submit after which the browser uploads its files, and submits again.
+// MissingFiles is the error that Cluster.Submit returns if the job's files are not on the cluster. The browser then
+// uploads them and submits the job again.
 type MissingFiles struct {
 	Message string
-	// Paths are those in the job file, if the upload was empty.
+	// Paths lists the paths that the job file refers to. It is set if the upload was empty.
 	Paths []string
 }
 
 func (m *MissingFiles) Error() string { return m.Message }
 
-// listing names the uploaded files of a request.
+// listing is the part of a request that lists the uploaded files.
 type listing struct {
 	Upload []blobstore.Entry `json:"upload"`
-	// List replaces Upload if that is too large for a request: it is an uploaded file with that JSON.
+	// List is used instead of Upload if the list is too large for a request. It refers to an uploaded file that
+	// contains the list as JSON.
 	List *blobstore.File `json:"upload_list"`
 }
 
-// message returns nil if the request has no upload.
+// message converts the list of uploaded files to a pb.Upload. It returns nil if the request has no upload.
 func (l listing) message() *pb.Upload {
 	if l.Upload == nil && l.List == nil {
 		return nil
@@ -69,7 +71,8 @@ func (l listing) message() *pb.Upload {
 	return upload
 }
 
-// missing answers with the hashes of the files that must be sent, and the number of bytes of each that have arrived.
+// missing responds with the hash of each file that still has to be sent, and the number of its bytes that have already
+// arrived.
 func (s *server) missing(w http.ResponseWriter, r *http.Request) {
 	var files []blobstore.File
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&files); err != nil {
@@ -90,7 +93,7 @@ func (s *server) missing(w http.ResponseWriter, r *http.Request) {
 	answer(w, have)
 }
 
-// receive stores a batch while it arrives.
+// receive streams the file content in a multipart request into the blob store.
 func (s *server) receive(w http.ResponseWriter, r *http.Request) {
 	r.Body = bodyOf(w, r, maxBatch)
 	form, err := r.MultipartReader()
@@ -101,20 +104,22 @@ func (s *server) receive(w http.ResponseWriter, r *http.Request) {
 
 	b := batch{form: form}
 	if err := s.conf.Files.Send(r.Context(), b.next); err != nil {
-		_, _ = io.Copy(io.Discard, r.Body) // browsers read no response until they have sent everything
+		// Drain the request, because browsers read no response before they have sent it all.
+		_, _ = io.Copy(io.Discard, r.Body)
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return
 	}
 	answer(w, struct{}{})
 }
 
-// batch reads a multipart form. Each field is named SHA256:SIZE:FROM:TO, and has the bytes FROM to TO-1 of that file.
+// batch reads file chunks from a multipart form. Each form field is named SHA256:SIZE:FROM:TO, and holds the bytes FROM
+// to TO-1 of the file with that hash and size.
 type batch struct {
 	form  *multipart.Reader
 	field *multipart.Part
 
 	hash           []byte
-	size, from, to int64 // from advances
+	size, from, to int64 // the file's size, and the range of the current field that is still unread
 }
 
 // next returns the next chunk, or io.EOF after the last. An empty file has one chunk.
@@ -135,7 +140,7 @@ func (b *batch) next() (*pb.FileChunk, error) {
 
 func (b *batch) nextField() (err error) {
 	b.field, err = b.form.NextRawPart()
-	if err == io.EOF { // a truncated form wraps it
+	if err == io.EOF { // Compare with ==, because the error for a truncated form wraps io.EOF.
 		return io.EOF
 	}
 	if err != nil {
@@ -150,12 +155,14 @@ func (b *batch) nextField() (err error) {
 	return nil
 }
 
-// brokenOff does not wrap its cause, which may be io.EOF.
+// brokenOff returns the error for an interrupted upload. It deliberately does not wrap the cause, which may be io.EOF
+// and would then look like the normal end.
 func brokenOff(cause error) error {
 	return errors.New("the upload broke off: " + cause.Error())
 }
 
-// bodyOf returns the body of a request, which fails after limit bytes or after idleTimeout without any.
+// bodyOf returns a reader for the body of a request. Reading fails after limit bytes, or if nothing arrives for
+// idleTimeout.
 func bodyOf(w http.ResponseWriter, r *http.Request, limit int64) io.ReadCloser {
 	return http.MaxBytesReader(w, deadlineBody{r.Body, http.NewResponseController(w)}, limit)
 }
@@ -165,8 +172,8 @@ type deadlineBody struct {
 	conn *http.ResponseController
 }
 
-// Read sets a deadline, which net/http lifts at the end of the body.
+// Read extends the connection's read deadline before each read. net/http clears the deadline at the end of the body.
 func (b deadlineBody) Read(p []byte) (int, error) {
-	_ = b.conn.SetReadDeadline(time.Now().Add(idleTimeout)) // on a closed connection, Read fails too
+	_ = b.conn.SetReadDeadline(time.Now().Add(idleTimeout)) // If the connection is closed, the Read below fails too.
 	return b.ReadCloser.Read(p)
 }

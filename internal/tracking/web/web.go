@@ -17,48 +17,51 @@ import (
 //go:embed static
 var static embed.FS
 
-// Config says what the web UI shows.
+// Config configures the web UI's data sources and access control.
 type Config struct {
 	// Runs is the folder of the runs.
 	Runs runs.Store
-	// Index lists them; nil makes one.
+	// Index lists the runs. If it is nil, Handler creates one.
 	Index *runs.Index
 	// Hosts lists the names by which browsers may reach the server, besides IP addresses and
 	// localhost.
 	Hosts []string
-	// Access says who may use the web UI; nil lets in everybody who reaches it.
+	// Access controls who may use the web UI. If it is nil, everybody who can reach the server is admitted.
 	Access *Access
-	// Metrics answers Prometheus at /metrics; nil if there are none.
+	// Metrics, if not nil, serves Prometheus metrics at /metrics.
 	Metrics http.Handler
-	// Cluster trains the runs; nil if the web UI only shows them.
+	// Cluster is the cluster that trains the runs. It is nil if the web UI only displays recorded runs.
 	Cluster Cluster
-	// Files takes uploads for the cluster; nil if it takes none.
+	// Files receives uploads for the cluster. If it is nil, uploading is disabled.
 	Files Files
-	// Uploads examines them; nil if nobody does.
+	// Uploads, if not nil, checks the disk space for uploads and detects their splits.
 	Uploads Uploads
-	// Model sends the model of a job of the cluster. It calls begin once, with the size in bytes.
+	// Model streams the trained model of a job. It calls begin once with the model's size in bytes, and writes the
+	// model to the returned writer.
 	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
-	// Users lists what the jobs of each user take of the cluster, and may take; nil if nobody knows.
+	// Users, if not nil, returns each user's current usage of the cluster and the user's limits.
 	Users func() []*pb.UserLimit
-	// Data lists the named datasets of the cluster; nil if it has none.
+	// Data, if not nil, returns the named datasets of the cluster.
 	Data func() []*pb.DataVersion
 	// DataRoot returns the data root of a job of the cluster: a folder, or the id of an upload.
 	DataRoot func(job string) (string, error)
-	// Progress returns how far the check of one of the visitor's submissions has come; nil if nobody knows.
+	// Progress, if not nil, returns how far the cluster has got with checking one of the user's submitted jobs.
 	Progress func(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error)
-	// Pending returns the jobs that are not queued yet; nil if there are never any.
+	// Pending, if not nil, returns the submitted jobs that are not queued yet.
 	Pending func(context.Context) []*pb.PendingJob
-	// Announce lists a job while the visitor uploads its files. It fails if the job was cancelled, or exceeds their limits.
+	// Announce lists a job as pending while the user uploads its files. It fails if the job was cancelled or exceeds
+	// the user's limits.
 	Announce func(context.Context, *pb.AnnounceRequest) error
-	// Withdraw drops one of the visitor's jobs that is not queued yet. It is set if Announce is.
+	// Withdraw drops one of the user's jobs that is not queued yet. It must be set if Announce is set.
 	Withdraw func(ctx context.Context, requestID string) error
-	// Visible returns what the visitor may see of the examination of an owner's model; nil shows all.
+	// Visible filters the error analysis of a model down to what the requesting user may see, given the model's owner.
+	// If it is nil, everything is shown.
 	Visible func(ctx context.Context, owner string, examination []byte) []byte
-	// Examine makes the examination of a run that has a DataRoot; nil if nobody does.
+	// Examine, if not nil, computes the error analysis for a run that has a DataRoot.
 	Examine func(context.Context, *runs.Run) ([]byte, error)
 }
 
-// Cluster serves the requests of the web UI that need a cluster. Errors are texts for the user.
+// Cluster serves the web UI's requests that need a cluster. Its errors are shown to the user.
 type Cluster interface {
 	Nodes(context.Context) (*pb.NodesResponse, error)
 	Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error)
@@ -72,7 +75,7 @@ type server struct {
 	index *runs.Index
 }
 
-// Handler returns the web UI and what it reads.
+// Handler returns the HTTP handler for the web UI's static files and its JSON API.
 func Handler(conf Config) http.Handler {
 	s := &server{conf: conf, index: conf.Index}
 	if s.index == nil {
@@ -81,7 +84,7 @@ func Handler(conf Config) http.Handler {
 	mux := http.NewServeMux()
 	files, err := fs.Sub(static, "static")
 	if err != nil {
-		panic(err) // the folder is embedded
+		panic(err) // This cannot happen, because the folder is embedded.
 	}
 	mux.Handle("GET /", http.FileServerFS(files))
 	mux.HandleFunc("GET /api/runs", s.list)
@@ -137,17 +140,17 @@ func answer(w http.ResponseWriter, v any) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(text) // the browser has gone
+	_, _ = w.Write(text) // An error means that the browser has disconnected.
 }
 
-// refuse writes an error for the user.
+// refuse responds with the given status code and the error message as JSON.
 func refuse(w http.ResponseWriter, code int, err error) {
 	refusal := map[string]any{"error": err.Error()}
 	if missing, ok := errors.AsType[*MissingFiles](err); ok {
 		refusal["missing"] = append([]string{}, missing.Paths...)
 	}
 
-	text, _ := json.Marshal(refusal) // strings always encode
+	text, _ := json.Marshal(refusal) // Marshaling strings cannot fail.
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_, _ = w.Write(text)
