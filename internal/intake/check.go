@@ -178,6 +178,8 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
 		return nil, Missing(err)
 	}
+
+	// Read the data, fill in the defaults, and size the network. This is the slow part.
 	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {
 		return nil, err
@@ -190,6 +192,8 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	}
 	spec = j.Spec // From here on, use the job with all defaults filled in.
 	_, epochs := j.Length()
+
+	// Put everything that the scheduler and the workers need into the Raft command.
 	var test, validation *shard.Manifest
 	if j.Test != nil {
 		test = j.Test.Manifest

@@ -23,6 +23,8 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 	if err != nil {
 		return 0, base, err
 	}
+
+	// Start from the size that the file would have with all tensors in float32.
 	var entries []safetensors.Entry
 	for _, t := range j.Plan.Tensors() {
 		e := safetensors.Entry{Name: t.Name, DType: safetensors.F32, Shape: t.Shape, Size: 4}
@@ -31,6 +33,8 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 		}
 		entries, size = append(entries, e), size+e.Size
 	}
+
+	// Subtract what bfloat16 tensors save. A model whose weights are at least half frozen shares them with its base.
 	header, saved := int64(len(safetensors.HeaderOf(entries, metadata))), 2*j.Plan.Cost(nil).BF16
 	frozen := 4*int64(j.Plan.Parameters()-j.Plan.Trained()) - saved
 	if size -= saved; 2*frozen >= size {

@@ -75,8 +75,12 @@ func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses 
 		return nil, ctx.Err()
 	}
 	background.Go(func() { p.in.send(message{Kind: kindRequest, Text: task, Body: request, Memory: r.conf.Memory}) })
+
+	// Serve the child until it sends its result or its output ends, and then make sure that it is gone.
 	last, err := p.follow(watched, &background, uses)
 	ended := p.close()
+
+	// Work out why the child ended. Cancellation by the caller comes first, because it also kills the child.
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -82,10 +82,14 @@ func Serve(tasks ...Handler) int {
 	if err != nil {
 		exit()
 	}
+
+	// In the background, receive the parent's answers, enforce the memory limit, and keep the garbage small.
 	go s.listen(in)
 	go s.watchMemory(request.Memory)
 	ctx := WithAnswerer(progress.With(context.Background(), s.report), s.ask)
 	go machine.LimitHeap(ctx, 100)
+
+	// Run the requested task, and send its result or its panic as the last message.
 	var body []byte
 	err = fmt.Errorf("this program does not serve the task %q", request.Text)
 	for _, t := range tasks {

@@ -139,6 +139,9 @@ func (p *Pool) Run(n int) {
 		}
 		return
 	}
+
+	// Publish the job to each group that gets a part. Setting a group's counter releases its helpers, so that comes
+	// last.
 	used := groupCount(min(n, p.threads))
 	p.open.Store(int64(used))
 	for i := range used {
@@ -148,6 +151,8 @@ func (p *Pool) Run(n int) {
 		g.unclaimed.set(g.parts)
 	}
 	p.jobs.Add(1)
+
+	// The caller works too. It has to wait only if a helper finishes the last part.
 	if !p.work(0) {
 		p.join()
 	}

@@ -73,6 +73,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
 	}
 
+	// The top level has no splits. Reject the folder if most subfolders have splits of their own, because treating
+	// them as classes would train on held-out data.
 	configurations := filter(top.classes(), func(name string) bool { return len(top.folders[name].images(byLabel).Splits) > 1 })
 	if 2*len(configurations) > len(top.folders) {
 		return severalConfigurations(configurations)
@@ -82,6 +84,7 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		return Layout{Ambiguous: "has splits inside the subfolders " + suggest.Shortened(withSplits) + "; sort the images into train/CLASS and test/CLASS"}
 	}
 
+	// Treat every subfolder as a class, and warn about those that look like splits.
 	l := Layout{Whole: top.classes()}
 	top.noteCopies(&l)
 	if len(trains) > 0 {

@@ -111,6 +111,8 @@ func byNames(dir string, files []string) Layout {
 		}
 	}
 
+	// Without a training split at this level, the subfolders may be separate datasets with their own splits. The user
+	// must then choose one.
 	if len(bySplit(data, func(name string) string { return SplitOf(stemOf(name)) })[Train]) == 0 {
 		configurations := filter(data, func(name string) bool {
 			if len(data) == 1 || subfolders[name] == nil {
@@ -137,6 +139,8 @@ func byNames(dir string, files []string) Layout {
 	if train := l.Splits[Train]; len(l.Splits) > 1 && strings.Contains(train, anyShard) && slices.Contains(strings.Fields(subjectOf(stemOf(train))), "fold") {
 		return Layout{Ambiguous: "has the folds " + train + "; name one of them instead of the folder, and its test data with --test"}
 	}
+
+	// Make sure that each split's shard pattern matches no other file.
 	for _, split := range slices.Sorted(maps.Keys(l.Splits)) {
 		wide := l.Splits[split]
 		if l.Splits[split] = narrowed(wide, files); l.Splits[split] == "" {
@@ -189,6 +193,8 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 	if both := groups[Validation]; len(groups[Train]) == 0 && len(both) == 1 && isTrainAndValidation(stem(both[0])) {
 		groups[Train], groups[Validation] = both, nil
 	}
+
+	// Find the training data. If no name has a training keyword, a single name without any keyword takes that role.
 	trains, others := plainest(groups[Train], stem), groups[""]
 	if len(trains) == 0 && len(others) == 1 && len(names) > 1 {
 		trains, others = others, nil
@@ -214,6 +220,7 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 		return besideTrain(trains[0], filter(others, alike), stem)
 	}
 
+	// Choose the best name for each held-out split, and list everything else as unused.
 	l := Layout{Splits: map[string]string{Train: trains[0]}}
 	for split, found := range bySplit(heldOut, func(name string) string { return SplitOf(stem(name)) }) {
 		l.Splits[split] = plainest(found, stem)[0]

@@ -79,12 +79,16 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	if j.Packed > 0 && j.LocalSteps == 0 {
 		serial = quantizedSerialFraction
 	}
+
+	// Estimate each worker's time for one lane. The optimizer update takes as long as on the slowest worker.
 	perLane, threads := make([]float64, n), workers[0].Threads
 	for i, w := range workers {
 		threads = min(threads, w.Threads)
 		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Int8Mixed, j.Mixed)/float64(n), serial, j.Kernels) * float64(n) / float64(j.Lanes)
 		s.Update = max(s.Update, w.seconds(j.Update, serialFraction, 1))
 	}
+
+	// Divide the lanes. Several workers also have to wait for the all-reduce, and for the slowest machine.
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
@@ -94,6 +98,8 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		}
 	}
 	s.Update += j.divided(workers, link)
+
+	// With local steps, the all-reduce and the shared update happen only once per round of steps.
 	round := float64(max(j.LocalSteps, 1))
 	s.Wait, s.Update = s.Wait/round, s.Update/round
 	return s

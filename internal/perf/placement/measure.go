@@ -81,6 +81,8 @@ func (j *Job) Measure(ring []Worker) (fitted *Job, exact bool) {
 		m.Slowdown = cmp.Or(m.Slowdown, 1) * took / priced
 	}
 	ring = m.paced(ring)
+
+	// Whatever remains of the measured step is waiting. Fit the link bandwidth to that time.
 	s := m.step(ring, lanesOf(ring))
 	wait := max(m.measured-s.Compute-s.Update, m.measured/1e6)
 	if !local(ring) {

@@ -44,9 +44,13 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 	all := j.paced(slices.Concat(ring, spare))
 	ring, spare = all[:len(ring)], all[len(ring):]
 	present := j.step(ring, lanesOf(ring))
+
+	// Deal with slow links first.
 	if c := j.avoidSlowLinks(ring, present); c != nil {
 		return c
 	}
+
+	// Then look for a subset of the members, or another division of the lanes, that is worth the change.
 	now, sorted := cmp.Or(j.measured, present.Seconds()), j.fastestFirst(ring)
 	best, then := j.cheapest(slices.DeleteFunc(j.alternatives(ring, sorted, present), func(r []Worker) bool {
 		then := j.price(r).Seconds()
@@ -56,6 +60,8 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 	if best != nil {
 		return j.changeTo(ring, best, now, then)
 	}
+
+	// Finally, let the slowest member make way for a spare worker that would be faster on its own.
 	if kept, last := sorted[:len(ring)-1], sorted[len(ring)-1]; len(spare) > 0 && j.Settled(ring) && j.runsOn(kept) {
 		if to, _ := j.destination(kept, spare, now); to != nil {
 			return &Change{Leave: []string{last.ID}, Reason: fmt.Sprintf("%s makes room for %s, which is faster alone", last.ID, to[0].ID)}

@@ -246,6 +246,8 @@ func (rec *Recorder) write(now time.Time) error {
 	if !rec.closed.IsZero() && !rec.run.Ended() {
 		rec.run.interrupt()
 	}
+
+	// The epochs go into a file of their own, so run.json omits them.
 	short := rec.run
 	short.Job.History = []jobjson.Epoch{}
 	run, err := encode(short)

@@ -191,6 +191,8 @@ func standardized(results []float64) []float64 {
 		return y
 	}
 	slices.Sort(good)
+
+	// Clip the results at the median plus three times its distance from the best result.
 	limit := good[len(good)/2] + float64(3*(good[len(good)/2]-good[0]))
 	mean, square := 0.0, 0.0
 	for i, r := range results {

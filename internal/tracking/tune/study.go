@@ -170,6 +170,8 @@ func (s *Study) trainTrials(ctx context.Context) error {
 			}
 		})
 	}
+
+	// Restart the unfinished trials of a resumed study before choosing new ones.
 	for _, t := range slices.Clone(s.report.Trials) {
 		if !t.Done {
 			start(t)
