@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// One poll spins on a counter for about pollTime, and checks the clock after every `looks` reads. The clock is
+	// One poll spins on a counter for about pollTime, and checks the clock after every spinsPerClockRead reads. The clock is
 	// needed because a pause instruction takes from 1 to 160 cycles, depending on the CPU. Longer waits are measured in
 	// polls and not in time, because the clock stands still under testing/synctest.
-	looks    = 64
-	pollTime = 5 * time.Microsecond
+	spinsPerClockRead = 64
+	pollTime          = 5 * time.Microsecond
 	// stillReadings is the number of clock readings after which a poll ends if a coarse or fake clock has not advanced.
 	// That takes about pollTime on x86.
 	stillReadings = 4
@@ -21,9 +21,9 @@ const (
 	// after helperPolls. The calling thread always sleeps after callerPolls, because the helper with the last part may
 	// be waiting for the caller's CPU.
 	helperPolls, callerPolls = 40, 10
-	// If a poll takes longer than displaced, the helper thread must have been preempted. It then shares its CPU, and
+	// If a poll takes longer than preemptedAfter, the helper thread must have been preempted. It then shares its CPU, and
 	// goes to sleep after only sharedPolls.
-	displaced, sharedPolls = 100 * time.Microsecond, 20
+	preemptedAfter, sharedPolls = 100 * time.Microsecond, 20
 )
 
 // counter is an atomic number on which a few goroutines, its members, can wait until it becomes positive.
@@ -33,7 +33,7 @@ type counter struct {
 	wake   []chan struct{} // one wake-up channel per member
 }
 
-func (c *counter) makeRoom(members int) {
+func (c *counter) addMembers(members int) {
 	for range members {
 		c.wake = append(c.wake, make(chan struct{}, 1))
 	}
@@ -53,7 +53,7 @@ func (c *counter) set(n int) {
 func (c *counter) poll() bool {
 	began := time.Now()
 	for readings := 1; ; readings++ {
-		for range looks {
+		for range spinsPerClockRead {
 			if c.Load() > 0 {
 				return true
 			}

@@ -14,7 +14,7 @@ type patience struct {
 
 // exhausted records a poll that found no work, and reports whether the helper thread should go to sleep.
 func (p *patience) exhausted(now time.Time, jobs uint64, awake bool) bool {
-	if !p.last.IsZero() && now.Sub(p.last) > displaced {
+	if !p.last.IsZero() && now.Sub(p.last) > preemptedAfter {
 		p.shared = true
 	}
 	p.last = now

@@ -100,11 +100,11 @@ func New(threads int, part func(thread, i int)) *Pool {
 func newIdle(threads int, part func(thread, i int)) *Pool {
 	p := &Pool{part: part, threads: threads, groups: make([]group, groupCount(threads)),
 		crowded: threads >= runtime.GOMAXPROCS(0), quit: make(chan struct{})}
-	p.done.makeRoom(1)
+	p.done.addMembers(1)
 	for i := range p.groups {
 		g := &p.groups[i]
 		g.span = spanOf(i, threads)
-		g.unclaimed.makeRoom(g.size)
+		g.unclaimed.addMembers(g.size)
 	}
 	return p
 }
@@ -209,7 +209,7 @@ func (p *Pool) await(thread int) {
 	parts := &p.groups[thread/groupSize].unclaimed
 	wait := patience{threads: p.threads, jobs: p.jobs.Load()}
 	for !parts.poll() && !p.closed.Load() {
-		p.share(wait.polls)
+		p.yieldToGoroutines(wait.polls)
 		machine.Yield()
 
 		if wait.exhausted(time.Now(), p.jobs.Load(), p.awake.Load()) {
@@ -223,17 +223,17 @@ func (p *Pool) await(thread int) {
 // for longer than the last part takes.
 func (p *Pool) join() {
 	for polls := 0; !p.done.poll(); polls++ {
-		if p.share(polls); polls >= callerPolls*p.threads {
+		if p.yieldToGoroutines(polls); polls >= callerPolls*p.threads {
 			p.done.sleep(0, nil)
 		}
 	}
 	p.done.Store(0)
 }
 
-// share lets other goroutines run if the pool may occupy all of Go's processors. Otherwise it does nothing, because
+// yieldToGoroutines lets other goroutines run if the pool may occupy all of Go's processors. Otherwise it does nothing, because
 // with an idle processor Gosched would wake another thread, which takes a CPU from the pool. Gosched takes a lock, so a
 // larger pool calls it less often.
-func (p *Pool) share(polls int) {
+func (p *Pool) yieldToGoroutines(polls int) {
 	if p.crowded && (polls+1)%len(p.groups) == 0 {
 		runtime.Gosched()
 	}

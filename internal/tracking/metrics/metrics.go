@@ -56,8 +56,8 @@ func DroppedLines(log any) Family {
 	})}
 }
 
-// seldom is the minimum time between two measurements of a metric that is expensive to compute.
-const seldom = time.Minute
+// slowMetricInterval is the minimum time between two measurements of a metric that is expensive to compute.
+const slowMetricInterval = time.Minute
 
 // Seldom caches an expensive measurement, so that it runs at most once a minute. Pass the result to One.
 func Seldom(measure func() int64) func() float64 {
@@ -67,7 +67,7 @@ func Seldom(measure func() int64) func() float64 {
 	return func() float64 {
 		mu.Lock()
 		defer mu.Unlock()
-		if at.IsZero() || time.Since(at) >= seldom {
+		if at.IsZero() || time.Since(at) >= slowMetricInterval {
 			value, at = float64(measure()), time.Now()
 		}
 		return value

@@ -252,19 +252,19 @@ func (x *Index) row(f file) *Row {
 	}
 	row := &Row{ID: f.id, Changed: f.changed, Size: f.size}
 	text, err := os.ReadFile(x.store.file(f.id, runFile))
-	var b brief
+	var b listedRun
 	if err != nil || json.Unmarshal(text, &b) != nil || b.ContinuedIn != "" {
 		return row
 	}
 	b.Run.ID, b.Run.Job = f.id, b.Job.Job
-	r := x.store.settled(&b.Run)
+	r := x.store.markIfAbandoned(&b.Run)
 	row.Begun, row.Ended, row.Lost = begun(r).UnixMicro(), r.Ended(), r.Ended() && !b.Run.Ended()
 	row.Text, _ = json.Marshal(r.Summary()) // A Summary can always be marshaled.
 	return row
 }
 
-// brief is a Run for fast decoding. It skips the fields that lists do not display.
-type brief struct {
+// listedRun is a Run for fast decoding. It skips the fields that lists do not display.
+type listedRun struct {
 	Run
 	Events skipped `json:"events"`
 	Job    struct {

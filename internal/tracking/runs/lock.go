@@ -43,9 +43,9 @@ func (s Store) recording(id string) bool {
 	return filelock.Held(path)
 }
 
-// settled detects an abandoned run, which is still in progress according to its file although no process is recording
+// markIfAbandoned detects an abandoned run, which is still in progress according to its file although no process is recording
 // it. For such a run it returns a copy that is marked as interrupted. Any other run is returned unchanged.
-func (s Store) settled(r *Run) *Run {
+func (s Store) markIfAbandoned(r *Run) *Run {
 	if r.Ended() || s.recording(r.ID) {
 		return r
 	}

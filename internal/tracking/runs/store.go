@@ -66,7 +66,7 @@ func (s Store) read(id string) (*Run, error) {
 		return nil, fmt.Errorf("run %s: %s: %w", id, runFile, err)
 	}
 	r.ID = id // The folder may have been renamed.
-	return s.settled(r), nil
+	return s.markIfAbandoned(r), nil
 }
 
 // Open returns a run with its epochs. The ID may be shortened to a unique prefix.

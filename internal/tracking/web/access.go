@@ -90,8 +90,8 @@ type trusted struct{}
 // Trusted marks the requests of a connection that has shown a certificate of the cluster.
 func Trusted(ctx context.Context) context.Context { return context.WithValue(ctx, trusted{}, true) }
 
-// free lists the paths that need no authentication, because the sign-in form loads them.
-var free = map[string]bool{"/style.css": true, "/icon.svg": true}
+// publicPaths lists the paths that need no authentication, because the sign-in form loads them.
+var publicPaths = map[string]bool{"/style.css": true, "/icon.svg": true}
 
 // admit wraps a handler so that only authenticated requests reach it. Other requests get the sign-in form, or an error
 // if they are API calls.
@@ -103,7 +103,7 @@ func (a *Access) admit(next http.Handler) http.Handler {
 		switch {
 		case r.URL.Path == "/sign-in" && r.Method == http.MethodPost:
 			a.signIn(w, r)
-		case a.knows(r) || r.Method == http.MethodGet && free[r.URL.Path]:
+		case a.authenticated(r) || r.Method == http.MethodGet && publicPaths[r.URL.Path]:
 			next.ServeHTTP(w, r)
 		case strings.HasPrefix(r.URL.Path, "/api/"):
 			refuse(w, http.StatusUnauthorized, errors.New("sign in first: "+a.remedy()))
@@ -113,7 +113,7 @@ func (a *Access) admit(next http.Handler) http.Handler {
 	})
 }
 
-func (a *Access) knows(r *http.Request) bool {
+func (a *Access) authenticated(r *http.Request) bool {
 	if r.Context().Value(trusted{}) != nil {
 		return true
 	}
@@ -121,19 +121,19 @@ func (a *Access) knows(r *http.Request) bool {
 		return true
 	}
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
-		return a.fits(token)
+		return a.isToken(token)
 	}
 	c, err := r.Cookie(cookieName)
-	return err == nil && a.Token != "" && same(c.Value, a.cookie())
+	return err == nil && a.Token != "" && equalSecrets(c.Value, a.cookie())
 }
 
-// fits reports whether the given string is the correct token.
-func (a *Access) fits(token string) bool {
-	return a.Token != "" && same(strings.TrimSpace(token), a.Token)
+// isToken reports whether the given string is the correct token.
+func (a *Access) isToken(token string) bool {
+	return a.Token != "" && equalSecrets(strings.TrimSpace(token), a.Token)
 }
 
-// same compares two secrets in constant time.
-func same(a, b string) bool {
+// equalSecrets compares two secrets in constant time.
+func equalSecrets(a, b string) bool {
 	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
@@ -146,7 +146,7 @@ func (a *Access) cookie() string {
 
 func (a *Access) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if !a.fits(r.PostFormValue("token")) {
+	if !a.isToken(r.PostFormValue("token")) {
 		a.form(w, "That is not the token.")
 		return
 	}

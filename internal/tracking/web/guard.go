@@ -13,7 +13,9 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // guard protects the web UI against other sites in the user's browser. It sets headers that keep injected text from
 // running as code and other sites from framing the web UI. It also rejects cross-origin requests.
-func guard(hosts []string, next http.Handler) http.Handler { return withPolicy(own(hosts, next)) }
+func guard(hosts []string, next http.Handler) http.Handler {
+	return withPolicy(sameOriginOnly(hosts, next))
+}
 
 // withPolicy adds the security headers to every response.
 func withPolicy(next http.Handler) http.Handler {
@@ -28,13 +30,13 @@ func withPolicy(next http.Handler) http.Handler {
 	})
 }
 
-// own admits only requests that come from the web UI itself. It prevents two attacks:
+// sameOriginOnly admits only requests that come from the web UI itself. It prevents two attacks:
 //
 //   - Another site can point its own name to this server's address (DNS rebinding), and then counts as the same
 //     origin. The Host header must therefore be an IP address, localhost, or one of the given hosts.
 //   - Another site can send requests here without seeing the responses (cross-site request forgery). Requests
 //     that change something must therefore come from the same origin.
-func own(hosts []string, next http.Handler) http.Handler {
+func sameOriginOnly(hosts []string, next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.KnownHost(r.Host, hosts) {

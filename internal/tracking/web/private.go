@@ -91,18 +91,18 @@ func (p *Private) Server(handler http.Handler) *http.Server {
 }
 
 func (p *Private) admit(next http.Handler) http.Handler {
-	return own(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return sameOriginOnly(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cookie, err := r.Cookie(privateCookie)
 		switch {
 		case p.open, r.Context().Value(trusted{}) != nil:
-		case same(r.URL.Query().Get("token"), p.token()):
+		case equalSecrets(r.URL.Query().Get("token"), p.token()):
 			http.SetCookie(w, &http.Cookie{Name: privateCookie, Value: p.token(), Path: "/", MaxAge: int(cookieLife.Seconds()),
 				HttpOnly: true, SameSite: http.SameSiteLaxMode})
 			http.Redirect(w, r, "/", http.StatusSeeOther)
 			return
-		case same(r.Header.Get("Authorization"), "Bearer "+p.token()):
+		case equalSecrets(r.Header.Get("Authorization"), "Bearer "+p.token()):
 			r.Header.Del("Authorization")
-		case err != nil || !same(cookie.Value, p.token()):
+		case err != nil || !equalSecrets(cookie.Value, p.token()):
 			w.Header().Set("Connection", "close")
 			refuse(w, http.StatusForbidden, errors.New("this web UI admits only the user who started it: open the link that lockstep printed, "+
 				"or /?token=TOKEN with the token in "+p.file))

@@ -30,7 +30,7 @@ func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*u
 		transport: &http.Transport{Proxy: through, TLSClientConfig: conf, ForceAttemptHTTP2: true},
 	}
 
-	return own(nil, &httputil.ReverseProxy{
+	return sameOriginOnly(nil, &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: scheme, Host: coordinators.address()})
 			r.Out.Header.Del("Origin") // The origin was checked here, and would not match the coordinator's.
