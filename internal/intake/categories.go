@@ -53,7 +53,8 @@ func decidedColumns(spec *job.Spec) []string {
 	fields := []string{"data.time", "data.by", "data.weight", "data.coerce"}
 	regressions := []string{"mse", "mae", "huber", "quantile"}
 	for i, o := range spec.Net.Outputs {
-		if fields = append(fields, fmt.Sprintf("outputs[%d].mask", i)); slices.Contains(regressions, nn.BaseLoss(o.Loss)) {
+		fields = append(fields, fmt.Sprintf("outputs[%d].mask", i))
+		if slices.Contains(regressions, nn.BaseLoss(o.Loss)) {
 			fields = append(fields, fmt.Sprintf("outputs[%d].target", i))
 		}
 	}

@@ -154,7 +154,8 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 	if !offload.Wrong(pooled) {
 		return op, err
 	}
-	if op, err = submission(ctx, reader, r.Job, r.Cluster); err == nil {
+	op, err = submission(ctx, reader, r.Job, r.Cluster)
+	if err == nil {
 		op.Notes = append(op.Notes, "warning: a worker encoded a batch of the data wrongly, so the leader encoded all data itself; check the memory and CPU of the workers that helped")
 	}
 	return op, err

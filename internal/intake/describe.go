@@ -89,7 +89,8 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 	u.Name = autojob.JobName(u.Path)
 
 	info, err := os.Stat(u.local(u.Path))
-	if u.IsFolder = err == nil && info.IsDir() || inventory.NamesArchives(u.local(u.Path)); !u.IsFolder {
+	u.IsFolder = err == nil && info.IsDir() || inventory.NamesArchives(u.local(u.Path))
+	if !u.IsFolder {
 		return nil
 	}
 	if err := u.FindSplits(ctx, u.local(u.Path)); err != nil {

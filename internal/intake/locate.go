@@ -93,7 +93,8 @@ func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) er
 		if r.Err != nil { // Do not count a broken image, because the shards omit it too.
 			return nil
 		}
-		if number++; wanted[number] != nil {
+		number++
+		if wanted[number] != nil {
 			describe(wanted[number], r, records.Keep)
 			delete(wanted, number)
 		}

@@ -37,7 +37,8 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 	// Subtract what bfloat16 tensors save. A model whose weights are at least half frozen shares them with its base.
 	header, saved := int64(len(safetensors.HeaderOf(entries, metadata))), 2*j.Plan.Cost(nil).BF16
 	frozen := 4*int64(j.Plan.Parameters()-j.Plan.Trained()) - saved
-	if size -= saved; 2*frozen >= size {
+	size -= saved
+	if 2*frozen >= size {
 		base = baseOf(j)
 	}
 	// The base's files may hold more tensors than the job uses, or fewer. Count any excess.

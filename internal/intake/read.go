@@ -123,7 +123,8 @@ func withFolders(names []string) (all []string) {
 		if folder, _, ok := strings.Cut(name, "/"); ok && !slices.Contains(all, folder) {
 			all = append(all, folder)
 		}
-		if all = append(all, name); len(all) >= maxNames {
+		all = append(all, name)
+		if len(all) >= maxNames {
 			break
 		}
 	}

@@ -125,7 +125,8 @@ func (t Task[Request, Result]) Call(ctx context.Context, r *Runner, request Requ
 		result, err = t.catch(ctx, request)
 	} else {
 		var body []byte
-		if body, err = encode(request); err == nil {
+		body, err = encode(request)
+		if err == nil {
 			body, err = r.run(ctx, t.Name, body)
 		}
 		if err == nil {

@@ -151,7 +151,8 @@ func (r *Runner) start(ctx context.Context) (*process, error) {
 	}
 	p.in = newSender(in)
 	// The parent owns the child's temporary directory, because a killed child cannot delete its files.
-	if p.temp, err = os.MkdirTemp("", "lockstep-child-"); err == nil {
+	p.temp, err = os.MkdirTemp("", "lockstep-child-")
+	if err == nil {
 		p.cmd.Env = append(p.cmd.Env, "TMPDIR="+p.temp, "TMP="+p.temp)
 		p.cmd.Args = append(p.cmd.Args, p.temp)
 	}

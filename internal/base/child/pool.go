@@ -50,7 +50,8 @@ func (p *pool) update(m *member, bytes int64) {
 	var total int64
 	largest := m
 	for other := range p.members {
-		if total += other.bytes; other.bytes > largest.bytes {
+		total += other.bytes
+		if other.bytes > largest.bytes {
 			largest = other
 		}
 	}

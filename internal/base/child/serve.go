@@ -62,7 +62,8 @@ func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byt
 	if err != nil {
 		return nil, err
 	}
-	if body, err = encode(result); len(body) > maxResult {
+	body, err = encode(result)
+	if len(body) > maxResult {
 		return nil, fmt.Errorf("the result has %d MiB; at most %d are supported", len(body)>>20, maxResult>>20)
 	}
 	return body, err

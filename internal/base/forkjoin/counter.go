@@ -41,7 +41,8 @@ func (c *counter) addMembers(members int) {
 
 // set stores a positive number and wakes all members.
 func (c *counter) set(n int) {
-	if c.Store(int64(n)); c.asleep.Load() == 0 {
+	c.Store(int64(n))
+	if c.asleep.Load() == 0 {
 		return
 	}
 	for asleep := c.asleep.Swap(0); asleep != 0; asleep &= asleep - 1 {
@@ -69,7 +70,8 @@ func (c *counter) poll() bool {
 // sleep blocks until the counter has become positive or quit is closed. It may also wake up spuriously.
 func (c *counter) sleep(member int, quit <-chan struct{}) {
 	bit := uint32(1) << member
-	if c.asleep.Or(bit); c.Load() > 0 && c.asleep.And(^bit)&bit != 0 {
+	c.asleep.Or(bit)
+	if c.Load() > 0 && c.asleep.And(^bit)&bit != 0 {
 		return
 	}
 	select {

@@ -197,7 +197,8 @@ func (p *Pool) attempt(thread, i int) (err error) {
 // help is the main loop of a helper thread. It works on one job after the other until the pool is closed.
 func (p *Pool) help(thread int) {
 	for !p.closed.Load() {
-		if p.await(thread); p.work(thread) {
+		p.await(thread)
+		if p.work(thread) {
 			p.done.set(1)
 		}
 	}
@@ -223,7 +224,8 @@ func (p *Pool) await(thread int) {
 // for longer than the last part takes.
 func (p *Pool) join() {
 	for polls := 0; !p.done.poll(); polls++ {
-		if p.yieldToGoroutines(polls); polls >= callerPolls*p.threads {
+		p.yieldToGoroutines(polls)
+		if polls >= callerPolls*p.threads {
 			p.done.sleep(0, nil)
 		}
 	}

@@ -24,7 +24,8 @@ func cgroups(root, controller string) (dirs []string) {
 		// subtree, the limits of top still apply.
 		group, _ := strings.CutPrefix(f[2]+"/", strings.TrimSuffix(top, "/")+"/")
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
-			if dirs = append(dirs, path.Join(root, dir, group)); group == "/" {
+			dirs = append(dirs, path.Join(root, dir, group))
+			if group == "/" {
 				break
 			}
 		}
@@ -43,7 +44,8 @@ func cgroupMount(root, controller string) (dir, group string) {
 			continue
 		}
 		if controller == "" && system[0] == "cgroup2" || system[0] == "cgroup" && lists(system[2], controller) {
-			if dir, group = mount[4], mount[3]; strings.HasPrefix(dir, "/sys/fs/cgroup") {
+			dir, group = mount[4], mount[3]
+			if strings.HasPrefix(dir, "/sys/fs/cgroup") {
 				break
 			}
 		}

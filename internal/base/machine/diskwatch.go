@@ -123,7 +123,8 @@ func (w *DiskWatch) check() error {
 	defer w.mu.Unlock()
 	var oldest pendingWrite
 	for write := range w.writes {
-		if write.age += checkEvery; write.age > oldest.age {
+		write.age += checkEvery
+		if write.age > oldest.age {
 			oldest = *write
 		}
 	}
@@ -166,7 +167,8 @@ func (w *DiskWatch) overwrite(path string) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteString("\n"); err == nil && !w.NoSync {
+	_, err = f.WriteString("\n")
+	if err == nil && !w.NoSync {
 		err = syncData(f)
 	}
 	return errors.Join(err, f.Close())

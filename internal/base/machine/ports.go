@@ -27,7 +27,11 @@ func ReserveAddresses(n int) (addresses []string, release func(), err error) {
 		lock, err := reserve(address, addresses)
 		if err == nil {
 			addresses, locks = append(addresses, address), append(locks, lock)
-		} else if failures++; failures == maxFailures {
+			continue
+		}
+
+		failures++
+		if failures == maxFailures {
 			release()
 			return nil, nil, fmt.Errorf("no free port from %d to %d: %w; check that programs may listen on 127.0.0.1", first, first+count-1, err)
 		}

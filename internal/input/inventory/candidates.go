@@ -73,7 +73,8 @@ func (s *search) addFolder(ctx context.Context, top string, level int) (all []st
 			s.add(f.Name, level+1, false)
 			files = append(files, f.Name)
 		} else if mode.IsDir() {
-			if s.add(f.Name, level+1, true); level+1 < maxLevels {
+			s.add(f.Name, level+1, true)
+			if level+1 < maxLevels {
 				all = append(all, s.addFolder(ctx, f.Name, level+1)...)
 			}
 		}

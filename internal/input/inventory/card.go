@@ -148,7 +148,8 @@ func hasHeldOut(splits map[string][]string) bool {
 // the folder.
 func ofConfig(splits map[string][]string, all []string) (l Layout) {
 	if files := splits[""]; len(splits) == 1 && files != nil {
-		if l = byNames("", files); len(l.Splits) == 0 && l.Ambiguous == "" && len(files) < len(all) {
+		l = byNames("", files)
+		if len(l.Splits) == 0 && l.Ambiguous == "" && len(files) < len(all) {
 			l = ofDeclared(map[string][]string{Train: files}, all)
 		}
 	} else {

@@ -97,7 +97,8 @@ func (f *Folder) arrowError(folder string, arrows []string) error {
 			}
 			line = fmt.Sprintf("convert it in Python: `datasets.load_from_disk(%q).to_parquet(%q)`", saved, out+filekind.Parquet.Extension())
 		}
-		if lines = slices.Compact(append(lines, line)); len(lines) > maxLines {
+		lines = slices.Compact(append(lines, line))
+		if len(lines) > maxLines {
 			lines[maxLines] = "and so on"
 			break
 		}
@@ -166,7 +167,8 @@ func (l *Layout) nameFormats(files []string) error {
 		if filekind.Extension(l.Splits[split]) != "" || len(some) == 0 {
 			continue
 		}
-		if l.Splits[split] = patternOf(some, files); l.Splits[split] == "" {
+		l.Splits[split] = patternOf(some, files)
+		if l.Splits[split] == "" {
 			return fmt.Errorf("has files of several formats: %s; name those of one with a pattern, such as '*%s', or the column to predict with --target",
 				suggest.Shortened(withShardsJoined(some)), filekind.Extension(some[0]))
 		}

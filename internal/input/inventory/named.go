@@ -55,7 +55,8 @@ func Tables(ctx context.Context, r Root, name string) ([]TableFile, error) {
 		return nil, err
 	}
 	names, err := tablesIn(ctx, folder, name, pattern)
-	if err = errors.Join(err, done()); err != nil {
+	err = errors.Join(err, done())
+	if err != nil {
 		return nil, err
 	}
 

@@ -143,7 +143,8 @@ func byNames(dir string, files []string) Layout {
 	// Make sure that each split's shard pattern matches no other file.
 	for _, split := range slices.Sorted(maps.Keys(l.Splits)) {
 		wide := l.Splits[split]
-		if l.Splits[split] = narrowed(wide, files); l.Splits[split] == "" {
+		l.Splits[split] = narrowed(wide, files)
+		if l.Splits[split] == "" {
 			return unclear(len(l.Splits) > 1, "has the shards "+wide+", which no pattern tells from other files; move them into a subfolder "+split)
 		}
 	}

@@ -138,7 +138,8 @@ func SampleKey(name string) string {
 // noteLabelFile sets hasLabelFiles in the folders above a file.
 func (f *Folder) noteLabelFile(name string) {
 	for part := range strings.SplitSeq(path.Dir(name), "/") {
-		if f = f.folders[part]; f == nil {
+		f = f.folders[part]
+		if f == nil {
 			return
 		}
 		f.hasLabelFiles = true

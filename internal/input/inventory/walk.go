@@ -78,7 +78,8 @@ func List(ctx context.Context, folder fs.FS, under string, ignored func(name str
 			if err != nil {
 				return err
 			}
-			if f.Type = to.Mode(); to.IsDir() {
+			f.Type = to.Mode()
+			if to.IsDir() {
 				return errors.New(f.Name + " is a link to a folder; put the folder itself there, or remove it")
 			}
 		}

@@ -83,7 +83,8 @@ func (e Encoder) Encode(ctx context.Context, item Item) (Result, error) {
 func (e Encoder) encodeAll(ctx context.Context, items []Item) (results []Result, err error) {
 	results = make([]Result, len(items))
 	for i := 0; i < len(items) && err == nil; i++ {
-		if err = ctx.Err(); err == nil {
+		err = ctx.Err()
+		if err == nil {
 			results[i], err = e.Encode(ctx, items[i])
 		}
 	}

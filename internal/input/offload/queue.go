@@ -114,7 +114,8 @@ func (q *Queue) Add(complete func([]Result) error, items ...Item) error {
 		cost += item.cost()
 	}
 	b.items, b.records = append(b.items, items...), append(b.records, record{len(items), complete})
-	if b.cost += int64(max(cost, batchCost/maxRecords)); b.cost >= batchCost {
+	b.cost += int64(max(cost, batchCost/maxRecords))
+	if b.cost >= batchCost {
 		q.start()
 	}
 	for q.err == nil && (len(q.started) > 2*(cap(q.local)+q.remoteTokens) || q.cost > q.room) {
@@ -204,7 +205,8 @@ func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error)
 		return q.encoder.encodeAll(q.ctx, items)
 	case token := <-remote:
 		results := q.send(items)
-		if remote <- token; results == nil {
+		remote <- token
+		if results == nil {
 			return q.run(items, q.local, nil)
 		}
 		return results, q.check(items, results)
@@ -261,7 +263,8 @@ func (q *Queue) completeOldest() {
 	<-b.done
 	q.started, q.cost, q.err = slices.Delete(q.started, 0, 1), q.cost-b.cost, b.err
 	for _, r := range b.records {
-		if q.err = cmp.Or(q.err, q.ctx.Err()); q.err != nil {
+		q.err = cmp.Or(q.err, q.ctx.Err())
+		if q.err != nil {
 			return
 		}
 		q.err, b.results = r.complete(b.results[:r.items]), b.results[r.items:]

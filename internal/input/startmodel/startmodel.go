@@ -79,7 +79,8 @@ func Read(spec *job.Spec, root string) (*Model, error) {
 	}
 	defer f.Close()
 	_, metadata, err := safetensors.ReadHead(f)
-	if err = cmp.Or(err, CheckReader(metadata)); err != nil {
+	err = cmp.Or(err, CheckReader(metadata))
+	if err != nil {
 		return &Model{}, err
 	}
 	return Parse(spec, metadata), nil
@@ -94,10 +95,12 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 	m.Data = data
 	reader := job.Reader{Kinds: spec.Net.Custom}
 	if text := metadata[MetaJob]; text != "" {
-		if m.Job, m.Err = reader.Decode(spec.Start.Weights, []byte(text), nil); m.Err == nil {
+		m.Job, m.Err = reader.Decode(spec.Start.Weights, []byte(text), nil)
+		if m.Err == nil {
 			m.Plan, m.Err = m.Job.CheckInput(dataset.InputOf(data), 1)
 		}
-		if m.Job = KeepRules(m.Job, metadata); m.Err != nil {
+		m.Job = KeepRules(m.Job, metadata)
+		if m.Err != nil {
 			m.Job = nil
 		}
 	}
@@ -112,7 +115,8 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 	}
 	if json.Unmarshal([]byte(metadata[MetaProvenance]), &provenance) == nil {
 		// Ignore a decoding error, because a new job can start from the model without its provenance.
-		if m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil); m.Training != nil {
+		m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil)
+		if m.Training != nil {
 			m.Splits, m.ProbeError = provenance.Data, provenance.HeldOut.Temperature.ProbeError
 		}
 	}

@@ -133,7 +133,8 @@ func NewMemory(lanes int, need func(lanes int) float64, perThread float64) Memor
 func (m Memory) Need(lanes, threads int) float64 {
 	var bytes float64
 	for _, entry := range m.ByLanes {
-		if bytes = entry.Bytes; entry.Lanes >= lanes {
+		bytes = entry.Bytes
+		if entry.Lanes >= lanes {
 			break
 		}
 	}

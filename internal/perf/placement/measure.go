@@ -98,7 +98,8 @@ func (j *Job) Measure(ring []Worker) (fitted *Job, exact bool) {
 func (j *Job) rateFor(ring []Worker, wait float64) float64 {
 	at, low, high := *j, slowestRate, FastRate
 	for range 12 {
-		if at.Link.BitsPerSecond = math.Sqrt(low * high); at.step(ring, nil).Wait > wait {
+		at.Link.BitsPerSecond = math.Sqrt(low * high)
+		if at.step(ring, nil).Wait > wait {
 			low = at.Link.BitsPerSecond
 		} else {
 			high = at.Link.BitsPerSecond

@@ -32,7 +32,8 @@ func ringOrder(workers []Worker) []Worker {
 	plain := slices.SortedFunc(slices.Values(workers), func(a, b Worker) int {
 		return cmp.Or(cmp.Compare(first[a.Machine], first[b.Machine]), cmp.Compare(a.ID, b.ID))
 	})
-	if plain = separateUnreachable(plain); len(plain) > maxOrderedRing {
+	plain = separateUnreachable(plain)
+	if len(plain) > maxOrderedRing {
 		return plain
 	}
 	l := linksOf(withoutCallBacks(plain))
@@ -199,7 +200,8 @@ func (l links) shortest() []int {
 	for i := range mixed {
 		mixed[i] = near[i/2+i%2*((len(near)+1)/2)]
 	}
-	if mixed = l.improve(mixed); l.cost(mixed) < l.cost(near) {
+	mixed = l.improve(mixed)
+	if l.cost(mixed) < l.cost(near) {
 		return mixed
 	}
 	return near

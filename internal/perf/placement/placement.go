@@ -149,7 +149,8 @@ func Fit[W any](l Limits, base, others []W, n int, capacity func(W) int) []W {
 	var r Room
 	var best []W
 	for i, w := range all[:min(len(all), l.Max)] {
-		if r = r.With(capacity(w)); i+1 >= len(base) && r.Holds(l) && (i < n || best == nil) {
+		r = r.With(capacity(w))
+		if i+1 >= len(base) && r.Holds(l) && (i < n || best == nil) {
 			best = all[:i+1]
 		}
 	}

@@ -53,7 +53,8 @@ func (j *Job) CopySeconds() float64 {
 // model returns the job's cost model. If the cost is unknown, it returns a placeholder that measurements can scale.
 func (j *Job) model() cost.Job {
 	c := j.Cost
-	if c.Lanes = j.Lanes; c.Forward == 0 {
+	c.Lanes = j.Lanes
+	if c.Forward == 0 {
 		c.Forward, c.Bytes = 1e12, probeBytes
 	}
 	return c
@@ -81,9 +82,11 @@ func (j *Job) paced(workers []Worker) []Worker {
 	members := slices.ContainsFunc(workers, func(w Worker) bool { return hasPace(w) && w.Lanes > 0 })
 	for i := range workers {
 		w := &workers[i]
-		if w.lag = 0; hasPace(*w) {
+		w.lag = 0
+		if hasPace(*w) {
 			lanes := cmp.Or(w.PaceLanes, max(j.Lanes/len(workers), 1))
-			if w.lag = float64(lanes) / w.Pace / j.compute(*w, lanes); w.Lanes > 0 || !members {
+			w.lag = float64(lanes) / w.Pace / j.compute(*w, lanes)
+			if w.Lanes > 0 || !members {
 				least = min(least, w.lag)
 			}
 		}

@@ -182,7 +182,8 @@ func (rec *Recorder) SetJobFile(text []byte) error {
 
 // Log sets the job's event log, and must be given all events so far. They are written with the next update.
 func (rec *Recorder) Log(events []*pb.Event) {
-	if rec.run.Events = nil; rec.earlier != nil {
+	rec.run.Events = nil
+	if rec.earlier != nil {
 		rec.run.Events = slices.Clone(rec.earlier.Events)
 	}
 	for _, e := range events {

@@ -71,7 +71,8 @@ func (s *Series) RollBack(rollbacks []int64) bool {
 	}
 	valid := slices.Min(rollbacks[s.rollbacks:])
 	s.kept = slices.DeleteFunc(s.kept, func(p *pb.StepPoint) bool { return p.GlobalStep > valid })
-	if s.rollbacks, s.last = len(rollbacks), nil; len(s.kept) > 0 {
+	s.rollbacks, s.last = len(rollbacks), nil
+	if len(s.kept) > 0 {
 		s.last = s.kept[len(s.kept)-1]
 	}
 	return true

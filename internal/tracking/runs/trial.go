@@ -83,7 +83,8 @@ func (s Store) truncate(id string, epochs int32) (*Run, error) {
 	for i := range history {
 		// Drop the test results if there are validation results. Test results describe a finished model, which a
 		// stopped trial lacks.
-		if r.Result = &history[i]; r.Result.ValidationLoss != nil {
+		r.Result = &history[i]
+		if r.Result.ValidationLoss != nil {
 			r.Result.TestLoss, r.Result.TestMetrics = nil, nil
 		}
 	}

@@ -280,11 +280,13 @@ func (s *Search) checkGrid(asked int) error {
 		if n == 0 {
 			return fmt.Errorf("search.fields: %s: a grid needs a list, or a range with a step", s.Fields[i].Path)
 		}
-		if all *= n; all > 1e6 {
+		all *= n
+		if all > 1e6 {
 			return errors.New("search: the grid has more than a million combinations; use method: bayes")
 		}
 	}
-	if s.Trials = all; asked > 0 {
+	s.Trials = all
+	if asked > 0 {
 		s.Trials = min(asked, all)
 	}
 	return nil

@@ -297,7 +297,8 @@ func (s *Study) addEpoch(number int, v float64) {
 func (s *Study) judgeLocked() {
 	for i := range s.report.Trials {
 		if t := &s.report.Trials[i]; !t.Done && t.Stopped == 0 {
-			if t.Stopped, _ = judge(s.report.Trials, i, s.rungs()); t.Stopped > 0 {
+			t.Stopped, _ = judge(s.report.Trials, i, s.rungs())
+			if t.Stopped > 0 {
 				s.cancel[i](fmt.Errorf("%w after epoch %d", ErrStopped, t.Stopped))
 			}
 		}

@@ -83,7 +83,8 @@ func (s *Study) load(ctx context.Context) (err error) {
 		return err
 	}
 	var f studyFile
-	if err = json.Unmarshal(text, &f); err == nil && s.matches(f.Search) {
+	err = json.Unmarshal(text, &f)
+	if err == nil && s.matches(f.Search) {
 		err = f.check(len(s.Search.Fields))
 	}
 	if err != nil {

@@ -107,7 +107,8 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 	if job.AllMachines {
 		request.Overrides = []string{"scale.machines=all"}
 	}
-	if request.Upload = job.message(); request.Upload == nil {
+	request.Upload = job.message()
+	if request.Upload == nil {
 		request.DataRoot = cmp.Or(job.DataRoot, "/")
 	}
 
