@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// One poll spins on a counter for about pollTime, and checks the clock after every spinsPerClockRead reads. The clock is
-	// needed because a pause instruction takes from 1 to 160 cycles, depending on the CPU. Longer waits are measured in
-	// polls and not in time, because the clock stands still under testing/synctest.
+	// One poll spins on a counter for about pollTime, and checks the clock after every spinsPerClockRead reads. The
+	// clock is needed because a pause instruction takes from 1 to 160 cycles, depending on the CPU. Longer waits are
+	// measured in polls and not in time, because the clock stands still under testing/synctest.
 	spinsPerClockRead = 64
 	pollTime          = 5 * time.Microsecond
 	// stillReadings is the number of clock readings after which a poll ends if a coarse or fake clock has not advanced.
@@ -21,8 +21,8 @@ const (
 	// after helperPolls. The calling thread always sleeps after callerPolls, because the helper with the last part may
 	// be waiting for the caller's CPU.
 	helperPolls, callerPolls = 40, 10
-	// If a poll takes longer than preemptedAfter, the helper thread must have been preempted. It then shares its CPU, and
-	// goes to sleep after only sharedPolls.
+	// If a poll takes longer than preemptedAfter, the helper thread must have been preempted. It then shares its CPU,
+	// and goes to sleep after only sharedPolls.
 	preemptedAfter, sharedPolls = 100 * time.Microsecond, 20
 )
 

@@ -232,9 +232,9 @@ func (p *Pool) join() {
 	p.done.Store(0)
 }
 
-// yieldToGoroutines lets other goroutines run if the pool may occupy all of Go's processors. Otherwise it does nothing, because
-// with an idle processor Gosched would wake another thread, which takes a CPU from the pool. Gosched takes a lock, so a
-// larger pool calls it less often.
+// yieldToGoroutines lets other goroutines run if the pool may occupy all of Go's processors. Otherwise it does
+// nothing, because with an idle processor Gosched would wake another thread, which takes a CPU from the pool.
+// Gosched takes a lock, so a larger pool calls it less often.
 func (p *Pool) yieldToGoroutines(polls int) {
 	if p.crowded && (polls+1)%len(p.groups) == 0 {
 		runtime.Gosched()

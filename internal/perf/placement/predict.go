@@ -29,8 +29,8 @@ func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, se
 		return 0, 0
 	}
 	now, late := j.price(first).Seconds(), *j
-	// A single worker cannot measure any link. It waits for AssumeFor instead, and then tries FastRate.
 	late.Done = int64(settleSeconds/now) + settleSteps
+	// A single worker cannot measure any link. It waits for AssumeFor instead, and then tries FastRate.
 	if len(first) == 1 {
 		assumed.Link.BitsPerSecond = FastRate
 		late.Link, late.Done, o.Most = assumed.Link, max(int64(AssumeFor.Seconds()/now), AssumeSteps), len(assumed.Choose(o))

@@ -43,8 +43,9 @@ func (s Store) recording(id string) bool {
 	return filelock.Held(path)
 }
 
-// markIfAbandoned detects an abandoned run, which is still in progress according to its file although no process is recording
-// it. For such a run it returns a copy that is marked as interrupted. Any other run is returned unchanged.
+// markIfAbandoned detects an abandoned run, which is still in progress according to its file although no process is
+// recording it. For such a run it returns a copy that is marked as interrupted. Any other run is returned
+// unchanged.
 func (s Store) markIfAbandoned(r *Run) *Run {
 	if r.Ended() || s.recording(r.ID) {
 		return r

@@ -81,9 +81,9 @@ func (s Store) truncate(id string, epochs int32) (*Run, error) {
 	}
 	history := slices.DeleteFunc(r.Job.History, func(e jobjson.Epoch) bool { return e.Epoch >= epochs })
 	for i := range history {
+		r.Result = &history[i]
 		// Drop the test results if there are validation results. Test results describe a finished model, which a
 		// stopped trial lacks.
-		r.Result = &history[i]
 		if r.Result.ValidationLoss != nil {
 			r.Result.TestLoss, r.Result.TestMetrics = nil, nil
 		}

@@ -21,6 +21,11 @@
 //	GET  /api/jobs/ID/model        the job's trained model file
 //	POST /api/files/missing        which of the listed files must be uploaded
 //	POST /api/files                receives the content of files (upload.go)
+//	POST /api/files/room           checks that the cluster has disk space for an upload
+//	POST /api/files/describe       the splits of an upload, and a job file for it
+//	GET  /api/submissions/ID       the progress of a job that is not queued yet
+//	POST /api/submissions/ID       lists a job as pending while its files are uploaded
+//	POST /api/submissions/ID/withdraw    drops a pending job
 //	POST /api/jobs                 checks or submits a job file
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume
 //
