@@ -85,9 +85,11 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	return m, nil
 }
 
-// openBase opens the delta's base files, and updates d.Base and the tensors to refer to the files that it found. If a
-// base file that is a trained model is missing, the others function, if not nil, supplies substitute files to search
-// for its tensors. The caller must close the returned files, even after an error.
+// openBase opens the delta's base files, and updates d.Base and d.tensors to refer to the files that it found. The
+// caller must close the returned files, even after an error.
+//
+// A missing base file that is itself a trained model can be replaced by other files with the same tensors. The optional
+// callback others yields the candidates for that.
 func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (files []*os.File, _ error) {
 	var base []Base
 	byFile := map[int][]*shared{}
@@ -134,8 +136,9 @@ func (f *File) Name() string { return f.files[0].Name() }
 // Size returns the size of the model in its self-contained form, in bytes.
 func (f *File) Size() int64 { return f.size }
 
-// Verify returns ErrDamaged if the file is a delta whose manifest records a model SHA-256 other than sum, which is in
-// hex. It does not read the tensors.
+// Verify compares the hex SHA-256 that the caller expects the model to have with the one recorded in the delta's
+// manifest. It returns ErrDamaged if they differ. It does not read the tensors, and always succeeds for a
+// self-contained file.
 func (f *File) Verify(sum string) error {
 	if f.Delta != nil && f.Delta.Model.SHA256 != sum {
 		return ErrDamaged

@@ -42,8 +42,8 @@ import (
 // metaKey is the safetensors metadata key under which a delta stores its JSON manifest.
 const metaKey = "lockstep.base"
 
-// maxUses is the maximum number of model tensors that may refer to the same tensor of a base file. Two are needed for
-// an output head that was tied to the embedding.
+// maxUses is the maximum number of model tensors that may refer to the same tensor of a base file. It is 2 because an
+// output head can have the same weights as the embedding (weight tying).
 const maxUses = 2
 
 // ErrDamaged means that a delta file is corrupt. Download or copy the file again.
@@ -77,9 +77,9 @@ type shared struct {
 	File  int `json:"file"`  // File is the index of the tensor's file in manifest.Base.
 	// Widened is true if the base stores 16-bit elements and the model has them as F32.
 	Widened bool `json:"widened,omitempty"`
-	// Key is a CRC of the tensor's first bytes, and SHA256 is the hash of all its bytes, both as they appear in the
-	// model. They are set only if the base file is a trained model, and are used to find the tensor in a substitute
-	// file.
+	// Key and SHA256 are used to find the tensor in a substitute for a missing base file. Key is a CRC of the tensor's
+	// first bytes, and SHA256 is the hash of all its bytes. Both refer to the bytes as the model stores them. They are
+	// set only if the base file is itself a trained model.
 	Key    uint32 `json:"key,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 }
@@ -151,7 +151,7 @@ func (t shared) inModel() safetensors.Entry {
 	return t.Entry
 }
 
-// These limits keep sums of sizes from overflowing.
+// These limits on the number of base files and on the size of each file keep the sums of sizes from overflowing.
 const maxFiles, maxFileSize = 1 << 12, 1 << 46
 
 // check validates the manifest. All tensors must lie within their base files, and together they may be at most a few

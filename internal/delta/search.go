@@ -101,7 +101,7 @@ func (b Base) places(dir string) (all []string) {
 	}
 	for _, folder := range folders {
 		all = append(all, folder)
-		entries, _ := os.ReadDir(folder) // Ignore the error: the entry may be a file rather than a directory.
+		entries, _ := os.ReadDir(folder) // Ignore the error: the path may name a file rather than a directory.
 		for _, e := range entries {
 			if strings.HasSuffix(e.Name(), ".safetensors") || e.Name() == b.SHA256 {
 				all = append(all, filepath.Join(folder, e.Name()))
@@ -185,7 +185,8 @@ func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	for i := 0; err == nil && i < len(files); i++ {
 		b := &d.Base[i]
 		b.Path = files[i].Name()
-		if b.SHA256 == "" { // A substitute file has not been hashed yet.
+		// The manifest has no hash for a file that substitutes for a missing base file, so compute it now.
+		if b.SHA256 == "" {
 			b.File, err = describe(files[i], maxFileSize)
 		}
 	}

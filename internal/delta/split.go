@@ -35,7 +35,8 @@ func (p *Parts) Write(w io.Writer) error { return safetensors.Write(w, p.own, p.
 type Sources struct {
 	Scope *pathscope.Scope
 	Files []Base // Only the Name and Path of each file need to be set.
-	// InPlace records the files' local paths in the delta. Without the paths, the delta is identical on all machines.
+	// InPlace selects whether the delta records the local paths of its base files. Without the paths, the delta is
+	// identical on all machines.
 	InPlace bool
 }
 
@@ -125,8 +126,9 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 // source is an open safetensors file that may contain some tensors of a model.
 type source struct{ *os.File }
 
-// find returns the model tensors that the file contains, skipping those marked in taken, and stores the file's hash and
-// size in b. It returns nil if the matches make up less than a quarter of the file.
+// find returns the model tensors that the source file contains. It skips the tensors whose indices are marked in taken,
+// because an earlier file supplies them. It also fills in the file's hash and size in b. It returns nil if the matching
+// tensors make up less than a quarter of the file.
 func (s source) find(scope *pathscope.Scope, b *Base, tensors []safetensors.Tensor, taken map[int]bool) (found []shared, err error) {
 	info, err := s.File.Stat()
 	if err != nil {

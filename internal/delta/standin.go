@@ -74,8 +74,9 @@ func glob(scope *pathscope.Scope, dir, pattern string) []string {
 	return names
 }
 
-// supply searches a substitute file for the given tensors by checksum. It updates each tensor that it finds to point
-// into this file, whose index among the base files is number. It returns the tensors that are still missing.
+// supply searches a substitute for a missing base file for the given tensors, by checksum. It points each tensor that
+// it finds to its location in the substitute, and returns the tensors that are still missing. The number parameter is
+// the index that the substitute gets among the base files.
 func (s source) supply(tensors []*shared, number int) []*shared {
 	info, err := s.Stat()
 	if err != nil {

@@ -35,9 +35,12 @@ const (
 	subfieldID    = "LS"
 	textsID       = "LT" // textsID tags the gzip extra fields that hold the Texts.
 	subfieldBytes = 60_000
-	// unwritableTime is a timestamp that Go can decode but not encode. It is planted in the job list that stands in for
-	// the snapshot. A coordinator of an earlier release re-encodes whatever it restores, so it fails on this timestamp.
-	// Otherwise it would mistake the list for a full state without settings or revocations.
+	// unwritableTime is a timestamp that Go can decode but not encode. It keeps older releases from restoring a backup
+	// incorrectly.
+	//
+	// For those releases, a backup holds a plain list of jobs in place of the snapshot. An old coordinator could
+	// mistake that list for a full state without settings or revocations. The list therefore contains this timestamp,
+	// which makes the restore fail when the coordinator re-encodes the state.
 	unwritableTime = "2000-01-01T00:00:00+24:00"
 )
 
@@ -74,9 +77,9 @@ type Revocation struct {
 	At   time.Time
 }
 
-// Continues reports whether x could be a later state of the same cluster as old, with nothing lost. That requires x to
-// have the old cluster id, all old revocations, and either each old job or a record of its deletion. x must also have
-// every job file that old has.
+// Continues reports whether this snapshot could be a later state of the same cluster as the old snapshot, with nothing
+// lost. It must have the old cluster id, all old revocations, and either each old job or a record of its deletion. It
+// must also have every job file that the old snapshot has.
 func (x Index) Continues(old Index) bool {
 	known := map[string]bool{}
 	for _, key := range x.Deleted { // Deleted also includes the keys that rollbacks have replaced.
@@ -91,7 +94,8 @@ func (x Index) Continues(old Index) bool {
 		len(x.LacksRevocations(old)) == 0
 }
 
-// LacksRevocations returns the names whose revocation in other is missing from x, or is newer than the one in x.
+// LacksRevocations returns the names of the users and machines whose certificates the other snapshot has revoked, but
+// this snapshot has not. A name is also returned if the other snapshot has a more recent revocation for it.
 func (x Index) LacksRevocations(other Index) (names []string) {
 	revoked := map[string]time.Time{}
 	for _, r := range x.Revoked {

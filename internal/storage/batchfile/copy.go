@@ -11,8 +11,8 @@ import (
 // concurrent read by a worker.
 const copyBytes = 64 << 10
 
-// Lanes selects some of a batch's lanes, which are interleaved slices of its records. For each value first in Firsts,
-// it selects the records first, first+Count, first+2*Count, and so on.
+// Lanes selects some of a batch's lanes, which are interleaved slices of its records. Count is the total number of
+// lanes, and Firsts lists the selected ones. Lane i consists of the records i, i+Count, i+2*Count, and so on.
 type Lanes struct {
 	Firsts []uint32
 	Count  int

@@ -31,7 +31,8 @@ func (d *Digest) UnmarshalText(text []byte) error {
 
 // Chain is the hash chain of the batches that a job has trained on.
 type Chain struct {
-	All  Digest `json:"all"`  // All is the SHA-256 of its previous value followed by Last, so it covers all batches so far.
+	// All is a running hash of all batches so far. Each batch replaces it with SHA-256(All, the batch's digest).
+	All  Digest `json:"all"`
 	Last Digest `json:"last"` // Last is the digest of the most recent batch.
 }
 

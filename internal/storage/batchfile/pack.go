@@ -22,8 +22,8 @@ const (
 	// maxChannels limits the number of lookup tables per array, and maxTables the number per batch. The limits keep the
 	// header small, since every worker receives all of it.
 	maxChannels, maxTables = 64, 256
-	// maxRowChannels is the largest number of rows for which each row of a matrix is treated as a channel, as in a
-	// multichannel signal.
+	// maxRowChannels is the largest number of rows that a matrix may have for each row to be packed as a separate
+	// channel. Such a matrix is typically a multichannel signal.
 	maxRowChannels = 8
 
 	spanBytes     = 8 // spanBytes is the size of a span's description in the header, excluding its table.
@@ -45,7 +45,8 @@ func (s *span) plainBytes() int {
 	return s.bytes
 }
 
-// unpack expands stored bytes through the span's lookup table, and appends the result to the slice to.
+// unpack appends the unpacked form of some of the span's stored bytes to a slice, and returns the extended slice. In a
+// packed span, each stored byte is an index into the lookup table.
 func (s *span) unpack(to, stored []byte) []byte {
 	if s.entries == 0 {
 		return append(to, stored...)
@@ -77,7 +78,8 @@ func (c *column) record(i int) []byte { return c.data[i*c.stride:][:c.bytes] }
 
 // channels returns the number of channels into which a record of the array is divided for packing, or 0 if the array
 // cannot be packed. All axes before the last two count as channels. For example, an image of shape (channels, height,
-// width) gets one lookup table per color channel, and a video one per frame and color channel.
+// width) gets one lookup table per color channel, and a video one per frame and color channel. A record that would have
+// more than maxChannels channels is treated as a single channel.
 func (a Array) channels() int {
 	if a.DType != "F32" || a.Bytes == 0 || a.Bytes%4 != 0 {
 		return 0
@@ -130,7 +132,9 @@ const slotBits = 14
 // indexer builds the lookup table of a channel. It is a hash table with linear probing that maps each value to its
 // index in the lookup table.
 type indexer struct {
-	slots [1 << slotBits]uint64 // An empty slot is 0, and a used slot is (value+1)<<8 | index.
+	// slots is the hash table. An empty slot is 0. A used slot holds a value's bit pattern plus one in its upper bits,
+	// and the value's index in the lookup table in its lowest byte.
+	slots [1 << slotBits]uint64
 	span
 }
 

@@ -28,7 +28,7 @@ func (s *Store) Dismiss(id string) {
 	s.dismiss(id)
 }
 
-// Admitted returns the number of bytes that are reserved for uploads in progress (see [Store.Admit]). The first result
+// Admitted returns how many bytes the uploads in progress occupy or have reserved (see [Store.Admit]). The first result
 // counts only the files in the given list, which may be nil. The second counts all files.
 func (s *Store) Admitted(l *List) (ofList, all int64) {
 	var files []File

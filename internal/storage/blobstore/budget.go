@@ -8,8 +8,8 @@ import (
 )
 
 // Cached lists the store's unpinned and partly received files, so that a disk budget shared with other caches can evict
-// them. Files that are in use get the class [cachebudget.Pinned]. Any other file that was last used at or after the
-// time since gets the class passed as recent.
+// them. Files that are in use get the class [cachebudget.Pinned]. The caller chooses the class for recently used files,
+// and the time from which a use counts as recent. All other files get the class [cachebudget.Spare].
 func (s *Store) Cached(since time.Time, recent cachebudget.Class) []cachebudget.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -62,8 +62,8 @@ func (k *checksums) receiving(f File, have int64) *checker {
 	return nil
 }
 
-// received discards a file's running hash when its transfer ends. If a later transfer completes the file, the store has
-// to read it back from disk to verify it.
+// received discards the running hash of a file whose transfer has ended, successfully or not. If a later transfer
+// completes the file, the store has to read it back from disk to verify it.
 func (k *checksums) received(f File) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

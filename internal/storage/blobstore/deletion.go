@@ -14,7 +14,7 @@ func (s *Store) Deletions() int {
 	s.repair(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unpinnedLocked() // As a side effect, listing the files counts the ones that have disappeared.
+	s.unpinnedLocked() // This call is made for its side effect: it adds the files that have disappeared to s.deletions.
 	for t := range s.open {
 		t.checkLocked()
 	}
@@ -46,8 +46,9 @@ func (s *Store) Inspect() int {
 	return s.deletions
 }
 
-// repair recovers from deletions by other programs. It recreates the store's directories, and it recounts the unpinned
-// files if a directory was gone or if the ledger still counts one of the missing files.
+// repair recovers from deletions by other programs. The caller passes the files that it has found to be missing. repair
+// recreates any deleted directories of the store. If a directory was gone, or if the store still counts one of the
+// missing files as present, it checks all unpinned files on disk.
 func (s *Store) repair(missing []File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

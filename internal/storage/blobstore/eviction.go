@@ -47,7 +47,9 @@ func (s *Store) expectMissing(files []File) ([]File, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer s.await(files) // If no partial file gets created below, the files of admitted uploads must keep their reservation.
+	// makeRoomLocked drops the existing reservations of these files. If the transfer is then refused, restore the
+	// reservations that belong to uploads in progress (see Store.Admit).
+	defer s.await(files)
 	if err := s.makeRoomLocked(files); err != nil {
 		return nil, err
 	}
@@ -57,8 +59,8 @@ func (s *Store) expectMissing(files []File) ([]File, error) {
 	return missing, s.reserveLocked(missing)
 }
 
-// lacking returns how many bytes of the missing files have yet to arrive. It returns 0 if they would exceed the store's
-// limit.
+// lacking returns how many bytes of the missing files have yet to arrive. It returns 0 if the files exceed the store's
+// limit, in which case the store will refuse them.
 func (s *Store) lacking(missing []File) (n int64) {
 	for _, f := range missing {
 		n += f.Size - min(s.arrived(f), f.Size)
@@ -292,7 +294,8 @@ func (s *Store) needed() map[string]bool {
 		if f, err := ListFile(id); err == nil {
 			keep[f.SHA256] = true
 		}
-		if l, err := s.list(id); err == nil { // If the list cannot be read, its files have not arrived yet either.
+		// If the list has not arrived yet, its files have not either, so there is nothing to protect.
+		if l, err := s.list(id); err == nil {
 			for _, f := range l.Files {
 				keep[f.SHA256] = true
 			}

@@ -212,8 +212,8 @@ func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
 	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, "", next, nil) })
 }
 
-// absent returns the error for files that no machine delivered. It is ErrLost if every machine answered, and otherwise
-// ErrAbsent with the most recent failure.
+// absent returns the error for files that no machine delivered. It is ErrLost if no request failed, because the
+// machines then certainly lack the files. Otherwise it is ErrAbsent, wrapped together with the most recent failure.
 func (f *fetcher) absent() error {
 	if f.last == nil {
 		return ErrLost
@@ -233,7 +233,7 @@ func resend(err error) error {
 // response.
 func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
 	timeout := idleTimeout
-	// Allow extra time, because the sender reads and verifies even the bytes that it does not need to send.
+	// Allow extra time for resumed files, because the sender reads and verifies the bytes that it skips.
 	for _, f := range files {
 		timeout += ReadTime(f.GetHave())
 	}

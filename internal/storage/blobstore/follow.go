@@ -42,9 +42,9 @@ const (
 	raceEvery = 5 * time.Second
 	// raceTime is how long an alternative source gets to send data when its speed is measured.
 	raceTime = time.Second
-	// stallBytes defines when a transfer counts as stalled: when this many bytes should have arrived during a pause, at
-	// the average speed so far. Shorter pauses are normal on a slow link, where single chunks and speed measurements
-	// cause them.
+	// stallBytes is the threshold for detecting a stalled transfer. A transfer counts as stalled once it has paused for
+	// as long as it would take to receive this many bytes at its average speed. Shorter pauses are normal on a slow
+	// link, where a single chunk or a speed measurement can cause them.
 	stallBytes = 256 << 10
 )
 

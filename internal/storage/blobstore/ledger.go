@@ -34,7 +34,8 @@ type ledger struct {
 	// reserved maps the hash of each file being received to its full size. Counting the full size ensures that
 	// concurrent transfers fit together.
 	reserved map[string]int64
-	// awaited maps file hashes to sizes for the files of admitted uploads that are missing and not being transferred.
+	// awaited maps a file's hash to its size, for each file that an admitted upload still lacks and that is not being
+	// transferred right now.
 	awaited map[string]int64
 	uploads map[string]*admission // uploads holds the admitted uploads, keyed by the id of their file list.
 
@@ -106,8 +107,8 @@ func (l *ledger) renewUpload(upload string, now time.Time) bool {
 	return a != nil
 }
 
-// await reserves space for each given file that belongs to an admitted upload and is not counted yet. The reservation
-// covers the time during which the file is not being transferred.
+// await reserves space for the given files while they wait to be transferred. It skips files that the ledger already
+// counts, and files that belong to no admitted upload.
 func (l *ledger) await(files []File) {
 	for _, f := range files {
 		if l.sizes[f.SHA256]+l.reserved[f.SHA256]+l.awaited[f.SHA256] == 0 && l.isAdmitted(f.SHA256) {
@@ -185,7 +186,8 @@ func (l *ledger) usage(parts []storedFile, keep map[string]bool) (used, spare, p
 
 	for _, k := range parts {
 		used, pending = used+k.size+k.pending, pending+k.pending
-		// An earlier transfer left this partial file behind, and its full size is already counted in awaitedBytes.
+		// An earlier transfer left this partial file behind. The file's full size is already counted in awaitedBytes,
+		// so do not count the received bytes twice.
 		if l.awaited[k.name] > 0 {
 			used, pending = used-k.size, pending-k.size
 		} else if !keep[k.name] && !l.pins[k.name] {

@@ -36,7 +36,7 @@ type File struct {
 
 // Entry is one file in a [List], together with its path.
 type Entry struct {
-	// Path is absolute and clean, with slashes.
+	// Path is the file's location on the machine that sent it. It is absolute, clean and slash-separated.
 	Path string `json:"path"`
 	File
 }
@@ -49,9 +49,9 @@ type List struct {
 	Files []Entry `json:"files"` // sorted by path
 }
 
-// Unsent is a placeholder data root for a job whose data have not been uploaded yet. A client submits it to find out
-// whether the coordinators would accept the job. They always refuse the request, either because the data are missing or
-// because of a more important problem.
+// Unsent is a placeholder data root for a job or dataset whose files have not been uploaded yet. A client sends a
+// request with it to find out, before a large upload, whether the coordinators would accept that request. They always
+// refuse it. If the only reason is the missing data, the client can go ahead with the upload.
 const Unsent = scheme
 
 // IsID reports whether a job's data root is the id of an uploaded file list rather than a path.
@@ -163,8 +163,8 @@ func isPath(p string) bool {
 		(p == "/" || filepath.IsLocal(filepath.FromSlash(p[1:])))
 }
 
-// pathOf converts a local path to the form used in file lists: absolute and with slashes. A volume name such as C:
-// becomes a directory.
+// pathOf converts a local path to the form used in file lists, which is absolute and slash-separated. A Windows volume
+// name becomes a directory, so C:\data turns into /C/data.
 func pathOf(file string) (_ string, err error) {
 	if !pathscope.IsAbs(file) {
 		if file, err = filepath.Abs(file); err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// A named dataset is stored as a file list whose root is pathscope.DataRoot(name).
+// A named dataset is a set of files that a user has registered under a name with `lockstep data add`. It is stored as a
+// file list whose root is pathscope.DataRoot(name).
 
 // PackNamed hashes local files, and returns an upload that stores them as a named dataset. The files map goes from each
 // slash-separated path within the dataset to the local path. progress is called with the number of bytes hashed so far
@@ -128,8 +129,9 @@ func (s *Store) removeAtOnce(files []File) (err error) {
 	return err
 }
 
-// Lost turns an ErrAbsent into a message that explains how to add the named dataset ref again. It returns err unchanged
-// if it is any other error, or if ref is empty.
+// Lost rewrites the error for a named dataset whose files no machine has (ErrAbsent), adding instructions for uploading
+// them again. ref is the dataset's name, with an optional version. Any other error is returned unchanged, and so is
+// every error if ref is empty.
 func Lost(ref string, err error) error {
 	if ref == "" || !errors.Is(err, ErrAbsent) {
 		return err

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// evictOldestLocked evicts the least recently used files until it has freed the number of bytes given by short. A large
-// store caches the eviction order between calls. Otherwise it would have to list all of its files each time an upload
-// reserves space.
+// evictOldestLocked evicts the least recently used files until it has freed the requested number of bytes, or until
+// nothing is left to evict. A large store caches the eviction order between calls. Otherwise it would have to list all
+// of its files each time an upload reserves space.
 func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[string]bool) error {
 	short, err := s.evictListedLocked(short, keep, s.usedSince)
 	if short <= 0 || err != nil {

@@ -8,8 +8,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Unreserved returns the entries of a list that would consume capacity reported by [Store.Room], and their total size.
-// It omits only the files that the store already has and protects from eviction because they are pinned or in use.
+// Unreserved returns the entries of a list that still need capacity in the store, and their total size. That size can
+// be compared with [Store.Room]. A file that has already arrived is included too, because Room counts evictable files
+// as free space. Only stored files that are pinned or in use are left out.
 func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
 	s.mu.Lock()
 	keep := s.needed()

@@ -33,7 +33,8 @@ type Upload struct {
 	// each request separately, so it would evict the files of earlier requests.
 	AtOnce bool
 
-	content Content // content opens the encoded file list or, in an upload made by Output, the only file.
+	// content opens the encoded file list. For an upload created by [Output], it opens the checkpoint or model instead.
+	content Content
 	output  bool
 	files   []File            // files holds each distinct file once, followed by the file list itself.
 	paths   map[string]string // paths maps a content hash to a local file with that content.

@@ -16,8 +16,9 @@ import (
 // bytes, even if the store already has them from somebody else. The file senders/HASH lists the users who have done so.
 // It is not synced to disk, because losing it only means that a user is asked to send the file again.
 
-// maxProofs limits the number of unfinished transfers whose progress is tracked per user. A transfer that is no longer
-// tracked restarts from the beginning.
+// maxProofs limits the number of unfinished uploads, across all users, for which the store keeps a running hash as
+// proof that the user has the file. When the limit is reached, all of the hashes are discarded, and those uploads
+// restart from the beginning.
 const maxProofs = 4096
 
 // proofs holds a running hash of the bytes that each user has sent of each file. A complete, matching hash proves that

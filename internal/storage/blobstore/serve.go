@@ -76,7 +76,8 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 		return nil, toStatus(errNoUploads)
 	}
 	files := FilesOf(r.GetFiles())
-	// This sender cannot send a file again if it later turns out to be damaged, so verify the stored copies now.
+	// Unless the sender has promised to send files again on request, verify the stored copies now. If damage were found
+	// only later, the sender's own copy might be gone.
 	if !r.GetResends() {
 		if err := s.Store.verify(ctx, files...); err != nil {
 			return nil, toStatus(err)
@@ -180,7 +181,9 @@ func storeTime(c *pb.FileChunk) time.Duration {
 // log needs the space.
 func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error), received func(string, File)) (err error) {
 	var whole []File
-	var large File // large is the most recent file that was big enough to get a running hash.
+	// large is the most recent file of at least minChecksummed bytes. It ensures that the cleanup of a file's running
+	// hash is deferred only once.
+	var large File
 	small, healthy := errgroup.WithContext(ctx)
 	small.SetLimit(maxPending)
 	memory := semaphore.NewWeighted(maxPendingBytes)
@@ -238,8 +241,9 @@ func (s *Store) writeFor(ctx context.Context, user string, f File, c *pb.FileChu
 	return s.prove(proofKey{user, f}, c.GetOffset(), c.GetData())
 }
 
-// Fetch streams the requested files that the store has. If the request sets Follow, it also forwards files that are
-// still arriving. The last bytes of a damaged file are withheld, so that the receiver never sees it as complete.
+// Fetch streams the requested files that the store has. The last bytes of a damaged file are withheld, so that the
+// receiver never sees it as complete. If the request sets Follow, Fetch also forwards files that are still arriving,
+// and leaves the verification to the receiver.
 func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	link := slowlink.NewMeter()
 	for _, p := range r.GetFiles() {

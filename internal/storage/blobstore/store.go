@@ -66,8 +66,9 @@ type Store struct {
 	// Disposable means that other programs may delete even the files of jobs that are in use. If it is set, Deletions
 	// also checks the hard links of open trees.
 	Disposable bool
-	// Cache is the machine's data cache, and defaults to the store's own directory. It holds the digest index and the
-	// files that other local processes offer for copying.
+	// Cache is the machine's data cache, and defaults to the store's own directory. It holds the cached file checksums
+	// (see package digest). It also records where other local processes keep files that the store may copy instead of
+	// receiving them over the network.
 	Cache datacache.Dir
 
 	noUploads bool
@@ -233,7 +234,8 @@ func (s *Store) restart(f File) {
 	_ = os.Truncate(s.path("parts", f.SHA256), 0)
 }
 
-// add appends data to a partly received file, whose current length must be have bytes.
+// add appends data to a partly received file. The have parameter is the file's expected current length, and add returns
+// errGap if the actual length differs.
 func (s *Store) add(f File, have int64, data []byte) error {
 	part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -242,7 +244,7 @@ func (s *Store) add(f File, have int64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	// The partial file was evicted, and another transfer has started it again.
+	// If the length has changed, the partial file was evicted and another transfer has started it again.
 	if info, err := part.Stat(); err == nil && info.Size() != have {
 		return errors.Join(errGap, part.Close())
 	}
@@ -295,7 +297,8 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 // promote moves a verified file from the directory of partial files to the directory of complete files.
 func (s *Store) promote(part string, f digest.Sum) error {
 	s.index().Note(f)
-	// Set the time from the local clock, as later uses do. A file server's clock may differ.
+	// Set the modification time from the local clock, because a file server's clock may differ. Eviction compares it
+	// with the times of later uses, which are also local.
 	_ = os.Chtimes(part, time.Time{}, time.Now())
 
 	s.mu.Lock()

@@ -17,8 +17,8 @@ func (s *Store) UseWholeDisk() {
 	}
 }
 
-// Trim shrinks the store toward the given size by evicting the least recently used files. It evicts only files that are
-// not protected and have not been used for a day.
+// Trim shrinks the store toward the given size by evicting the least recently used files. It evicts only files that
+// have not been used for a day, and never those that are pinned or in use.
 func (s *Store) Trim(size int64, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,8 +15,8 @@ func startWriteback(f *os.File, offset, size int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), offset, size, unix.SYNC_FILE_RANGE_WRITE)
 }
 
-// maxDirty is the largest amount of unwritten data in the page cache, in bytes, at which syncTogether is used. Syncing
-// a whole file system also waits for the data of other programs.
+// maxDirty limits when the store syncs a whole file system instead of individual files. Such a sync also waits for the
+// data of other programs, so it is used only while the page cache holds at most this many unwritten bytes.
 const maxDirty = 128 << 20
 
 // maySyncTogether reports whether syncing the file's whole file system would be both quick and durable. It accepts only
@@ -27,7 +27,8 @@ func maySyncTogether(f *os.File) bool {
 		return false
 	}
 
-	memory, _ := os.ReadFile("/proc/meminfo") // Ignore the error: without the text, Sscan fails below.
+	// Ignore the error: if the file cannot be read, parsing fails below and the result is false.
+	memory, _ := os.ReadFile("/proc/meminfo")
 	var unwritten int64
 	for _, name := range []string{"\nDirty:", "\nWriteback:"} {
 		_, value, _ := strings.Cut(string(memory), name)

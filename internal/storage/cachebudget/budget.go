@@ -29,10 +29,11 @@ const maxReserve = 256 << 20
 type Class int
 
 const (
-	// Spare files can be fetched or computed again. They are evicted when the caches exceed their limit.
+	// Spare marks files that can be fetched or computed again. They are evicted when the caches exceed their limit or
+	// the disk is full.
 	Spare Class = iota
-	// Active files can also be fetched or computed again, but running work uses them. They are evicted only when the
-	// disk is full.
+	// Active marks files that can be fetched or computed again, but that running work uses. They are evicted only when
+	// the disk is full.
 	Active
 	// Unique files hold results that exist nowhere else, so losing them means repeating work. They are evicted only if
 	// they alone exceed the limit, or if running work needs their space on a full disk.
@@ -92,7 +93,7 @@ func (b *Budget) Usage() (used, limit int64) {
 	return used, min(all, onDisk+used-local)
 }
 
-// room returns how many more bytes may be written to the disk before only the reserve is left.
+// room returns how many more bytes may be written to the disk, given that some space must stay free (see maxReserve).
 func (b *Budget) room() int64 {
 	free, total := b.Faults.DiskSpace(b.Dir)
 	if total == 0 {

@@ -8,7 +8,7 @@ import (
 )
 
 // Cached lists the cache's files, so that a disk budget shared with other caches can evict them. Files that were used
-// at or after the time since are marked as pinned.
+// at or after the given time are marked as pinned, which protects them from eviction.
 func (d Dir) Cached(since time.Time) []cachebudget.File {
 	_, all := d.list(nil, time.Now())
 	files := make([]cachebudget.File, len(all))

@@ -44,7 +44,7 @@ const Limit = 32 << 30
 // useTime is how long a file counts as in use after it was opened or written.
 const useTime = time.Hour
 
-// maxFiles bounds the files of a directory, and with them the time to list it.
+// maxFiles limits the number of files that survive an eviction, so that listing the cache directory stays quick.
 const maxFiles = 1 << 15
 
 // These suffixes and patterns identify the files that belong to the cache. Any other files in the directory are left
@@ -133,8 +133,8 @@ func (d Dir) UnusedSince(t time.Time) []os.FileInfo {
 // ClearUnusedSince deletes the cached files that were last used more than an hour before t.
 func (d Dir) ClearUnusedSince(t time.Time) error { return d.evict(d.UnusedSince(t), -1) }
 
-// Trim marks the shards in keep as used now, and removes the least recently used of the other files
-// until they take at most limit bytes.
+// Trim evicts the least recently used files until the remaining ones take at most limit bytes. The shards listed in
+// keep are exempt. They do not count toward the limit, and are marked as recently used.
 func (d Dir) Trim(limit int64, now time.Time, keep []string) error {
 	kept, others := d.list(keep, now)
 	var errs []error

@@ -28,8 +28,9 @@ func Key(kind string, parts ...any) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// thisProgram distinguishes builds from modified sources, which all report the same version. The next build may replace
-// the executable, so it is computed at startup, and on Linux from /proc/self/exe.
+// thisProgram identifies the running executable in cache keys. The version alone is not enough, because all builds from
+// modified sources report the same one. A rebuild may replace the executable at any time, so the value is computed at
+// startup, and on Linux from /proc/self/exe.
 var thisProgram = func() string {
 	path, _ := os.Executable()
 	return cmp.Or(programID("/proc/self/exe"), programID(path), rand.Text())

@@ -43,8 +43,8 @@ func (d Dir) Open(ctx context.Context, name string) (File, error) {
 // reading it.
 func (d Dir) OpenUnverified(name string) (*os.File, error) { return d.open(name + shardSuffix) }
 
-// Verified checks an open shard file against its name, and returns the file if it is intact. Otherwise it closes the
-// file, and also deletes it if the checksum is wrong.
+// Verified checks that an open shard file has the SHA-256 given by the shard's name, and returns the file if it does.
+// Otherwise it closes the file, and also deletes it if the checksum is wrong.
 func (d Dir) Verified(ctx context.Context, name string, f *os.File) (File, error) {
 	var sum digest.Sum
 	info, err := f.Stat()

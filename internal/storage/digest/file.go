@@ -54,7 +54,7 @@ func Reread(ctx context.Context) context.Context {
 // persistent index has a digest for their current metadata.
 func Of(ctx context.Context, files ...*os.File) (File, error) { return of(ctx, io.Discard, files) }
 
-// of is like Of, but also copies any bytes that it reads to the given writer.
+// of is like [Of], but also copies all bytes that it has to read to the given writer.
 func of(ctx context.Context, read io.Writer, files []*os.File) (d File, err error) {
 	o := operationOf(ctx)
 	d.stamp = stampOf(files)
@@ -125,8 +125,9 @@ func contentOf(files []*os.File) io.Reader {
 	return io.MultiReader(readers...)
 }
 
-// Unchanged reports whether an open file still has this digest. Call it before caching, under the digest, anything that
-// was read from the file. If the file's metadata cannot be trusted to reveal changes, Unchanged reads the file again.
+// Unchanged reports whether an open file still has this digest. Call it before caching a result that was computed from
+// the file, since the digest is the cache key. If the file's metadata cannot be trusted to reveal changes, Unchanged
+// reads the file again.
 func (d File) Unchanged(ctx context.Context, f *os.File) bool {
 	files := []*os.File{f}
 	if d.stamp == (stamp{}) || stampOf(files) != d.stamp {

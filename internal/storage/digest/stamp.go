@@ -7,11 +7,14 @@ import (
 	"time"
 )
 
-// These are the minimum ages at which a file's next write is certain to change its timestamps.
+// A write soon after an earlier one may leave a file's timestamps unchanged. These constants are the times since the
+// last change after which the next write is certain to update them.
 const (
-	tick = 50 * time.Millisecond // tick suffices on the supported file systems, whose clocks advance at least every 10 ms.
-	// writeback applies if the file may be memory-mapped for writing, because only the first write to a clean page
-	// updates the timestamps.
+	// tick is the time for a file that nobody has open for writing. The clocks of the supported file systems advance at
+	// least every 10 ms.
+	tick = 50 * time.Millisecond
+	// writeback is the time for a file that may be memory-mapped for writing. Only the first write to a clean page
+	// updates the timestamps, so the kernel must have written all pages back.
 	writeback = 5 * time.Minute
 )
 
@@ -21,8 +24,9 @@ const rulesRevision = 2
 
 // stamp is the file metadata that identify one version of a file, or of several files that are hashed together.
 type stamp struct {
-	// paths keeps files apart within an operation, because some FUSE file systems give different files the same
-	// inode number. The index needs no paths, since it only has files of file systems whose numbers are unique.
+	// paths holds the path of each file. It distinguishes files on FUSE file systems that give different files the same
+	// inode number. Only the in-memory cache uses it, because the persistent index covers only file systems with unique
+	// inode numbers.
 	paths string
 
 	files   string // files holds the device and inode number of each file.

@@ -74,8 +74,8 @@ func SetHolder(path, role string) {
 	_ = os.WriteFile(path, fmt.Appendf(nil, "%s, process %d on %s\n", role, os.Getpid(), cmp.Or(host, "a machine without a name")), 0o644)
 }
 
-// Holder returns the description that SetHolder wrote to a lock file: the holder's role, process ID and host. If there
-// is none, it returns the fallback text, unknown.
+// Holder returns the description that SetHolder wrote to a lock file: the holder's role, process ID and host. If the
+// file has no description, Holder returns its second argument.
 func Holder(path, unknown string) string {
 	text, _ := os.ReadFile(path)
 	return cmp.Or(strings.ToValidUTF8(string(bytes.TrimSpace(text)), "?"), unknown)

@@ -81,8 +81,9 @@ func TryLease(path string) (*Lease, error) {
 	return l, nil
 }
 
-// acquire writes the holder's description to the file own, which is in a temporary directory. It then takes the lease
-// by renaming that directory to dir, first removing the lease of a dead holder if necessary.
+// acquire takes a lease, whose directory is dir. It writes the description of this process to a file in a temporary
+// directory, at the path own, and then renames that directory to dir. If a dead process holds the lease, acquire
+// removes that lease first.
 func acquire(dir, own string, record []byte) error {
 	if err := os.WriteFile(own, record, 0o644); err != nil {
 		return err
@@ -97,7 +98,8 @@ func acquire(dir, own string, record []byte) error {
 		case c == nil:
 			_ = os.Remove(dir) // This removes the directory only if it is empty, so it cannot destroy a live lease.
 			err := atomicfile.Rename(filepath.Dir(own), dir)
-			// Another waiting process took over the lease first.
+			// If the directory exists although this process has been waiting for it, another waiting process took over
+			// the lease first.
 			if taken := errors.Is(err, fs.ErrExist); taken && first != nil {
 				return ErrLocked
 			} else if !taken || overdue {

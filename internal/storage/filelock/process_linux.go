@@ -42,7 +42,8 @@ func (p process) state() liveness {
 	switch state, started := procStat(p.PID); {
 	case errors.Is(syscall.Kill(p.PID, 0), syscall.ESRCH):
 		return ended
-	// A mismatch proves nothing, because /proc may hide the process or belong to another PID namespace.
+	// A missing or different start time does not prove that the holder has exited. /proc may hide the process, or may
+	// belong to another PID namespace.
 	case started == "" || started != p.Started:
 		return unknown
 	case state == "Z":

@@ -10,7 +10,7 @@ import (
 )
 
 // excludeOlderReleases extends a lock to exclude earlier lockstep releases. They lock the byte at offset 1<<32, whereas
-// gofrs/flock locks byte 0. After an error, excludeReleases also releases the original lock.
+// gofrs/flock locks byte 0. After an error, it also releases the original lock.
 func excludeOlderReleases(lock *flock.Flock) (io.Closer, error) {
 	f, err := os.Open(lock.Path())
 	if err != nil {

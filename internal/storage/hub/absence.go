@@ -90,8 +90,9 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 	return meta, err
 }
 
-// lacksErrorCodesLocked reports whether this hub uses a plain 404 to mean that a file does not exist. If it does not, a
-// plain 404 indicates a server problem. The test is to request one file that cannot exist and one that must.
+// lacksErrorCodesLocked reports whether the hub is a mirror that answers a request for a missing file with a 404 that
+// has no Hugging Face error code. On any other hub, such a response indicates a server problem. To find out, it
+// requests one file that cannot exist and one that must.
 func (s Snapshot) lacksErrorCodesLocked(ctx context.Context) bool {
 	if !s.hints.mirror {
 		_, absent := s.client.head(ctx, true, s.Repo, s.Commit, "no-such-file.json")

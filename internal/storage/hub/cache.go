@@ -79,8 +79,8 @@ func (r repoCache) lock(ctx context.Context, checksum string, waiting func()) (i
 	}
 }
 
-// link creates a symlink to a blob at path. If symlinks are not available, it moves the blob to path if it was freshly
-// downloaded. Otherwise it copies the blob, because other snapshots may link to it.
+// link makes a cached blob appear at path, normally as a symlink. Where symlinks are not available, a freshly
+// downloaded blob is moved to path. An older blob is copied instead, because other snapshots may link to it.
 func (c *Client) link(blob, path string, fresh bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err

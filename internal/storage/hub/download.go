@@ -223,7 +223,8 @@ func checkBlob(ctx context.Context, path string) error {
 	if errors.Is(err, errChecksum) {
 		// Report the path of the actual content. If the user deleted only a link, huggingface_hub would restore the
 		// damaged file from its shared store.
-		// Ignore the error: the path resolved a moment ago, when the file was opened.
+		//
+		// Ignore the error of EvalSymlinks: the path resolved a moment ago, when the file was opened.
 		content, _ := filepath.EvalSymlinks(path)
 		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", content)
 	}

@@ -108,7 +108,7 @@ func Overlay(adapter, base fs.FS) fs.FS {
 func HasVocabulary(files fs.FS) bool {
 	return slices.ContainsFunc([]string{"tokenizer.json", "vocab.txt", "vocab.json"}, func(name string) bool {
 		_, err := fs.Stat(files, name)
-		// Count any other error as a tokenizer, so that the error is reported when the file is read.
+		// Treat any error other than a missing file as if the file existed, so that reading it later reports the error.
 		return !errors.Is(err, fs.ErrNotExist)
 	})
 }

@@ -29,8 +29,9 @@ type metadata struct {
 	size             int64 // size is in bytes, or -1 if unknown.
 }
 
-// head requests a file's metadata from the hub. If fallback is true, the caller has an alternative, and head gives up
-// sooner. With errNoFile, the result still includes the commit if the hub reported it.
+// head requests a file's metadata from the hub. If fallback is true, the caller can use the cache instead, so head
+// gives up after fewer retries. If the file does not exist (errNoFile), the result still includes the commit, provided
+// that the hub reported it.
 func (c *Client) head(ctx context.Context, fallback bool, repo, revision, name string) (meta metadata, err error) {
 	err = c.retry(ctx, fallback, func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.MetadataTimeout)

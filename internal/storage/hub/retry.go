@@ -53,7 +53,8 @@ func (c *Client) retry(ctx context.Context, fallback bool, try func() (progress 
 // wait pauses after a failed request.
 func (c *Client) wait(ctx context.Context, cause error, backoff time.Duration) error {
 	switch limit, limited := errors.AsType[rateLimit](cause); {
-	// Mirrors answer this way for every missing file, so retry immediately to confirm it.
+	// Some mirrors answer with a 404 without an error code for every missing file. Retry immediately to confirm the
+	// answer.
 	case errors.Is(cause, errPlain404):
 		return nil
 	case !limited:

@@ -189,4 +189,4 @@ func (r *Reader) Next(buffer []byte) ([]byte, error) {
 }
 
 // Close closes the entry.
-func (r *Reader) Close() { _ = r.file.Close() } // opened for reading only
+func (r *Reader) Close() { _ = r.file.Close() } // Ignore the error: the file was only read.

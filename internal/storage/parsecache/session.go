@@ -19,9 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// A session keeps the first headSize bytes of each of its first fewFiles files in memory. Any further file is cached
-// only if it has at least minSize bytes, because writing thousands of small entries takes longer than parsing the files
-// again.
+// A session caches the parse results of its first fewFiles files regardless of their size, and keeps the first headSize
+// bytes of each in memory. Any further file is cached only if it has at least minSize bytes, because writing thousands
+// of small entries takes longer than parsing the files again.
 const (
 	fewFiles = 32
 	headSize = 256 << 10
@@ -95,8 +95,8 @@ func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.Fi
 	return file
 }
 
-// head returns the first bytes of a file, and caches them in memory. It returns nil once the session has cached the
-// maximum number of other files.
+// head returns the first bytes of a file, and caches them in memory. Only the session's first fewFiles files are cached
+// this way, and head returns nil for all others.
 func (s *Session) head(f *os.File, version string, size int64) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -79,7 +79,7 @@ func (s *Scope) checkPrivate(path string) error {
 	if s == nil || s.private == nil {
 		return nil
 	}
-	// The path starts with a Windows drive letter, which cannot exist on Unix.
+	// A path that is not absolute here is taken to start with a Windows drive letter. Such a path cannot exist on Unix.
 	if !filepath.IsAbs(path) && !strings.HasPrefix(path, string(filepath.Separator)) {
 		return &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	}

@@ -126,8 +126,8 @@ func (b *bucket) find(ctx context.Context, address string) (all []object, err er
 	return all, err
 }
 
-// list returns the object at an s3:// URL, or else all objects below it. Unlike find, it does not handle a wrong
-// region.
+// list returns the object at an s3:// URL, or else all objects below it. Unlike find, it does not retry if the bucket
+// turns out to be in another region.
 func (b *bucket) list(ctx context.Context, address string) ([]object, error) {
 	name, key := split(address)
 	if key != "" {
@@ -189,8 +189,8 @@ func Put(ctx context.Context, address string, f *os.File) error {
 	return put(ctx, address, f, size)
 }
 
-// Try checks early that an s3:// URL can be written. It uploads an empty file next to the URL, and then deletes that
-// file.
+// Try checks that an s3:// URL is writable, so that a problem shows up before the real upload. It uploads an empty
+// object next to the URL, and then deletes that object.
 func Try(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()

@@ -60,7 +60,8 @@ func (c *Copies) Place(address string) (_ string, err error) {
 		return "", errorAt(address, withoutURL(err))
 	}
 	name := strings.ReplaceAll(u.Host, ":", "_") + queryTag(u.RawQuery) + path.Clean("/"+u.Path)
-	// These formats are recognized by their extension. All others are recognized by their content.
+	// JSON and model files are recognized by their extension, so their local copy needs one. All other formats are
+	// recognized by their content.
 	const byName = filekind.AnyJSON | filekind.Model
 	if !filekind.Holds(name, byName) && filekind.Holds(u.RawQuery, byName) {
 		name += filekind.Extension(u.RawQuery) // Take the extension from the query, as in download?file=model.onnx.

@@ -42,8 +42,8 @@ const (
 	onlineTimeout  = time.Minute
 	offlineTimeout = time.Hour
 	retryPause     = time.Second
-	// maxMemory limits the fallback for a full disk. A shard is kept in memory only if all open shards together take at
-	// most this many bytes.
+	// maxMemory limits the memory used when the disk is full. A shard that does not fit on disk is kept in memory
+	// instead, but only if all open shards together take at most this many bytes.
 	maxMemory = 256 << 20
 	// maxFetches limits how often a shard is fetched again when each fetch succeeds but the file on disk turns out to
 	// be damaged or missing.
@@ -94,8 +94,8 @@ type Source struct {
 	warned    bool
 }
 
-// flight is an operation in progress whose result several callers share, as in package singleflight. Flights are keyed
-// by a shard's name, listKey or rebuildKey.
+// flight is a background operation whose result several callers share, as in package singleflight. It downloads shards,
+// downloads the shard list, or rebuilds the dataset. Its key is the shard's name, listKey or rebuildKey, respectively.
 type flight struct {
 	done chan struct{} // done is closed when the operation has finished and err is set.
 	err  error

@@ -26,8 +26,8 @@ const Remedy = `run "sysctl -w net.ipv4.tcp_slow_start_after_idle=0" there (in a
 // safe for concurrent use.
 type Tuner struct{ refused atomic.Int64 }
 
-// Refused reports whether the system has refused to switch a long-distance connection to BBR since the last call. It
-// returns that connection's round-trip time, or 0 if there was no refusal.
+// Refused returns the round-trip time of the latest long-distance connection that the system refused to switch to BBR.
+// It returns 0 if there has been no refusal since the previous call.
 func (t *Tuner) Refused() time.Duration { return time.Duration(t.refused.Swap(0)) }
 
 // tune switches a newly dialed or accepted connection to BBR if needed. It returns its arguments unchanged.

@@ -31,7 +31,8 @@ func OwnAddress(ctx context.Context, coordinators []string) net.IP {
 	return Addresses()[0]
 }
 
-// Addresses returns this machine's global unicast IP addresses, followed by the loopback address.
+// Addresses returns the IP addresses of this machine's network interfaces, including private ones but not link-local
+// ones. The loopback address comes last.
 func Addresses() (all []net.IP) {
 	networks, _ := net.InterfaceAddrs() // Ignore the error: the loopback address is always returned.
 	for _, a := range networks {

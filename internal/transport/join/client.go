@@ -39,8 +39,8 @@ var ErrUnreachable = errors.New("no coordinator answers")
 var ErrRefused = errors.New("the cluster refuses the certificate")
 
 // ErrOtherCluster is returned together with ErrUnreachable if all coordinators belong to a different cluster that uses
-// the same certificate authority. Either wait until the original cluster is restored from a backup, or join the new one
-// with a token. The coordinators' refusal begins with the text of this error.
+// the same certificate authority. Either wait until a backup of the original cluster has been restored on them, or join
+// the new cluster with a token. The coordinators' refusal begins with the text of this error.
 var ErrOtherCluster = errors.New("another cluster answers")
 
 // Request describes how to join a cluster.
@@ -170,8 +170,10 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 }
 
 // callAny calls the coordinators and returns the first successful response. The calls overlap, because a call to a
-// machine that is powered off takes a long time to fail. If no call succeeds, callAny returns the first refusal, or
-// ErrUnreachable if there was none.
+// machine that is powered off takes a long time to fail.
+//
+// If a coordinator rejects the request, callAny returns that error immediately. If all calls fail in other ways, it
+// returns the first specific error, such as an untrusted certificate, or ErrUnreachable if there is none.
 func callAny(ctx context.Context, addresses []string, call func(context.Context, string) (*pb.Credentials, error)) (*pb.Credentials, error) {
 	if err := CheckAddresses(addresses); err != nil {
 		return nil, err

@@ -34,7 +34,9 @@ type Identity struct {
 
 	mu     sync.Mutex // mu guards the fields below and writes to cluster.json.
 	record Record
-	spare  string // spare is the ID of a token with which the owner could join again. SetSpareToken sets it.
+	// spare is the ID of an additional token with which this worker or user could join again. It is reported to the
+	// cluster, so that revoking the identity also revokes the token.
+	spare string
 }
 
 // Record is the content of cluster.json. The Python client reads it too.

@@ -24,8 +24,9 @@ func CutOtherCluster(message string) (rest string, ok bool) {
 	return strings.CutPrefix(message, OtherCluster)
 }
 
-// ClientWait reports whether a job is waiting for its client to answer a callback or to send batches. It returns nil if
-// the job is not. If the wait had to be parsed from an old reason text, its epoch and step are not set.
+// ClientWait returns the details of a job's wait for its client, which must answer a callback or send batches. It
+// returns nil if the job is not waiting for its client. Old coordinators describe the wait only in the job's reason
+// text, and the result then has no epoch or step.
 func ClientWait(j *pb.Job) *pb.Wait {
 	if w := j.GetWait(); w != nil && w.Kind != pb.Wait_KIND_MEMORY {
 		return w

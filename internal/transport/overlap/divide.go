@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// divisionSteps is the number of steps that are timed for each way of running the all-gather: all at once, and in
-// stages. The ring tries both of its algorithms during these steps.
+// divisionSteps is the number of training steps that are timed for each variant of the optimizer update's all-gather,
+// which runs either all at once or in stages. It leaves the ring enough steps to try both of its own algorithms.
 const divisionSteps = 6
 
 // division measures whether it pays to split the optimizer update among the ranks and all-gather the results. Updating
@@ -100,14 +100,16 @@ func (p *Pipeline) BeginGather(parts [][]int32) {
 		words += len(part)
 	}
 	p.gather = gather{parts: parts, began: p.times.Now(), stages: 1, slices: p.gather.slices}
-	if p.division.staged { // Use stages even if this rank shares a machine with its neighbor, because other ranks may not.
+	// Use stages even if this rank communicates through shared memory and gains nothing from them. All ranks must use
+	// the same stages, and others may benefit.
+	if p.division.staged {
 		p.gather.stages = cost.GatherStages(float64(4 * words))
 	}
 }
 
-// Computed reports that the given number of leading words of this rank's part of the update are final. It queues the
-// all-gather stages that these words complete, and returns without waiting. It has an effect only between BeginGather
-// and Gather.
+// Computed tells the pipeline how many words of this rank's part of the optimizer update are final, counting from the
+// start of the part. It queues every all-gather stage whose data are now complete, and returns without waiting. It has
+// an effect only between BeginGather and Gather.
 func (p *Pipeline) Computed(words int) {
 	g := &p.gather
 	for g.queued+1 < g.stages && len(g.parts[p.ring.Rank()])*(g.queued+1)/g.stages <= words {

@@ -47,8 +47,8 @@ import (
 type Ring interface {
 	SumInt32(ctx context.Context, v []int32) error
 	SumFloat32(ctx context.Context, v []float32) error
-	// SumPackedWith all-reduces two vectors in one operation. It quantizes v to width bits, and sums exact without
-	// rounding.
+	// SumPackedWith all-reduces two vectors in one operation. The first vector is quantized to the given bit width, and
+	// the second is summed without rounding.
 	SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error
 	// StartPacked starts an all-reduce of v, quantized to width bits. The next all-reduce of any kind completes it.
 	StartPacked(ctx context.Context, v []int32, width int) error
@@ -105,9 +105,9 @@ type Pipeline struct {
 	parts       []part        // parts holds the gradient buckets, followed by the step's statistics.
 	summedParts int           // summedParts counts the parts that the current step has all-reduced so far.
 	copied      []int32       // copied is a scratch buffer for a group whose parts are not adjacent in memory.
-	// interrupted is set once a mid-step exchange, as for batch_norm, has occurred between two groups of buckets. Such
-	// an exchange would have to wait for any quantized all-reduce that is only half done. From then on, each quantized
-	// all-reduce is therefore completed immediately.
+	// interrupted is set once a layer such as batch_norm has needed an all-reduce between two groups of gradient
+	// buckets. That all-reduce would be delayed by any quantized all-reduce that was started but not finished. Once
+	// this flag is set, quantized all-reduces are therefore always completed immediately.
 	interrupted bool
 
 	near bool
@@ -117,13 +117,13 @@ type Pipeline struct {
 
 // These values in Pipeline.queue stand for operations other than the all-reduce of a bucket or of the statistics.
 const (
-	exchange  = -1 - iota // exchange all-reduces Pipeline.words.
+	exchange  = -1 - iota // exchange all-reduces the vector that was passed to Share in the middle of a step.
 	stage                 // stage runs the next stage of the all-gather of an optimizer update.
-	lastStage             // lastStage runs the final stage of that all-gather, and reports the result.
+	lastStage             // lastStage runs the final stage of the all-gather of an optimizer update, and reports the result.
 )
 
-// New starts a pipeline, which the caller must close. The pipeline records the time that it waits for the ring in
-// times, and passes the ring's errors through the failed function.
+// New starts a pipeline, which the caller must close. The recorder receives the time that the pipeline spends waiting
+// for the ring. The failed callback wraps any error that the ring returns.
 func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, failed func(error) error) *Pipeline {
 	ctx, cancel := context.WithCancel(ctx)
 	buckets := l.Buckets()
@@ -155,10 +155,11 @@ type Kind int
 // The kinds of steps.
 const (
 	Plain Kind = iota
-	// Exact sends quantized buckets at full precision, so that their checksums add up. The learner then rounds them
-	// itself, with the same result.
+	// Exact is a step that all-reduces normally quantized buckets at full precision, so that their checksums still add
+	// up. The learner rounds the sums afterwards, which gives the same result.
 	Exact
-	// Probe all-reduces only the statistics and no gradients, so Ready is not called (see nn.Trainer.Probing).
+	// Probe is a step that all-reduces only the statistics and no gradients, so Ready is not called (see
+	// nn.Trainer.Probing).
 	Probe
 )
 
@@ -231,8 +232,8 @@ func (p *Pipeline) await(operation int) error {
 	return err
 }
 
-// Share all-reduces words in the middle of a step, and waits for the result. It runs after the groups of buckets that
-// are already queued.
+// Share all-reduces a vector in the middle of a step, as batch_norm needs, and waits for the result. The all-reduce
+// runs after the groups of gradient buckets that are already queued.
 func (p *Pipeline) Share(words []int32) error {
 	p.words = words
 	return p.await(exchange)
@@ -294,8 +295,8 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	return nil
 }
 
-// sumInts all-reduces v, quantized to the given number of bits, or unquantized if bits is 0. The exact vector is summed
-// in the same operation without rounding, and must be empty if bits is 0.
+// sumInts all-reduces a vector, quantized to the given number of bits, or unquantized if bits is 0. A quantized vector
+// may be accompanied by a second one, exact, which is summed in the same operation without rounding.
 func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int32) error {
 	if bits != 0 && p.kind == Exact {
 		bits = 32

@@ -15,8 +15,9 @@ type timed struct {
 	busy  *atomic.Int32
 }
 
-// Timed wraps a ring so that it records the duration and the bytes sent of each operation. It decrements busy while an
-// operation runs, so that a watchdog can see that the rank is waiting for other ranks and is not hung.
+// Timed wraps a ring so that it records the duration and the bytes sent of each operation. It decrements the busy
+// counter while an operation runs. A watchdog that reads the counter can then see that the rank is waiting for other
+// ranks and is not hung.
 func Timed(r Ring, times *timeline.Recorder, busy *atomic.Int32) Ring { return &timed{r, times, busy} }
 
 // SumInt32 implements Ring.

@@ -14,8 +14,8 @@ const (
 	// trialSteps is the number of steps for which each grouping is measured. The ring uses some of these steps to
 	// choose its own algorithm for the new vector lengths.
 	trialSteps = 4
-	// giveUpFactor ends the search early: if a grouping waits more than this factor longer than the best one so far, larger
-	// groups are not tried. They would overlap even less with the backward pass.
+	// giveUpFactor ends the search for a grouping early. If the wait with one grouping exceeds the best wait so far by
+	// this factor, larger groups are not tried, because they would overlap even less with the backward pass.
 	giveUpFactor = 1.25
 )
 

@@ -17,9 +17,10 @@ import (
 type Call struct {
 	*wire
 	// out buffers writes to a connection that does not support writev. It is nil for a plain TCP connection.
-	out   *bufio.Writer
-	lead  []byte      // lead holds the current message's gRPC length prefix and its head.
-	heads []byte      // heads holds the frame headers for the next write.
+	out *bufio.Writer
+	// lead holds the first bytes of the current message: the gRPC length prefix, followed by the head argument of Send.
+	lead  []byte
+	heads []byte      // heads holds the frame headers for the next write, along with the copied first bytes of the message.
 	parts [][]byte    // parts lists the frame headers and payloads that the next write sends.
 	rest  net.Buffers // rest is the portion of parts that has not been written yet.
 }

@@ -41,8 +41,8 @@ type keepalive struct {
 
 	mu      sync.Mutex // mu guards the fields below.
 	timer   *time.Timer
-	seen    uint64    // seen is the value of the traffic counter, moved, at the last check.
-	asked   time.Time // asked is when the outstanding ping was sent. It is zero if no ping is outstanding.
+	seen    uint64    // seen is the value that the traffic counter (the moved field) had at the previous check.
+	asked   time.Time // asked is the time at which the outstanding ping was sent. It is zero if no ping is outstanding.
 	stopped bool
 }
 

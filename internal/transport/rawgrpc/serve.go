@@ -124,8 +124,8 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 	return md, nil
 }
 
-// Context returns a context that carries the call's metadata. It is canceled when the call ends, or if the connection
-// is lost before any data have arrived.
+// Context returns a context that carries the call's metadata. It is canceled when the call ends. It is also canceled if
+// the client ends the stream or the connection is lost before any data have arrived.
 func (r *Request) Context() context.Context { return r.ctx }
 
 // Accept sends the response headers, which tell the client that the call is accepted. It must not be called after End.

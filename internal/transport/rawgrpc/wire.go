@@ -138,7 +138,7 @@ func (w *wire) handleControl(f http2.Frame) error {
 			return fmt.Errorf("the other side ends the connection: %s %s", f.ErrCode, f.DebugData())
 		}
 	}
-	return nil // All other frame types can safely be ignored.
+	return nil // Frames of other types, and a graceful GOAWAY, can safely be ignored.
 }
 
 // explain translates an error from reading a frame into one that describes the underlying cause.

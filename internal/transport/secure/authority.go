@@ -104,8 +104,9 @@ type Subject struct {
 	Cluster string
 }
 
-// Sign creates an automatically renewed certificate for the subject. Its expiry is computed from now. The issued
-// parameter is the issue time that revocations are compared with.
+// Sign creates a certificate for the subject, marked for automatic renewal. The certificate's lifetime starts at the
+// current time, now. Its issue time is a separate parameter, because a renewed certificate keeps the issue time of the
+// original (see [Authority.Renew]).
 func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: s.Name, OrganizationalUnit: []string{renewsUnit}},
@@ -159,9 +160,9 @@ func (a *Authority) Due(c *x509.Certificate, now time.Time) bool {
 	return old || c.CheckSignatureFrom(a.cert) != nil
 }
 
-// Renew issues a replacement for the certificate of a worker or user, or returns ErrRevoked. The replacement keeps the
-// original's issue time. A revocation of the original therefore also covers the replacement, even if that revocation is
-// not in the revoked list yet.
+// Renew issues a replacement for the certificate of a worker or user, or returns ErrRevoked. The replacement normally
+// keeps the original's issue time. A revocation of the original therefore also covers the replacement, even if the
+// caller does not know of that revocation yet.
 func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Time) (*x509.Certificate, error) {
 	issued := IssuedAt(c)
 	for _, r := range revoked {
@@ -177,8 +178,8 @@ func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Ti
 	return a.Sign(Subject{Name: c.Subject.CommonName, Role: CertifiedRole(c), Key: c.PublicKey, Cluster: ClusterOf(c)}, issued, now)
 }
 
-// IssuedAt returns the issue time of a certificate, as used for revocation. Renewing a certificate does not change this
-// time.
+// IssuedAt returns the issue time of a certificate, which determines whether a revocation covers it. A renewed
+// certificate keeps the issue time of the original, unless a revocation has exempted the original by serial number.
 func IssuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdateOf(c.Issuer)) }
 
 // backdateOf returns how far the given CA backdates the validity period of the certificates that it issues.

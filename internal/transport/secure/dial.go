@@ -9,8 +9,8 @@ import (
 // fallbackDelay is how long a connection attempt may take before the host's next IP address is tried in parallel.
 const fallbackDelay = 250 * time.Millisecond
 
-// dial opens a TCP connection to host:port, trying the host's IP addresses in parallel. Some of the addresses may not
-// answer, and net.Dialer could spend its whole timeout on the first one.
+// dial opens a TCP connection to host:port. If the host has several IP addresses, it tries them in overlapping
+// attempts. Some of the addresses may not answer, and net.Dialer could spend its whole timeout on the first one.
 func dial(ctx context.Context, to string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(to)
 	if err != nil {

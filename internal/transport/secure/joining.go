@@ -22,8 +22,8 @@ var errNoJoining = errors.New("this is not a coordinator that takes tokens, but 
 	"give the address that `lockstep up --listen` or `lockstep token create` prints, usually with port 7400")
 
 // ForJoiners extends a configuration from ServerTLS to also admit clients that are joining with a token (see
-// [JoinTLS]). Such clients present no certificate. The server sends them the CA certificates from the file at path ca,
-// along with its own certificate.
+// [JoinTLS]). Such clients present no certificate. The server sends them its own certificate, followed by the CA
+// certificates from the given file.
 func ForJoiners(conf *tls.Config, ca string) *tls.Config {
 	if conf == nil {
 		return nil

@@ -152,7 +152,7 @@ func (l *RevocationList) Watch(conn *tls.Conn) {
 }
 
 // watch registers a raw connection to be closed if its peer is revoked. The registration is dropped when the TLS
-// connection on top of it, secured, is garbage collected. Wrapping Close would not work, because gRPC may close either
+// connection on top of the raw one is garbage collected. Wrapping Close would not work, because gRPC may close either
 // of the two connections.
 func watch[Conn any](l *RevocationList, secured *Conn, raw net.Conn, state tls.ConnectionState) {
 	if l == nil || len(state.PeerCertificates) == 0 {

@@ -15,7 +15,7 @@ func SealingKey(dir string) (key cipher.AEAD, secret bool) {
 	var private []byte
 	if dir != "" {
 		if a, err := OpenAuthority(dir); err == nil {
-			// On an error the key stays empty, and the cipher is reported as not secret.
+			// Ignore the error: the private key then stays empty, and SealingKey reports that the cipher is not secret.
 			private, _ = x509.MarshalPKCS8PrivateKey(a.key)
 		}
 	}

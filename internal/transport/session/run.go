@@ -84,10 +84,12 @@ func (s *Session) finished() bool {
 	}
 }
 
-// runAndReconnect runs a session with one coordinator, and in a large cluster also paces the reconnection after the
-// session ends. Perhaps only this worker's connection broke, so it first retries the same leader almost immediately. If
-// that fails, all workers have probably lost the leader. Each then waits for a random time, so that they do not all
-// reconnect at once.
+// runAndReconnect runs a session with one coordinator. In a large cluster, it also paces the reconnection after the
+// session ends.
+//
+// It may be that only this worker's connection broke, so the worker first retries the same leader almost immediately.
+// If that fails, all workers have probably lost the leader. Each worker then waits for a random time, so that they do
+// not all reconnect at once.
 func (s *Session) runAndReconnect(ctx context.Context, address string, open conns) (welcomed bool, err error) {
 	welcomed, err = s.attemptWhileBusy(ctx, address, open, s.Timeout)
 	for back := welcomed; back && s.spread > 0 && ctx.Err() == nil && !s.finished(); {

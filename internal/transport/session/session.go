@@ -66,8 +66,8 @@ type Session struct {
 	// Hello builds the first message of each session, and Heartbeat builds each heartbeat message.
 	Hello     func() *pb.Hello
 	Heartbeat func() *pb.Heartbeat
-	// Progress returns the training progress since its last call, or nil if there is none. The first call of each
-	// session passes all as true, which requests the results of all epochs again.
+	// Progress returns the training progress since its last call, or nil if there is none. If its argument is true, it
+	// must return the results of all epochs again. That is requested once at the start of each session.
 	Progress  func(all bool) *pb.Progress
 	Outbox    *Outbox
 	Orders    chan<- Order
@@ -89,7 +89,7 @@ type Session struct {
 	// receives the leader's requests to open a tunnel. Neither may block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
-	// Remember, if not nil, receives recovery data (a memo) that the leader wants this worker to store. Recall, if not
+	// Remember, if not nil, receives recovery data (a memo) that this worker must store for the cluster. Recall, if not
 	// nil, is called when a restored cluster asks which models of lost jobs this worker still has.
 	Remember func(*pb.Memo)
 	Recall   func(*pb.Recall)
@@ -205,7 +205,7 @@ func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, e
 		s.Recall(m.GetRecall())
 	}
 	if len(m.GetCoordinators()) > 0 && s.Learn != nil {
-		// This is not a data race, because Run does not read the field during a session.
+		// Writing s.Coordinators here is not a data race, because Run does not read it while a session is open.
 		s.Coordinators = s.Learn(m.Coordinators)
 	}
 	// A message without other content is a heartbeat.

@@ -88,8 +88,8 @@ func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect f
 	return conn, err
 }
 
-// check probes whether a worker answers at its address. A timeout is cached in the returned route. A quick failure is
-// not, because trying again costs little.
+// check probes whether a worker answers at its address. After a timeout, the returned route marks the address as one to
+// skip for a while. A quick failure is not recorded, because trying again costs little.
 func (e *Endpoint) check(ctx context.Context, m *pb.Member) (route, error) {
 	began, patience := time.Now(), connectPatience
 	if m.Origin != "" && !secure.Loopback(m.Address) {

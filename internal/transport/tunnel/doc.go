@@ -1,5 +1,5 @@
 // Package tunnel connects to workers that cannot accept connections, for example because they are behind NAT or a
-// firewall. Every connection to a worker is made through this package. Whatever the route, the caller gets a net.Conn
+// firewall. Workers reach each other through this package. Whatever the route, the caller gets a net.Conn
 // and the callee's gRPC server accepts one, so TLS is end to end.
 //
 // A caller uses the first of three routes that works:

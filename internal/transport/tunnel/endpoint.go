@@ -92,8 +92,8 @@ func (e *Endpoint) answer(ctx context.Context, c *pb.Callback) (net.Conn, error)
 	if c.Caller == nil || c.Caller.Origin != "" {
 		return e.atLeader(ctx, pb.TunnelsClient.Answer, r)
 	}
-	// The leader does not relay for a reachable worker. Do not cache a timeout of the caller's address, because the
-	// direct route is the only one.
+	// The leader relays only for workers that it cannot reach. If this worker is reachable, falling back to the leader
+	// cannot help, so do not let a timeout mark the caller's address as one to skip.
 	if !e.conf.Unreachable() {
 		defer func() { e.setRoute(c.Caller, route{identified: e.routeTo(c.Caller).identified}) }()
 	}

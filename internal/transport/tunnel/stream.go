@@ -17,8 +17,8 @@ import (
 
 const (
 	chunkBytes = 64 << 10 // chunkBytes is the maximum payload of one tunnel message.
-	// window is the flow-control window, in bytes, for data sent to the side that opened a stream. It sustains 500
-	// Mbit/s at a round-trip time of 50 ms.
+	// window is the flow-control window, in bytes, for data sent to the side that opened a stream. It is large enough
+	// for 500 Mbit/s at a round-trip time of 50 ms.
 	window = 4 << 20
 	// keepaliveEvery is the interval between empty messages on an idle tunnel, which keep NAT mappings alive. They also
 	// show a coordinator that the worker is alive while the coordinator's own ping is queued behind data on a slow

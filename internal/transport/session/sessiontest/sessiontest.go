@@ -89,7 +89,7 @@ func (f *Coordinator) Count() int {
 	return f.sessions
 }
 
-// Plain returns the options to dial without TLS.
+// Plain returns the gRPC dial options for a connection without TLS.
 func Plain() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
 }
