@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// documented is the documentation of a package, without what it does not export.
+// documented holds the documentation of a package's exported declarations.
 type documented struct {
 	doc   *doc.Package
 	files *token.FileSet

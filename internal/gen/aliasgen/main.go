@@ -1,6 +1,6 @@
-// Aliasgen writes aliases.go: aliases of the types that a public package offers from its internal
-// packages. Go shows no fields or methods for an alias, so the comment of each one repeats the
-// documentation of its type.
+// Aliasgen writes aliases.go, in which a public package re-exports types of its internal packages as type aliases. go
+// doc shows no fields or methods for an alias, so the comment of each alias repeats the documentation of the aliased
+// type.
 //
 //	aliasgen DIR:TYPE,TYPE…
 //
@@ -32,7 +32,8 @@ func main() {
 	}
 }
 
-// aliases returns the source file for the package with this import path, which is in dir.
+// aliases returns the source of aliases.go for the package in dir, which has the given import path. Each element of
+// lists has the form DIR:TYPE,TYPE….
 func aliases(dir, importPath string, lists []string) ([]byte, error) {
 	var imports, body bytes.Buffer
 	for _, list := range lists {

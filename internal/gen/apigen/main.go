@@ -1,6 +1,6 @@
-// Apigen prints a Go program that uses every exported name of the module in the current directory,
-// with its exact type. As long as that program compiles, later versions have kept the API, wherever they
-// have moved its types. .ci/api uses it.
+// Apigen prints a Go program that uses every exported name of the module in the current directory, with its exact type.
+// The script .ci/api compiles that program against later versions of the module. If it still compiles, the API is
+// backward compatible, even if types have moved to other packages.
 package main
 
 import (

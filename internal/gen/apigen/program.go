@@ -12,11 +12,11 @@ import (
 	"strings"
 )
 
-// writer collects the declarations of the program.
+// writer collects the declarations of the generated program.
 type writer struct {
 	body    strings.Builder
-	imports map[string]string // name -> path
-	aliases map[string]string // the public names of internal types, both as path.Name
+	imports map[string]string // imports maps local package names to import paths.
+	aliases map[string]string // aliases maps internal types to their public aliases. Both are written as importpath.Name.
 }
 
 func program(packages []*types.Package) ([]byte, error) {
@@ -43,11 +43,12 @@ func program(packages []*types.Package) ([]byte, error) {
 	return format.Source([]byte(text + ")\n\n" + w.body.String()))
 }
 
-// spell returns Go code for a text in which names are qualified by their import paths, or "" if other
-// modules cannot name them all.
+// spell converts a type expression whose names are qualified by full import paths into valid Go code, and records the
+// imports that it needs. It returns "" if the expression contains a name that other modules cannot refer to.
 func (w *writer) spell(text string) string {
 	visible := true
-	text = regexp.MustCompile(`#rv\d+ `).ReplaceAllString(text, "") // the compiler's names for results
+	// Remove the names that the compiler generates for unnamed results.
+	text = regexp.MustCompile(`#rv\d+ `).ReplaceAllString(text, "")
 	text = regexp.MustCompile(`\w[\w./-]*\.\w+`).ReplaceAllStringFunc(text, func(full string) string {
 		if public, ok := w.aliases[full]; ok {
 			full = public
@@ -68,7 +69,7 @@ func (w *writer) spell(text string) string {
 	return text
 }
 
-// use declares what a program can do with an exported name.
+// use writes declarations that stop compiling if an exported name is removed or changes incompatibly.
 func (w *writer) use(o types.Object) {
 	name := w.spell(o.Pkg().Path() + "." + o.Name())
 	switch o := o.(type) {
@@ -80,13 +81,15 @@ func (w *writer) use(o types.Object) {
 		if o.Val().Kind() == constant.Float {
 			value = "1.0*" + value
 		}
-		fmt.Fprintf(&w.body, "var _ = map[bool]int{false: 0, %s == %s: 1}\n", name, value) // another value repeats a key
+		// If the constant's value changes, the map literal has a duplicate key and does not compile.
+		fmt.Fprintf(&w.body, "var _ = map[bool]int{false: 0, %s == %s: 1}\n", name, value)
 	case *types.Var:
 		fmt.Fprintln(&w.body, w.assign(types.NewPointer(o.Type()), "&"+name))
 	case *types.Func:
 		w.function(o.Signature(), name)
 	case *types.TypeName:
-		if i, ok := o.Type().Underlying().(*types.Interface); ok && !i.IsMethodSet() { // only a constraint
+		// This interface can only be used as a type constraint.
+		if i, ok := o.Type().Underlying().(*types.Interface); ok && !i.IsMethodSet() {
 			fmt.Fprintf(&w.body, "\nfunc _[T %s]() {}\n\n", name)
 			return
 		}
@@ -94,7 +97,8 @@ func (w *writer) use(o types.Object) {
 	}
 }
 
-// function declares a use of a function. A generic one is used once with each type that its constraints list.
+// function writes a declaration that depends on a function's exact signature. A generic function is instantiated at
+// least once with each type that its constraints list.
 func (w *writer) function(f *types.Signature, name string) {
 	if f.TypeParams().Len() == 0 {
 		fmt.Fprintln(&w.body, w.assign(f, name))
@@ -112,7 +116,7 @@ func (w *writer) function(f *types.Signature, name string) {
 			args = append(args, c[n%len(c)])
 			names = append(names, w.spell(c[n%len(c)].String()))
 		}
-		instance, _ := types.Instantiate(nil, f, args, false) // it fails only if it validates
+		instance, _ := types.Instantiate(nil, f, args, false) // Instantiate returns no error when validation is turned off.
 		fmt.Fprintln(&w.body, w.assign(instance, name+"["+strings.Join(names, ", ")+"]"))
 	}
 }
@@ -132,13 +136,14 @@ func allowed(constraint types.Type) (all []types.Type) {
 	return all
 }
 
-// assign returns a declaration that needs a value of that type. Programs can use a value whose type they
-// cannot name, too.
+// assign returns a declaration that compiles only if value is assignable to the type t. If other modules cannot refer
+// to that type, the declaration omits it, because programs can still use such a value.
 func (w *writer) assign(t types.Type, value string) string {
 	return fmt.Sprintf("var _ %s = %s", w.spell(types.TypeString(t, nil)), value)
 }
 
-// members returns statements that use the fields and methods of the type that x points to.
+// members returns statements that use all exported fields and methods of the type t. In the generated code, x is a
+// pointer to that type.
 func (w *writer) members(t types.Type, name string) (lines []string) {
 	if types.Comparable(t) {
 		lines = append(lines, "var _ map["+name+"]bool")
@@ -151,13 +156,14 @@ func (w *writer) members(t types.Type, name string) (lines []string) {
 			}
 		}
 		for f := range u.Fields() {
-			if f.Exported() { // a literal cannot name a promoted field
+			if f.Exported() { // Composite literals can only set direct fields, not promoted ones.
 				lines = append(lines, fmt.Sprintf("_ = &%s{%s: x.%[2]s}", name, f.Name()))
 			}
 		}
 	case *types.Interface:
 		if same := w.spell(flat(u)); same != "" {
-			lines = append(lines, "*x = "+same+"(nil)") // implementations need no further method
+			// This assignment fails if the interface gains a method, which would break existing implementations.
+			lines = append(lines, "*x = "+same+"(nil)")
 		}
 	default:
 		if under := w.spell(types.TypeString(u, nil)); under != "" {
@@ -167,7 +173,8 @@ func (w *writer) members(t types.Type, name string) (lines []string) {
 	return append(lines, w.methods(t, name)...)
 }
 
-// flat writes an interface without embedded ones, or returns "" if other packages cannot implement it.
+// flat returns an interface type as Go code, with the methods of embedded interfaces inlined. It returns "" if the
+// interface has an unexported method, so that other packages cannot implement it.
 func flat(i *types.Interface) string {
 	var methods []string
 	for m := range i.Methods() {
@@ -190,14 +197,15 @@ func (w *writer) methods(t types.Type, name string) (lines []string) {
 		}
 		receiver := "x"
 		if values.Lookup(nil, m.Obj().Name()) != nil {
-			receiver = name + "(*x)" // not addressable, so the method must keep its value receiver
+			// A conversion is not addressable, so this compiles only while the method has a value receiver.
+			receiver = name + "(*x)"
 		}
 		lines = append(lines, w.assign(m.Type(), receiver+"."+m.Obj().Name()))
 	}
 	return lines
 }
 
-// fields returns the exported fields of a struct and of those that it embeds.
+// fields returns the exported fields of a struct, including the fields of its embedded structs.
 func fields(s *types.Struct) (all []*types.Var) {
 	for f := range s.Fields() {
 		if f.Exported() {

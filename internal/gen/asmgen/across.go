@@ -9,13 +9,13 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// acrossMax returns the largest number of places in a tile, by its vectors of channels: what
-// registers hold, and what can be transposed.
+// acrossMax returns the maximum number of output pixels in a tile that has vecs vectors of channels. The limit comes
+// from the number of registers, and from the size of tile that can be transposed.
 func acrossMax(vecs int) int { return []int{16, 14}[vecs-1] }
 
-// acrosses writes the inner kernels of a convolution whose vectors lie across the
-// output channels: places that follow each other in a line, times vectors. They
-// are for AVX-512: other registers hold too little of a tile to transpose it.
+// acrosses writes the convolution kernels that are vectorized across output channels. Each kernel computes consecutive
+// pixels of an output row, for one or two vectors of channels. These kernels need AVX-512, because AVX2's registers
+// hold too little of a tile to transpose it.
 func acrosses(c *build.Context, s isa, f layout) {
 	for vecs := 1; vecs <= 2; vecs++ {
 		for places := 1; places <= acrossMax(vecs); places++ {
@@ -25,7 +25,7 @@ func acrosses(c *build.Context, s isa, f layout) {
 	}
 }
 
-// acrossTable is Go that lists the kernels.
+// acrossTable returns the Go source of the table of kernels that acrosses writes.
 func acrossTable(s isa) string {
 	text := fmt.Sprintf("\n// acrosses_%s lists the kernels by vectors and places.\nfunc acrosses_%[1]s() [2][]func(*across) {\n\treturn [2][]func(*across){\n", s.name)
 	for vecs := 1; vecs <= 2; vecs++ {
@@ -41,12 +41,13 @@ func acrossTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// across writes one kernel. The rows of its tile are places; row k of B is the
-// weights of tap k.
+// across writes one convolution kernel that is vectorized across output channels. Viewed as a matrix product, each row
+// of the tile is an output pixel, and row k of B holds the weights of filter tap k.
 type across struct {
 	tile
-	x, x2, c, lines, offsets reg.GPVirtual // x2: the second half of the places
-	next                     reg.GPVirtual // the place of x in the next channel
+	// x and x2 point to the input for the first and the second half of the tile's pixels.
+	x, x2, c, lines, offsets reg.GPVirtual
+	next                     reg.GPVirtual // next is the address of x in the next input channel, for prefetching.
 	flags                    map[string]reg.GPVirtual
 	prefetch                 prefetcher
 	spare                    []reg.VecVirtual
@@ -86,7 +87,7 @@ func (a *across) write() {
 	a.RET()
 }
 
-// step does one k.
+// step multiplies the weights of one filter tap with the input of every pixel in the tile.
 func (a *across) step() {
 	i := a.prefetch.next()
 	at := a.GP64()
@@ -110,15 +111,16 @@ func (a *across) step() {
 	}
 }
 
-// askNext asks the first cache for the middle of what a tap finds in the next channel:
-// filters run through that cache, so that little of an image stays there from line
-// to line. To ask for both ends costs as much as it brings.
+// askNext prefetches into L1 the input that the current filter tap will read in the next channel. This is needed
+// because the weights stream through L1 and evict most of the image between output rows. Only the middle of the range
+// is prefetched, since prefetching both ends costs as much as it gains.
 func (a *across) askNext(at reg.GPVirtual) {
 	a.PREFETCHT0(operand.Mem{Base: a.next, Index: at, Scale: 1, Disp: 2 * a.rows})
 }
 
-// threes runs over k. One vector of channels would take a load for each product, but
-// where taps are threes side by side, a number of the image serves three.
+// threes writes the loop over the filter taps for tiles with a single vector of channels. Such a tile normally needs
+// one load per multiply-add. If the taps come in groups of three adjacent columns, the loop reuses each loaded input
+// value for all three.
 func (a *across) threes() {
 	a.CMPQ(a.field("threes"), operand.Imm(0))
 	a.JEQ(operand.LabelRef("kOne"))
@@ -148,8 +150,8 @@ func (a *across) threes() {
 	a.Label("kDone")
 }
 
-// three does three taps side by side, of which the first of place 0 is at x, for
-// places from to to.
+// three applies three horizontally adjacent filter taps, whose weights are w, to the output pixels in the range [from,
+// to). x is the address that the first tap reads for pixel 0.
 func (a *across) three(w [3]reg.VecVirtual, x operand.Mem, from, to int) {
 	load := func(tap, r int) reg.VecVirtual {
 		v := a.take()
@@ -179,8 +181,8 @@ func (a *across) three(w [3]reg.VecVirtual, x operand.Mem, from, to int) {
 	a.give(mid...)
 }
 
-// place multiplies the weights w of a tap, which is at a place of the image, with
-// what place r of the tile finds there.
+// place accumulates one filter tap for output pixel r of the tile. w holds the tap's weights, and at holds the tap's
+// byte offset in the image.
 func (a *across) place(r int, at reg.GPVirtual, w []reg.VecVirtual) {
 	from := operand.Mem{Base: a.x, Index: at, Scale: 1, Disp: 4 * r}
 	if r >= a.rows/2 {
@@ -198,8 +200,8 @@ func (a *across) place(r int, at reg.GPVirtual, w []reg.VecVirtual) {
 	a.give(x)
 }
 
-// padded returns the flag that is set if a tap of three lies in the padding for place
-// r, "" if it cannot.
+// padded returns the name of the kernel argument that is nonzero if a filter tap reads zero padding for output pixel r.
+// tap is the position within a group of three taps. padded returns "" if that tap never reads padding.
 func (a *across) padded(r, tap int) string {
 	switch {
 	case a.prefetch.rest():
@@ -213,7 +215,8 @@ func (a *across) padded(r, tap int) string {
 	return ""
 }
 
-// unlessPadded writes f so that it is left out where padded says so.
+// unlessPadded emits the code of f, and makes the kernel jump over it if the filter tap reads zero padding for output
+// pixel r.
 func (a *across) unlessPadded(r, tap int, f func()) {
 	flag := a.padded(r, tap)
 	if flag == "" {
@@ -227,8 +230,8 @@ func (a *across) unlessPadded(r, tap int, f func()) {
 	a.Label(end)
 }
 
-// finish adds the bias, applies max(0, x), and stores the tile, a line of places
-// for each channel that exists.
+// finish adds the bias, applies the optional ReLU, and stores the tile. It transposes the tile first, so that each
+// valid output channel is stored as one run of pixels.
 func (a *across) finish() {
 	a.findMinus()
 	p := a.load("bias")
@@ -266,7 +269,9 @@ func (a *across) finish() {
 	a.Label("stored")
 }
 
-// findMinus notes in minus whether a sum is -0, the least integer, if it matters.
+// findMinus sets the kernel argument minus if any sum is -0, because skipping the zero padding may have changed such a
+// sum. The check runs only if the argument edge is set. It uses an integer minimum, since the bits of -0 are the
+// smallest int32.
 func (a *across) findMinus() {
 	a.CMPQ(a.field("edge"), operand.Imm(0))
 	a.JEQ(operand.LabelRef("edged"))
@@ -286,8 +291,8 @@ func (a *across) findMinus() {
 	a.Label("edged")
 }
 
-// take returns a register that holds nothing, give returns some that are no
-// longer needed: a tile leaves few.
+// take returns an unused vector register. It prefers registers that were released with give, because the tile's
+// accumulators leave only a few free.
 func (a *across) take() reg.VecVirtual {
 	if n := len(a.spare); n > 0 {
 		v := a.spare[n-1]
@@ -305,11 +310,11 @@ func (a *across) give(vs ...reg.VecVirtual) {
 	}
 }
 
-// transposed transposes vector v of all places: it returns a vector of places for
-// each channel.
+// transposed transposes vector v of the accumulators. The accumulators hold one vector of channels per pixel, and the
+// result holds one vector of pixels per channel.
 func (a *across) transposed(v int) []reg.VecVirtual {
-	// Quarters of vectors by themselves: part g of quads[i][j] has channel 4g+j
-	// of places 4i to 4i+3.
+	// First transpose within each 128-bit quarter. Afterwards, quarter g of quads[i][j] holds channel 4g+j of pixels 4i
+	// to 4i+3.
 	var quads [][4]reg.VecVirtual
 	for r := 0; r < a.rows; r += 4 {
 		row := func(i int) reg.VecVirtual { return a.acc[min(r+i, a.rows-1)][v] }
@@ -328,14 +333,14 @@ func (a *across) transposed(v int) []reg.VecVirtual {
 	return out
 }
 
-// both returns op of two registers.
+// both applies the instruction op to x and y, and returns the result in an unused register.
 func (a *across) both(op func(...operand.Op), x, y reg.VecVirtual) reg.VecVirtual {
 	z := a.take()
 	op(y, x, z)
 	return z
 }
 
-// turnQuad transposes four places within each quarter of a vector.
+// turnQuad transposes the 4×4 block in each 128-bit quarter of four vectors.
 func (a *across) turnQuad(r0, r1, r2, r3 reg.VecVirtual) (out [4]reg.VecVirtual) {
 	low, high := a.both(a.VUNPCKLPS, r0, r1), a.both(a.VUNPCKHPS, r0, r1)
 	a.give(r0, r1)
@@ -351,10 +356,9 @@ func (a *across) turnQuad(r0, r1, r2, r3 reg.VecVirtual) (out [4]reg.VecVirtual)
 	return out
 }
 
-// mixed transposes quarters: of vectors q of places it makes one vector of places
-// for each quarter.
+// mixed transposes the 128-bit quarters of four vectors: result i holds quarter i of each vector in q.
 func (a *across) mixed(q []reg.VecVirtual) []reg.VecVirtual {
-	// evens has the even quarters of x, then those of y, odds the odd ones.
+	// parts gathers the even-numbered quarters of x and y into one vector, and the odd-numbered quarters into another.
 	parts := func(x, y reg.VecVirtual) (evens, odds reg.VecVirtual) {
 		evens, odds = a.take(), a.take()
 		a.VSHUFF32X4(operand.Imm(0x88), y, x, evens)

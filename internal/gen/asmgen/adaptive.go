@@ -1,7 +1,8 @@
 package main
 
-// adaptive defines the updates of RMSprop and Adadelta. x and p are the weights, y is the gradient, and z the
-// mean square. s0 to s4 are the learning rate, the weight decay, rho, 1-rho and epsilon.
+// adaptive defines the kernels of the RMSprop and Adadelta optimizers. In their formulas, x and p are the old and new
+// weights, y is the gradient, and z is the running mean of the squared gradient. The scalars s0 to s4 are the learning
+// rate, the weight decay, rho, 1-rho and epsilon.
 func adaptive(def define) {
 	def("vecRMSProp", "g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))", rmsProp(false, false))
 	def("vecRMSPropM", "vecRMSProp with momentum s6 in a", rmsProp(false, true))
@@ -18,7 +19,8 @@ func rmsProp(centred, momentum bool) func(p *prog) {
 		square := p.add(p.movingAverage(2, p.mul(g, g)), p.scalar(5))
 		if centred {
 			mean := p.movingAverage(3, g)
-			square = p.max(p.f(0), p.sub(square, p.mul(mean, mean))) // rounding may make it negative; NaN stays
+			// Rounding can make the variance negative, so clamp it to 0. A NaN is preserved.
+			square = p.max(p.f(0), p.sub(square, p.mul(mean, mean)))
 		}
 
 		d := p.div(g, p.add(p.sqrt(square), p.scalar(4)))
@@ -41,7 +43,9 @@ func adadelta(p *prog) {
 	p.out(0, p.sub(w, p.mul(p.scalar(0), d)))
 }
 
-// movingAverage replaces an input by s2*input + s3*x, and returns the new value.
+// movingAverage updates an exponential moving average in place, and returns the new value. The average is stored in the
+// kernel input with the given number. The update is rho*average + (1-rho)*x, with the factors taken from scalars 2 and
+// 3.
 func (p *prog) movingAverage(input int, x value) value {
 	average := p.add(p.mul(p.scalar(2), p.in(input)), p.mul(p.scalar(3), x))
 	p.back(input, average)

@@ -13,16 +13,18 @@ import (
 )
 
 const (
-	// amxRows is the greatest height of a tile register. A row has 64 bytes.
+	// amxRows is the maximum number of rows in an AMX tile register. Each row has 64 bytes.
 	amxRows = 16
-	// amxMinRows is the least height of an int8 kernel. VNNI multiplies fewer rows in one pass over the weights.
+	// amxMinRows is the smallest number of rows for which an AMX int8 kernel is generated. With fewer rows, the VNNI
+	// kernels need only one pass over the weights.
 	amxMinRows = 7
 )
 
-// amxProducts writes the AMX kernels of int8 and mixed products.
+// amxProducts writes the AMX kernels for int8 and mixed-precision matrix products.
 //
-// Each kernel configures the tile registers and releases them, because a goroutine may change threads between
-// calls. Go never preempts assembly, and Linux saves the registers for signals.
+// Each kernel configures the tile registers on entry and releases them on exit, because a goroutine may move to another
+// thread between calls. The registers are safe during a call: Go never preempts assembly, and Linux saves them when it
+// delivers a signal.
 func amxProducts(dir string, tile, mixed layout) error {
 	g := amxWriter{&int8Writer{Context: build.NewContext(), isa: avx512, tables: map[string]operand.Mem{}}}
 	g.ConstraintExpr("!purego")
@@ -38,11 +40,12 @@ func amxProducts(dir string, tile, mixed layout) error {
 	return write(g.Context, filepath.Join(dir, "int8_avx512amx_linux_amd64"), text)
 }
 
-// amxWriter encodes the instructions of AMX, which Go's assembler lacks, so addresses need physical registers.
-// A comment gives each instruction in the syntax of GNU as; emulate/encodings.sh compares the two.
+// amxWriter emits AMX instructions as raw bytes, because Go's assembler does not support them. Their addresses must
+// therefore use physical registers instead of avo's virtual ones. Each instruction gets a comment in GNU assembler
+// syntax, which emulate/encodings.sh checks against the bytes.
 type amxWriter struct{ *int8Writer }
 
-// The field pp of VEX.
+// These are the values of the pp field in a VEX prefix, which stands for the legacy prefix byte 66, F3 or F2.
 const (
 	prefix66 = iota + 1
 	prefixF3
@@ -69,18 +72,20 @@ func (g amxWriter) tileZero(tile int) {
 	g.encode(fmt.Sprintf("tilezero %%tmm%d", tile), []byte{0xc4, 0xe2, 0x78 | prefixF2, 0x49, byte(0xc0 | tile<<3)})
 }
 
-// tileDot adds the product of a signed a and an unsigned b to sums.
+// tileDot multiplies the signed bytes in tile register a by the unsigned bytes in tile register b, and adds the matrix
+// product to the tile register sums.
 func (g amxWriter) tileDot(sums, a, b int) {
 	text := fmt.Sprintf("tdpbsud %%tmm%d, %%tmm%d, %%tmm%d", b, a, sums)
 	g.encode(text, []byte{0xc4, 0xe2, byte(0x78 ^ b<<3 | prefixF3), 0x5e, byte(0xc0 | sums<<3 | a)})
 }
 
-// tileLoad, tileStream and tileStore take the scaled index of an address as the distance of rows. tileStream loads
-// data that need not stay in L1.
+// tileLoad loads a tile register from memory. The scaled index register of the address m is the row stride, as it also
+// is for tileStream and tileStore.
 func (g amxWriter) tileLoad(tile int, m operand.Mem) {
 	g.move("tileloadd %s, %%tmm%d", prefixF2, tile, m)
 }
 
+// tileStream is like tileLoad, but hints to the CPU that the data need not stay in L1.
 func (g amxWriter) tileStream(tile int, m operand.Mem) {
 	g.move("tileloaddt1 %s, %%tmm%d", prefix66, tile, m)
 }
@@ -98,7 +103,8 @@ func (g amxWriter) move(format string, prefix byte, tile int, m operand.Mem) {
 	g.encode("{disp32} "+fmt.Sprintf(format, address, tile), binary.LittleEndian.AppendUint32(code, uint32(m.Disp)), m.Base, m.Index)
 }
 
-// encode writes an instruction that reads some general registers.
+// encode emits an instruction as raw bytes, with its assembly text as a comment. reads lists the general-purpose
+// registers that the instruction reads, so that avo keeps them live.
 func (g amxWriter) encode(text string, code []byte, reads ...operand.Op) {
 	g.Comment("AMX: " + text)
 	for ; len(code) >= 4; code = code[4:] {

@@ -7,25 +7,29 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// amxRecord is the size of a record of A: 64 values, their scale and their offset, with padding.
+// amxRecord is the size in bytes of one quantized block of the input matrix A: 64 int8 values, their scale, their bias
+// correction, and padding.
 const amxRecord = 80
 
-// amxInt8 writes a kernel of int8 products. A step multiplies a block of a panel of A by a tile of weights,
-// in four quarters of 16 columns. Tile registers 0 to 3 hold the sums, 4 holds A, and 6 and 7 hold weights.
+// amxInt8 writes an AMX kernel for int8 matrix products. Each step multiplies one 64-column block of some rows of the
+// input A by a 64×64 tile of weights, in four quarters of 16 columns. Tile registers 0 to 3 hold the sums, register 4
+// holds A, and registers 6 and 7 hold weights.
 //
-// Each step has its own scales, so its sums go through memory to the vector unit, which limits the speed. A tile store
-// takes long and is not forwarded to loads. Therefore each step scales the sums of the step before it.
+// Each step has its own quantization scales, so its integer sums must pass through memory to the vector unit for
+// scaling. This limits the speed. A tile store is slow and is not forwarded to later loads, so each step scales the
+// sums of the previous step instead of its own.
 type amxInt8 struct {
 	amxWriter
 	arg                   func(string) operand.Mem
 	rows                  int
-	a, b, spare           operand.Mem // with the distance of rows as index
+	a, b, spare           operand.Mem // The index register of each address holds the row stride.
 	scales, blocks, ahead reg.GPVirtual
-	c                     reg.GPVirtual // of the step before
+	c                     reg.GPVirtual // c points to the output rows of the previous step.
 
-	// Local variables: where the panel begins in A and C, and how many are left.
+	// These stack slots hold the start of the current panel of rows in A and in C, and the number of remaining panels.
 	panelA, panelC, panels operand.Mem
-	// Each quarter prefetches span bytes of the next weights; a panel begins at byte line of their tiles.
+	// These stack slots control the prefetching of the next call's weights. span is the number of bytes to prefetch per
+	// quarter of a step. line is the byte offset within each weight tile at which the current panel starts to prefetch.
 	span, line operand.Mem
 	lastOffset operand.Mem
 }
@@ -57,7 +61,8 @@ func (t *amxInt8) start() {
 	t.MOVQ(operand.U32(64), t.spare.Index)
 	t.MOVQ(t.arg("spare"), t.spare.Base)
 	t.panelA, t.panelC, t.panels = t.local(t.field(t.arg("a"))), t.local(t.field(t.arg("c"))), t.local(t.field(t.arg("panels")))
-	span, shared := t.count(1024), t.count(256) // four panels share the prefetching of a tile
+	// With at least four panels, each one prefetches only a quarter of a weight tile.
+	span, shared := t.count(1024), t.count(256)
 	t.CMPQ(t.panels, operand.Imm(4))
 	t.CMOVQGE(shared, span)
 	t.span, t.line = t.local(span), t.local(t.count(0))
@@ -78,7 +83,8 @@ func (t *amxInt8) startPanel() {
 	t.ADDQ(t.line, t.ahead)
 }
 
-// advance goes to the next block or panel, or jumps to last if there is none. The label step must follow.
+// advance moves the pointers to the next block, or else to the next panel. It jumps to the label last when no panel
+// remains. The caller must emit the label step directly afterwards.
 func (t *amxInt8) advance(step, last string) {
 	t.ADDQ(t.arg("aBlock"), t.a.Base)
 	t.ADDQ(operand.U32(4096), t.b.Base)
@@ -96,8 +102,9 @@ func (t *amxInt8) advance(step, last string) {
 	t.startPanel()
 }
 
-// step multiplies, scales the sums of the step before, or interleaves both. A quarter is stored two products
-// after its own, over the sums that have just been scaled.
+// step multiplies the current block, scales the sums of the previous block, or interleaves both. The sums of each
+// 16-column quarter are stored two multiplications later, and overwrite the previous block's sums, which have just been
+// scaled.
 func (t *amxInt8) step(multiply, scale bool) {
 	ahead := t.GP64()
 	if multiply {
@@ -131,8 +138,9 @@ func (t *amxInt8) prefetch(ahead reg.GPVirtual, label string) {
 	t.JNE(operand.LabelRef(label))
 }
 
-// Vector registers hold the scale and the offset of each row. The sums need one too, so the offset of the
-// sixteenth row waits in lastOffset.
+// scale returns the vector register that holds the quantization scale of row r. Another 16 registers hold the rows'
+// bias corrections. One register is also needed for the sums, so the correction of the sixteenth row is spilled to
+// lastOffset.
 func (t *amxInt8) scale(r int) reg.Physical  { return reg.Vector.Lookup(reg.Index(r), reg.S512) }
 func (t *amxInt8) offset(r int) reg.Physical { return t.scale(amxRows + r) }
 func (t *amxInt8) sum() reg.Physical         { return t.offset(amxRows - 1) }
@@ -152,7 +160,7 @@ func (t *amxInt8) loadScales() {
 	}
 }
 
-// rescale adds the scaled integer sums of a quarter to those at c.
+// rescale converts the integer sums of the 16-column quarter q to float32, scales them, and adds them to the output.
 func (t *amxInt8) rescale(q int) {
 	for r := range t.rows {
 		sum, at := t.sum(), operand.Mem{Base: t.c, Disp: 256*r + 64*q}

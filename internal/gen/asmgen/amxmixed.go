@@ -5,12 +5,13 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// amxMixed writes the kernel of mixed products. Tile registers 0 to 3 hold 2 x 2 tiles of sums over the whole of k,
-// 4 and 5 hold A, and 6 and 7 hold B, so each load serves two products. B streams from L2, and leaves A in L1.
+// amxMixed writes the AMX kernel for mixed-precision products C = A·B. Tile registers 0 to 3 accumulate 2×2 tiles of C
+// over the whole inner dimension. Registers 4 and 5 hold A, and registers 6 and 7 hold B, so each load serves two
+// multiplications. B is streamed from L2, so that A can stay in L1.
 type amxMixed struct {
 	amxWriter
 	arg  func(string) operand.Mem
-	a, c [2]operand.Mem // the upper and the lower rows
+	a, c [2]operand.Mem // These address the upper and the lower 16 rows of the matrices A and C.
 	b    operand.Mem
 }
 
@@ -34,7 +35,8 @@ func (g amxWriter) mixedKernel(arg func(string) operand.Mem) {
 	t.end()
 }
 
-// point sets the addresses of both halves of a matrix from two fields.
+// point sets up the addresses of the upper and lower 16 rows of a matrix. first and step are the names of the kernel
+// arguments that hold the matrix's address and row stride.
 func (t amxMixed) point(halves [2]operand.Mem, first, step string) {
 	t.MOVQ(t.arg(first), halves[0].Base)
 	t.MOVQ(t.arg(step), halves[0].Index)
@@ -42,7 +44,8 @@ func (t amxMixed) point(halves [2]operand.Mem, first, step string) {
 	t.ADDQ(halves[0].Base, halves[1].Base)
 }
 
-// sumWords computes a panel in steps of 16 words. Tile registers are not renamed, so loads and products alternate.
+// sumWords computes one panel of the product, advancing along the inner dimension by 16 32-bit words at a time. Loads
+// and multiplications alternate, because the CPU does not rename tile registers.
 func (t amxMixed) sumWords() {
 	t.point(t.a, "a", "aRow")
 	for i := range 4 {
@@ -66,8 +69,8 @@ func (t amxMixed) sumWords() {
 	t.JGT(operand.LabelRef("words"))
 }
 
-// prefetch fetches four more rows of the caller's result, if any are left. All rows at once would take the
-// fill buffers that B needs.
+// prefetch prefetches the next four rows of the caller's output, if any remain. Prefetching all rows at once would
+// occupy the CPU's fill buffers, which are needed for loading B.
 func (t amxMixed) prefetch(ahead, left reg.GPVirtual) {
 	t.SUBQ(operand.Imm(4), left)
 	t.JLT(operand.LabelRef("fetched"))

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// bitpack writes the kernels of package bitpack, which follow its portable Go step by step. Those for
-// AVX2 also serve AVX-512.
+// bitpack writes the SIMD kernels of package bitpack, which mirror that package's portable Go code step by step.
+// AVX-512 machines use the AVX2 kernels.
 func bitpack(dir string) error {
 	fields, err := structFields(filepath.Join(dir, "kernels.go"))
 	if err != nil {
@@ -32,16 +32,16 @@ func bitpack(dir string) error {
 	return writePackage(p.Context, "bitpack", filepath.Join(dir, "kernels_avx2_amd64"), "")
 }
 
-// bitPacker writes kernels for a block of 64 integers, which is eight vectors.
+// bitPacker writes AVX2 kernels that process blocks of 64 int32 values. A block fills eight vectors.
 type bitPacker struct {
 	*build.Context
 	fields layout
-	words  operand.Mem // the constants
-	size   int         // of words, in bytes
+	words  operand.Mem // words is the address of the table of constants.
+	size   int         // size is the current size of that table, in bytes.
 
 	arg, block   reg.GPVirtual
-	bytes, limit reg.GPVirtual // the rest of the room
-	top, shift   reg.GPVirtual // the planes that are left
+	bytes, limit reg.GPVirtual // These delimit the remaining part of the buffer of encoded bytes.
+	top, shift   reg.GPVirtual // The bit planes from shift up to top, exclusive, remain to be processed.
 }
 
 func (p *bitPacker) begin(name string) {
@@ -64,10 +64,11 @@ func (p *bitPacker) load(name string) reg.GPVirtual {
 	return r
 }
 
-// vector returns vector i of the block.
+// vector returns the address of vector i of the current block.
 func (p *bitPacker) vector(i int) operand.Mem { return operand.Mem{Base: p.block, Disp: 32 * i} }
 
-// constant returns a vector of four words, which repeats those given.
+// constant adds a vector of four 64-bit words to the table of constants, and returns its address. If fewer than four
+// words are given, they are repeated.
 func (p *bitPacker) constant(words ...uint64) operand.Mem {
 	for i := range 4 {
 		p.AppendDatum(operand.U64(words[i%len(words)]))
@@ -76,7 +77,7 @@ func (p *bitPacker) constant(words ...uint64) operand.Mem {
 	return p.words.Offset(p.size - 32)
 }
 
-// op returns the result of an instruction, in a new register.
+// op emits an instruction that writes to a new register, and returns that register.
 func (p *bitPacker) op(instruction func(...operand.Op), operands ...operand.Op) reg.VecVirtual {
 	v := p.YMM()
 	instruction(append(operands, v)...)
@@ -95,7 +96,8 @@ func (p *bitPacker) xor(a, b operand.Op) reg.VecVirtual {
 	return v
 }
 
-// span returns changes and set, as two words.
+// span computes two 64-bit masks that show which bits of the block carry information. The first marks the bits that
+// differ from the next lower bit in some value. The second marks the bits that are set in some value.
 func (p *bitPacker) span() reg.VecVirtual {
 	var changes, set reg.VecVirtual
 	for i := range 8 {
@@ -117,7 +119,7 @@ func (p *bitPacker) span() reg.VecVirtual {
 
 func (p *bitPacker) spanKernel() {
 	p.begin("spanKernel")
-	p.VMOVDQU(p.span(), p.field("changes")) // and set, which follows
+	p.VMOVDQU(p.span(), p.field("changes")) // This 16-byte store also fills the next field, set.
 	p.end()
 }
 
@@ -139,20 +141,21 @@ func (p *bitPacker) loop(name string, body func()) {
 	p.end()
 }
 
-// address returns the value of an address, in a new register.
+// address computes the effective address of m into a new register.
 func (p *bitPacker) address(m operand.Mem) reg.GPVirtual {
 	r := p.GP64()
 	p.LEAQ(m, r)
 	return r
 }
 
-// need ends the loop unless the room reaches to an address.
+// need exits the loop if the address end lies beyond the buffer of encoded bytes.
 func (p *bitPacker) need(end operand.Mem) {
 	p.CMPQ(p.address(end), p.limit)
 	p.JHI(operand.LabelRef("done"))
 }
 
-// group goes past up to eight planes below top, and returns their address, their first bit and their number.
+// group consumes the next group of up to eight bit planes, going from the high bits to the low bits. It returns the
+// group's address in the encoding, its lowest bit position, and its number of planes.
 func (p *bitPacker) group() (planes, from, width reg.GPVirtual) {
 	planes, from, width = p.address(operand.Mem{Base: p.bytes}), p.address(operand.Mem{Base: p.top, Disp: -8}), p.GP64()
 	p.CMPQ(from, p.shift)
@@ -164,14 +167,14 @@ func (p *bitPacker) group() (planes, from, width reg.GPVirtual) {
 	return planes, from, width
 }
 
-// spread returns a vector of eight copies of a number.
+// spread broadcasts the low 32 bits of r to all eight elements of a new vector.
 func (p *bitPacker) spread(r reg.GPVirtual) reg.VecVirtual {
 	x := p.XMM()
 	p.VMOVQ(r, x)
 	return p.op(p.VPBROADCASTD, x)
 }
 
-// packBlock writes the header and the planes of a block.
+// packBlock encodes one block as a header followed by its bit planes.
 func (p *bitPacker) packBlock() {
 	p.need(operand.Mem{Base: p.bytes, Disp: 2 + 5*64})
 	both, folded := p.span(), p.XMM()
@@ -216,7 +219,8 @@ func (p *bitPacker) packGroup() {
 	}
 }
 
-// addBlock checks the header of a block, and adds its planes. The room is at least 64 bytes.
+// addBlock validates the header of an encoded block, decodes its bit planes, and adds the values to the current block.
+// At least 64 bytes of input must remain.
 func (p *bitPacker) addBlock() {
 	planes := p.address(operand.Mem{Base: p.bytes, Disp: 1})
 	p.MOVBQZX(operand.Mem{Base: p.bytes}, p.top)
@@ -242,13 +246,14 @@ func (p *bitPacker) addBlock() {
 	p.Label("next")
 }
 
-// addGroup adds a group of planes to the block. right shifts with or without the sign.
+// addGroup decodes a group of bit planes and adds it to the block. right is the right-shift instruction: arithmetic for
+// the group that contains the sign bit, and logical otherwise.
 func (p *bitPacker) addGroup(right func(...operand.Op)) {
 	planes, from, width := p.group()
 	t := p.transpose([2]reg.VecVirtual{p.read(operand.Mem{Base: planes}), p.read(operand.Mem{Base: planes, Disp: 32})})
 	left, eight := p.spread(from), p.constant(8<<32|8)
 	down := p.op(p.VPSUBD, p.spread(width), p.read(p.constant(32<<32|32)))
-	for i, up := 0, down; i < 8; i++ { // up moves the last plane of a byte to bit 31
+	for i, up := 0, down; i < 8; i++ { // up is the left shift that moves the group's highest bit to bit 31.
 		if i > 0 && i%2 == 0 {
 			up = p.op(p.VPSUBD, eight, up)
 		}
@@ -257,7 +262,8 @@ func (p *bitPacker) addGroup(right func(...operand.Op)) {
 	}
 }
 
-// transpose transposes the bits of eight words. Before each swap, it moves the partners to the same place in the two vectors.
+// transpose treats eight 64-bit words as eight 8×8 bit matrices and transposes them, in three rounds of bit swaps.
+// Before each round, it shuffles the words that exchange bits into the same position of the two vectors.
 func (p *bitPacker) transpose(t [2]reg.VecVirtual) [2]reg.VecVirtual {
 	halves := func() {
 		a, b := p.YMM(), p.YMM()
@@ -281,13 +287,14 @@ func (p *bitPacker) transpose(t [2]reg.VecVirtual) [2]reg.VecVirtual {
 	return t
 }
 
-// The constants of the generator wyrand, as in package bitpack.
+// These are the constants of the wyrand random number generator. They must match those in package bitpack.
 const (
 	wyIncrement uint64 = 0xa0761d6478bd642f
 	wyKey       uint64 = 0xe7037ed1a0b428db
 )
 
-// roundKernel adds random bits under the mask low, and then clears those bits.
+// roundKernel writes the kernel for stochastic rounding. It adds random bits to the low bits of each value, as selected
+// by the mask argument low, and then clears those bits.
 func (p *bitPacker) roundKernel() {
 	p.begin("roundKernel")
 	times := func(n uint64) uint64 { return n * wyIncrement }
@@ -305,12 +312,14 @@ func (p *bitPacker) roundKernel() {
 	p.end()
 }
 
-// mix returns the low 32 bits of high^low, the halves of the product x * (x^key), in those of each word.
+// mix computes wyrand's output function for each 64-bit word of x: the XOR of the two halves of the 128-bit product x *
+// (x^key). Only the low 32 bits of each result are valid.
 func (p *bitPacker) mix(x reg.VecVirtual, key operand.Mem) reg.VecVirtual {
 	top := func(v reg.VecVirtual) reg.VecVirtual { return p.op(p.VPSRLQ, operand.Imm(32), v) }
 	y := p.xor(key, x)
 	xTop, yTop, low := top(x), top(y), p.op(p.VPMULUDQ, x, y)
 	t := p.op(p.VPADDQ, top(low), p.op(p.VPMULUDQ, xTop, y))
-	u := p.op(p.VPADDQ, t, p.op(p.VPMULUDQ, x, yTop)) // a carry out of it is above the 32 bits that count
+	// This sum may overflow, but the carry does not affect the low 32 bits of the result.
+	u := p.op(p.VPADDQ, t, p.op(p.VPMULUDQ, x, yTop))
 	return p.xor(low, p.op(p.VPADDQ, top(u), p.op(p.VPMULUDQ, xTop, yTop)))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// channelBlocks writes the kernels for blocks of 16 channels. AVX2 takes one half of a block
-// after the other.
+// channelBlocks writes the convolution kernels for images stored in blocks of 16 interleaved channels. With AVX2, the
+// kernels process a block as two halves of 8 channels.
 func channelBlocks(dir string, s isa, fields map[string]layout) error {
 	c := build.NewContext()
 	c.ConstraintExpr("!purego")
@@ -23,14 +23,15 @@ func channelBlocks(dir string, s isa, fields map[string]layout) error {
 	return write(c, filepath.Join(dir, "conv_block_"+s.name+"_amd64"), neon.TransformTable(s.name))
 }
 
-// indexed returns base + table[i] + disp.
+// indexed returns the address base + table[i] + disp, where table points to int32 byte offsets.
 func (t *tile) indexed(base, table reg.GPVirtual, i, disp int) operand.Mem {
 	at := t.GP64()
 	t.MOVLQSX(operand.Mem{Base: table, Disp: 4 * i}, at)
 	return operand.Mem{Base: base, Index: at, Scale: 1, Disp: disp}
 }
 
-// winograd writes a Winograd transform: columns into temp, and then rows from there.
+// winograd writes the kernel for one Winograd transform. The kernel transforms the columns of each tile into scratch
+// memory, and then transforms the rows of that intermediate result.
 func (t *tile) winograd(m neon.Transform) {
 	t.t = function(t.Context, "winograd"+m.Name+"_"+t.name, "transform")
 	src, dst, from, to := t.load("src"), t.load("dst"), t.load("from"), t.load("to")
@@ -58,7 +59,8 @@ func (t *tile) winograd(m neon.Transform) {
 	t.RET()
 }
 
-// chains multiplies the matrix by a column of vectors.
+// chains multiplies the Winograd transform matrix by a column of vectors, skipping zero coefficients. in and out return
+// the addresses of the input and output elements.
 func (t *tile) chains(m neon.Transform, matrix reg.GPVirtual, in, out func(i int) operand.Mem) {
 	x := make([]reg.VecVirtual, len(m.Rows[0]))
 	for i := range x {
@@ -88,8 +90,8 @@ func (t *tile) chains(m neon.Transform, matrix reg.GPVirtual, in, out func(i int
 	}
 }
 
-// depthwise writes the kernel for depthwise convolutions. The chains' addresses take most
-// general registers, so counters are in the frame.
+// depthwise writes the kernel for depthwise convolutions. The input addresses occupy most general-purpose registers, so
+// the loop counters are kept on the stack.
 func (t *tile) depthwise() {
 	t.t = function(t.Context, "depthwise_"+t.name, "stencil")
 	ins, outs, groups, end := t.AllocLocal(8), t.AllocLocal(8), t.AllocLocal(8), t.AllocLocal(8)
@@ -131,7 +133,8 @@ func (t *tile) depthwise() {
 	t.RET()
 }
 
-// prefetchRun fetches a number of cache lines into L2, and advances their address.
+// prefetchRun prefetches consecutive cache lines into L2 and advances the address past them. address and lines are the
+// names of the kernel arguments that hold the address and the number of lines.
 func (t *tile) prefetchRun(address, lines string) {
 	at, n := t.load(address), t.load(lines)
 	t.TESTQ(n, n)
@@ -145,7 +148,8 @@ func (t *tile) prefetchRun(address, lines string) {
 	t.Label(address + "Done")
 }
 
-// stencilSums continues a group of chains over all taps, whose offsets end at end.
+// stencilSums accumulates all filter taps for a group of output pixels, with one accumulator per pixel. end holds the
+// end address of the table of tap offsets.
 func (t *tile) stencilSums(acc []reg.VecVirtual, ins, end operand.Mem, disp int) {
 	step, done := fmt.Sprint("step", disp), fmt.Sprint("done", disp)
 	rows, table, x := make([]reg.GPVirtual, len(acc)), t.GP64(), t.load("x")

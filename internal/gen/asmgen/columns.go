@@ -6,12 +6,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// columnVecs is the number of vectors of columns that are summed at once, in registers.
+// columnVecs is the number of vectors of column sums that the kernel keeps in registers at once.
 const columnVecs = 8
 
-// columns writes sums of the columns of matrices: to n elements of p are added, row
-// by row, those of x, or the rounded products of those of x and y, for s1 rows
-// that lie s0 bytes apart.
+// columns writes two kernels that sum the columns of a matrix. One adds each row of the input x to the n sums in the
+// output p. The other adds the rounded elementwise products of the inputs x and y. The argument s1 is the number of
+// rows, and s0 is the row stride in bytes.
 func columns(c *build.Context, s isa, f layout) {
 	for _, product := range []bool{false, true} {
 		l := &columnSums{Context: c, isa: s, f: f, product: product}
@@ -68,8 +68,8 @@ func (l *columnSums) write() {
 	l.RET()
 }
 
-// block sums the given number of vectors of columns, of which m exist if it is not nil,
-// and goes on to the next.
+// block sums the next vecs vectors of columns over all rows, and advances past them. If m is not nil, it masks the
+// last, partial vector.
 func (l *columnSums) block(label string, vecs int, m *mask) {
 	acc := make([]reg.VecVirtual, vecs)
 	for i := range acc {
@@ -84,7 +84,7 @@ func (l *columnSums) block(label string, vecs int, m *mask) {
 	}
 	l.Label(label)
 	for i := range acc {
-		if at := i * l.bytes(); at%64 == 0 { // eight rows ahead
+		if at := i * l.bytes(); at%64 == 0 { // Prefetch each cache line eight rows ahead.
 			l.PREFETCHT0(operand.Mem{Base: x, Index: step, Scale: 8, Disp: at})
 			if l.product {
 				l.PREFETCHT0(operand.Mem{Base: y, Index: step, Scale: 8, Disp: at})

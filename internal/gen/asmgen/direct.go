@@ -14,8 +14,9 @@ func directName(rows int, s neon.DirectShape) string {
 	return fmt.Sprintf("direct%dx%dx%d", rows, s.Lines, s.Per)
 }
 
-// directs writes the inner kernels of a convolution that reads its image where it
-// is: row k of B begins at b + offsets[k], and the columns are lines.
+// directs writes the convolution kernels that read the image in place, without an im2col copy. They compute a matrix
+// product whose right operand B is the image: the data for filter tap k starts at b + offsets[k]. The columns of a tile
+// are pixels from one or more image rows.
 func directs(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= s.rows; rows++ {
 		for _, shape := range neon.DirectShapes(rows) {
@@ -25,7 +26,7 @@ func directs(c *build.Context, s isa, f layout) {
 	}
 }
 
-// directTable is Go that lists the kernels.
+// directTable returns the Go source of the table of kernels that directs writes.
 func directTable(s isa) string {
 	text := fmt.Sprintf("\n// directs_%s lists the kernels by rows and by vectors of a line: 1, 2, 4.\nfunc directs_%[1]s() [][]func(*tile) {\n\treturn [][]func(*tile){\n", s.name)
 	for rows := 1; rows <= s.rows; rows++ {
@@ -41,12 +42,13 @@ func directTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// direct writes one kernel. vecs of its tile counts the vectors of one line; the
-// sums of a row are those of its lines, one after the other.
+// direct writes one convolution kernel that reads the image in place. Each row of its tile is an output channel, and
+// spans several image rows. tile.vecs is the number of vectors per image row, and the accumulators of a channel are
+// ordered by image row.
 type direct struct {
 	tile
 	shape    neon.DirectShape
-	bs       []reg.GPVirtual // lines of B
+	bs       []reg.GPVirtual // bs holds the input address for each image row of the tile.
 	offsets  reg.GPVirtual
 	prefetch prefetcher
 }
@@ -83,11 +85,11 @@ func (d *direct) write() {
 	d.RET()
 }
 
-// directMoves are the fields that a kernel copies to its frame and changes there.
+// directMoves lists the arguments that a direct convolution kernel modifies, and therefore copies to its stack frame.
 var directMoves = []string{"b", "c", "lines"}
 
-// linesOf returns where the lines of b or c begin. Lines that do not exist are
-// the last one.
+// linesOf returns the start address of each image row of the tile, in the input (name "b") or in the output (name "c").
+// If fewer image rows remain than the tile covers, the last one is repeated.
 func (d *direct) linesOf(name, step string) []reg.GPVirtual {
 	at := d.local
 	if name == "c" {
@@ -110,8 +112,8 @@ func (d *direct) linesOf(name, step string) []reg.GPVirtual {
 	return all
 }
 
-// step does one k. Few rows keep their numbers of A in registers, and take the
-// vectors of B one by one; many do it the other way round.
+// step accumulates one filter tap. A tile with up to three output channels keeps their weights in registers and loads
+// the image vectors one by one. A larger tile keeps the image vectors in registers and loads the weights one by one.
 func (d *direct) step() {
 	i := d.prefetch.next()
 	at := d.GP64()
@@ -170,8 +172,8 @@ func (d *direct) fewRows(a, b func(int) operand.Mem) {
 	}
 }
 
-// finish adds the bias, applies max(0, x) and stores. It asks for the place of the
-// next tile, whose stores then need not wait.
+// finish adds the bias, applies the optional ReLU, and stores the tile. It also prefetches the output of the next tile,
+// so that the stores there do not stall.
 func (d *direct) finish() {
 	x, p := d.vec(d.Context), d.load("rowBias")
 	d.TESTQ(p, p)

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// value identifies a number of one element: a float32, 32 bits, or a truth. It names the
-// expression that makes it.
+// value identifies an intermediate result of an elementwise kernel: a float32, a 32-bit integer or a boolean. It is the
+// index of the expression that computes the result.
 type value int
 
 // kind is the type of a value.
@@ -18,46 +18,48 @@ const (
 	truth
 )
 
-// expr makes one value of others. Expressions are pure, so that they can be
-// written for one element in Go and for a vector in assembly.
+// expr is one operation of an elementwise kernel, which computes a value from earlier values. Expressions have no side
+// effects, so they can be lowered both to scalar Go and to vector assembly.
 type expr struct {
 	op   string
 	kind kind
 	args []value
-	imm  uint32 // constant, shift, number of an input or a scalar, comparison
+	imm  uint32 // imm depends on op: a constant's bits, a shift count, an input or scalar index, or a comparison predicate.
 }
 
-// prog describes a kernel: for each element i it computes values from inputs[i] and
-// scalars, and stores outputs[i], or adds to 16 strided partial results.
+// prog describes an elementwise kernel. For each index i, the kernel computes values from element i of its inputs and
+// from scalar arguments. It stores the results in element i of its outputs, or reduces them into 16 strided partial
+// results.
 type prog struct {
 	name string
 	doc  string
-	// scalef allows the expression a * 2^floor(b), rounded once, which only AVX-512 has.
+	// scalef enables the operation a * 2^floor(b) with a single rounding, which only AVX-512 supports.
 	scalef bool
 	exprs  []expr
-	known  map[string]value // equal expressions are made once
+	known  map[string]value // known deduplicates equal expressions.
 
 	outs    []output
 	reduces []reduce
-	ahead   []string // see prefetchOnly; nil for all operands
-	ofRows  []value  // see ofRow
+	ahead   []string // ahead lists the operands to prefetch, as set by prefetchOnly. nil means all operands.
+	ofRows  []value  // ofRows lists the scalars that change from row to row, in a multi-row kernel.
 }
 
-// prefetchOnly is for kernels whose next call does not take what lies behind the operands. On x86 they
-// prefetch only for these fields of vector, s8 bytes ahead.
+// prefetchOnly restricts the kernel's prefetching on x86 to the given operands, at the byte distance passed in the
+// scalar argument s8. By default, a kernel prefetches past the end of all operands. That is useless if its next call
+// does not continue there.
 func (p *prog) prefetchOnly(fields ...string) { p.ahead = append([]string{}, fields...) }
 
-// output says where to store a value. A pair goes to 2i and 2i+1.
+// output describes a store of the kernel. A pair stores two values, at indexes 2i and 2i+1.
 type output struct {
 	place int
 	v     value
-	odd   value // of a pair
+	odd   value // odd is the value for index 2i+1 of a pair.
 	pair  bool
 }
 
-// reduce folds a value into partial result i mod 16.
+// reduce describes a reduction, which folds the value of element i into partial result i mod 16.
 type reduce struct {
-	op   string // add, max (of floats), top (of bits, as signed integers), fma
+	op   string // op is "add", "fma", "max" (float32 maximum) or "top" (int32 maximum).
 	v, w value
 }
 
@@ -65,7 +67,7 @@ func key(op string, k kind, imm uint32, args ...value) string {
 	return fmt.Sprint(op, k, imm, args)
 }
 
-// add1 adds an expression, unless there is an equal one.
+// add1 adds an expression to the kernel and returns its value. If an equal expression already exists, it is reused.
 func (p *prog) add1(op string, k kind, imm uint32, args ...value) value {
 	name := key(op, k, imm, args...)
 	if v, ok := p.known[name]; ok {
@@ -80,7 +82,7 @@ func (p *prog) add1(op string, k kind, imm uint32, args ...value) value {
 	return v
 }
 
-// Where values come from.
+// The following methods read inputs, scalar arguments and constants.
 
 func (p *prog) in(i int) value     { return p.add1("in", float, uint32(i)) }
 func (p *prog) inWord(i int) value { return p.add1("in", word, uint32(i)) }
@@ -91,19 +93,22 @@ func (p *prog) scalarWord(i int) value {
 func (p *prog) f(x float64) value   { return p.add1("const", float, math.Float32bits(float32(x))) }
 func (p *prog) bits(x uint32) value { return p.add1("const", word, x) }
 
-// into reads the old value of an output; back replaces an input.
+// into reads the current value of an output, before the kernel overwrites it.
 func (p *prog) into(place int) value { return p.in(outputBase + place) }
+
+// back stores v in one of the kernel's inputs, which updates that input in place.
 func (p *prog) back(place int, v value) {
 	p.outs = append(p.outs, output{place: place - inputBase, v: v})
 }
 
-// Inputs from outputBase on are outputs; outputs below 0 are inputs.
+// These offsets let a kernel read its outputs and write its inputs. The input index outputBase+i refers to output i,
+// and the output index i-inputBase refers to input i.
 const (
 	outputBase = 100
 	inputBase  = 100
 )
 
-// field returns the name of the field of struct vector for an input or output.
+// inputField returns the name of the field in the kernel's argument struct that points to input i.
 func inputField(i int) string {
 	if i >= outputBase {
 		return outputs[i-outputBase]
@@ -118,15 +123,15 @@ func outputField(i int) string {
 	return outputs[i]
 }
 
-// index is i.
+// index returns the index of the current element.
 func (p *prog) index() value { return p.add1("index", word, 0) }
 
-// pair is elements 2i and 2i+1 of an input.
+// pair reads two adjacent elements of the given input: those at twice the current index, and at the index after that.
 func (p *prog) pair(i int) (even, odd value) {
 	return p.add1("even", float, uint32(i)), p.add1("odd", float, uint32(i))
 }
 
-// Arithmetic, each rounded once.
+// The following methods are float32 arithmetic. Each rounds its result once.
 
 func (p *prog) add(a, b value) value    { return p.add1("add", float, 0, a, b) }
 func (p *prog) sub(a, b value) value    { return p.add1("sub", float, 0, a, b) }
@@ -135,11 +140,11 @@ func (p *prog) div(a, b value) value    { return p.add1("div", float, 0, a, b) }
 func (p *prog) sqrt(a value) value      { return p.add1("sqrt", float, 0, a) }
 func (p *prog) fma(a, b, c value) value { return p.add1("fma", float, 0, a, b, c) }
 
-// max returns a if a > b, otherwise b; min likewise.
+// max returns a if a > b, and otherwise b. In particular, it returns b if either is NaN. min is analogous.
 func (p *prog) max(a, b value) value { return p.add1("max", float, 0, a, b) }
 func (p *prog) min(a, b value) value { return p.add1("min", float, 0, a, b) }
 
-// Bits.
+// The following methods are bit casts, integer operations and conversions.
 
 func (p *prog) word(a value) value          { return p.add1("word", word, 0, a) }
 func (p *prog) float(a value) value         { return p.add1("float", float, 0, a) }
@@ -153,7 +158,7 @@ func (p *prog) sar(a value, n uint32) value { return p.add1("sar", word, n, a) }
 func (p *prog) fromInt(a value) value       { return p.add1("fromInt", float, 0, a) }
 func (p *prog) toInt(a value) value         { return p.add1("toInt", word, 0, a) }
 
-// These comparisons are false if a number is NaN, except for not le.
+// The float32 comparisons below are false if an operand is NaN, except for notLE, which is then true.
 
 func (p *prog) gt(a, b value) value    { return p.add1("cmp", truth, cmpGT, a, b) }
 func (p *prog) ge(a, b value) value    { return p.add1("cmp", truth, cmpGE, a, b) }
@@ -163,7 +168,7 @@ func (p *prog) notLE(a, b value) value { return p.add1("cmp", truth, cmpNLE, a, 
 func (p *prog) ieq(a, b value) value   { return p.add1("ieq", truth, 0, a, b) }
 func (p *prog) both(a, b value) value  { return p.add1("both", truth, 0, a, b) }
 
-// The predicates of VCMPPS, without exceptions for quiet NaNs.
+// These are comparison predicates of the VCMPPS instruction. They raise no exception for quiet NaNs.
 const (
 	cmpEQ  = 0x00
 	cmpNLE = 0x16
@@ -183,12 +188,12 @@ func (p *prog) neg(a value) value {
 	return p.float(p.add1("xor", word, 0, p.word(a), p.bits(1<<31)))
 }
 
-// copysign is |a| with the sign of b.
+// copysign returns the magnitude of a with the sign of b.
 func (p *prog) copysign(a, b value) value {
 	return p.float(p.or(p.and(p.word(a), p.bits(1<<31-1)), p.and(p.word(b), p.bits(1<<31))))
 }
 
-// Where values go.
+// The following methods store or reduce the kernel's results.
 
 func (p *prog) out(place int, v value) { p.outs = append(p.outs, output{place: place, v: v}) }
 func (p *prog) outPair(place int, even, odd value) {
@@ -199,8 +204,8 @@ func (p *prog) sumProduct(v, w value) { p.reduces = append(p.reduces, reduce{op:
 func (p *prog) greatest(v value)      { p.reduces = append(p.reduces, reduce{op: "max", v: v}) }
 func (p *prog) top(v value)           { p.reduces = append(p.reduces, reduce{op: "top", v: v}) }
 
-// lastUse is, for each value, the last expression that reads it; values that are
-// stored live to the end.
+// lastUse returns, for each value, the index of the last expression that reads it. Values that are stored or reduced
+// get len(p.exprs), because they are live until the end.
 func (p *prog) lastUse() []int {
 	last := make([]int, len(p.exprs))
 	for i, x := range p.exprs {
@@ -224,7 +229,7 @@ func (p *prog) lastUse() []int {
 	return last
 }
 
-// prune forgets expressions that nothing needs.
+// prune eliminates dead code. It replaces each unused expression with a constant, which generates no instructions.
 func (p *prog) prune() {
 	need := make([]bool, len(p.exprs))
 	mark := func(v value) { need[v] = true }

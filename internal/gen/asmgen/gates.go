@@ -6,7 +6,7 @@ const (
 	geluCubic  = 0.044715 * geluLinear
 )
 
-// clamp limits x to the range from 0 to high. A NaN stays.
+// clamp limits x to the range from 0 to high. A NaN is preserved.
 func (p *prog) clamp(x value, high float64) value { return p.min(p.f(high), p.max(p.f(0), x)) }
 
 // inside returns whether 0 < x < high.
@@ -14,7 +14,7 @@ func (p *prog) inside(x value, high float64) value {
 	return p.both(p.gt(x, p.f(0)), p.lt(x, p.f(high)))
 }
 
-// gates defines ReLU6, and the activations that multiply x by an approximated gate.
+// gates defines the forward and backward kernels of ReLU6, hard swish, and the tanh approximation of GELU.
 func gates(def define) {
 	def("vecReLU6", "p = min(6, max(0, x))", func(p *prog) { p.out(0, p.clamp(p.in(0), 6)) })
 	def("vecReLU6Back", "p = x where 0 < y < 6, else 0", func(p *prog) { p.out(0, p.choose(p.inside(p.in(1), 6), p.in(0), p.f(0))) })

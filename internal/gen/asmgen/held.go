@@ -8,13 +8,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// heldRows is the number of rows of A that are summed at once, to hide the latency of a product
-// takes.
+// heldRows is the number of rows that a held kernel computes at once, to hide the latency of a multiply-add.
 const heldRows = 4
 
-// helds writes the kernels for products with very few steps of k: what a vector of columns
-// needs of B stays in registers while the rows of A pass by. B is read once, where it is,
-// and transposed on the way if it is stored transposed.
+// helds writes the "held" kernels, for matrix products A·B with a very small inner dimension. Such a kernel holds a
+// strip of B, one vector wide, in registers while it loops over the rows of A. It reads B once and in place, and
+// transposes it in registers if B is stored transposed.
 func helds(c *build.Context, s isa, f layout) {
 	for _, transposed := range []bool{false, true} {
 		for depth := 1; depth <= s.heldK(); depth++ {
@@ -24,10 +23,10 @@ func helds(c *build.Context, s isa, f layout) {
 	}
 }
 
-// heldK returns the largest depth of such a product.
+// heldK returns the largest inner dimension for which a kernel can hold a strip of B in registers.
 func (s isa) heldK() int { return s.lanes }
 
-// heldTable is Go that lists the kernels.
+// heldTable returns the Go source of the table of kernels that helds writes.
 func heldTable(s isa) string {
 	text := fmt.Sprintf("\n// helds_%s lists the kernels by depth, for a B as it is and for one that is stored transposed.\nfunc helds_%[1]s() [2][]func(*tile) {\n\treturn [2][]func(*tile){\n", s.name)
 	for _, kind := range []string{"held", "heldTransposed"} {
@@ -40,16 +39,16 @@ func heldTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// held writes one kernel.
+// held writes one matrix product kernel that holds a strip of the right matrix B in registers.
 type held struct {
 	tile
 	transposed bool
 	depth      int
-	columns    []reg.VecVirtual  // of B, k by k
-	spare      [4]reg.VecVirtual // as are the sums while B is transposed
+	columns    []reg.VecVirtual  // columns holds the strip of B, with one register for each index k.
+	spare      [4]reg.VecVirtual // spare holds scratch registers. The accumulators also serve as scratch while B is transposed.
 	bias       reg.VecVirtual
-	more       reg.GPVirtual       // not 0: something comes after the sums
-	parts      []reg.OpmaskVirtual // of a vector, that gather reads
+	more       reg.GPVirtual       // more is nonzero if a bias or a ReLU must be applied to the sums.
+	parts      []reg.OpmaskVirtual // parts holds one mask for each 128-bit quarter of a vector, for gather.
 }
 
 func (h *held) write() {
@@ -90,7 +89,7 @@ func (h *held) write() {
 	h.RET()
 }
 
-// addLater gets the bias of the columns, if there is one.
+// addLater loads the column bias, if there is one, and records in h.more whether the sums need a bias or a ReLU.
 func (h *held) addLater() {
 	p := h.GP64()
 	h.more = h.load("relu")
@@ -112,9 +111,9 @@ func (h *held) readB() {
 	}
 }
 
-// turnB reads 4 steps of k at a time from the rows of the stored B. A register has those of row i
-// in its first 128 bits, of rows i+4, i+8 and i+12 in the others, so that only shuffles
-// within 128 bits are left. The last 4 steps overlap those before them.
+// turnB loads a strip of a transposed B and transposes it in registers, four indexes of k at a time. Each register gets
+// stored row i in its first 128 bits, and rows i+4, i+8 and i+12 in the other parts. The remaining shuffles then stay
+// within 128 bits. If the depth is not a multiple of 4, the last load overlaps the previous one.
 func (h *held) turnB() {
 	rows, odd := []reg.GPVirtual{h.b}, h.oddMultiples(h.bRow, 4)
 	for i := 1; i < h.isa.lanes/4; i++ {
@@ -148,7 +147,8 @@ func (h *held) turnB() {
 	}
 }
 
-// gather reads 4 steps of k of every fourth row, or all if there are fewer.
+// gather loads four floats from row(q) into each 128-bit part q of a register. If the rows are shorter than four
+// floats, it uses masked loads.
 func (h *held) gather(to reg.VecVirtual, row func(q int) operand.Mem) {
 	few := h.depth < 4
 	if few && !h.wide() {
@@ -169,11 +169,12 @@ func (h *held) gather(to reg.VecVirtual, row func(q int) operand.Mem) {
 		return
 	}
 	for q, part := range h.parts[1:] {
-		h.VBROADCASTF32X4(row(q+1), part, to) // one instruction less on its way than VINSERTF32X4
+		h.VBROADCASTF32X4(row(q+1), part, to) // A masked broadcast needs one micro-operation less than VINSERTF32X4.
 	}
 }
 
-// masks makes those of the quarters of a vector.
+// masks creates one mask for each 128-bit quarter of a vector. Each mask selects as many elements as the product's
+// depth, up to four.
 func (h *held) masks() {
 	for q := range h.isa.lanes / 4 {
 		r, k := h.GP32(), h.K()
@@ -183,7 +184,7 @@ func (h *held) masks() {
 	}
 }
 
-// pass lets all rows of A pass by.
+// pass loops over all rows of A, and multiplies them by the strip of B that is held in registers.
 func (h *held) pass() {
 	h.k = h.load("k")
 	a, c, step := h.load("a"), h.GP64(), h.load("cRow")
@@ -208,7 +209,7 @@ func (h *held) pass() {
 	h.Label("passed")
 }
 
-// sum computes n rows.
+// sum computes and stores n rows of the product, including the optional bias and ReLU.
 func (h *held) sum(label string, n int, a func(r, k int) operand.Mem, c func(r int) operand.Mem) {
 	acc := h.acc[:n]
 	for _, s := range acc {

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// int8Products writes the kernels of int8 and mixed products. int8_kernels.go and mixed_kernels.go of
-// package tensor define them.
+// int8Products writes the kernels for int8 and mixed-precision matrix products. Their arguments and behavior are
+// specified in int8_kernels.go and mixed_kernels.go of package tensor.
 func int8Products(dir string) error {
 	fields, err := structFields(filepath.Join(dir, "int8_kernels.go"))
 	if err != nil {
@@ -48,7 +48,7 @@ func int8Products(dir string) error {
 	return writeNeon(filepath.Join(dir, "int8_neon_arm64"), neon.Int8(neon.Layout(rows), neon.Layout(tile), neon.Layout(mixed["mixedTile"])))
 }
 
-// int8Forms is Go that lists the kernels of an instruction set.
+// int8Forms is the template for the Go function that lists the int8 kernels of an instruction set.
 const int8Forms = `
 func int8Forms_%[1]s() (plain, paired, plainVNNI, pairedVNNI int8Form) {
 return int8Form{wide: true, quantize: int8Quantize_%[1]s, multiply: int8Multiply_%[1]s()},
@@ -58,26 +58,29 @@ int8Form{quantize: int8Quantize_%[1]spaired, multiply: int8Multiply_%[1]svnni()}
 }
 `
 
-// int8Writer writes the int8 kernels of one vector width.
+// int8Writer writes the int8 kernels for one x86 vector width.
 type int8Writer struct {
 	*build.Context
 	isa    isa
 	tables map[string]operand.Mem
 }
 
-// int8Form says what the records of A hold, and how a kernel multiplies them. It ends the names of kernels.
+// int8Form selects how the quantized inputs are stored, and which instruction multiplies them. Its value is the suffix
+// of the kernels' names.
 type int8Form string
 
 const (
-	formWide   int8Form = ""       // int16, by VPMADDWD
-	formVNNI   int8Form = "vnni"   // bytes, by VPDPBUSD
-	formPaired int8Form = "paired" // bytes whose pairs add up to at most 128, by VPMADDUBSW
+	formWide int8Form = ""     // The inputs are int16, and are multiplied with VPMADDWD.
+	formVNNI int8Form = "vnni" // The inputs are int8, and are multiplied with VPDPBUSD.
+	// formPaired stores int8 inputs and multiplies them with VPMADDUBSW. To avoid saturation, the magnitudes in each
+	// pair of inputs add up to at most 128.
+	formPaired int8Form = "paired"
 )
 
-// suffix returns the end of the names of kernels.
+// suffix returns the suffix of a kernel's name, which identifies the instruction set and the form.
 func (g *int8Writer) suffix(form int8Form) string { return "_" + g.isa.name + string(form) }
 
-// values returns the size of the values of a record in bytes.
+// values returns the number of bytes that a block of 64 quantized inputs takes, without its scale and corrections.
 func (f int8Form) values() int {
 	if f == formWide {
 		return 128
@@ -85,7 +88,7 @@ func (f int8Form) values() int {
 	return 64
 }
 
-// table returns a constant vector with the words word(0), word(1), and so on.
+// table returns the address of a constant vector whose 32-bit elements are word(0), word(1), and so on.
 func (g *int8Writer) table(name string, word func(i int) uint32) operand.Mem {
 	if _, ok := g.tables[name]; !ok {
 		g.tables[name] = g.StaticGlobal(name)
@@ -97,26 +100,27 @@ func (g *int8Writer) table(name string, word func(i int) uint32) operand.Mem {
 	return g.tables[name]
 }
 
-// splat returns a constant vector of equal words.
+// splat returns the address of a constant vector whose elements all equal word.
 func (g *int8Writer) splat(word uint32) operand.Mem {
 	return g.table(fmt.Sprintf("words%08x", word), func(int) uint32 { return word })
 }
 
-// load returns a new register with a vector from memory.
+// load loads a vector from memory into a new register.
 func (g *int8Writer) load(from operand.Mem) reg.VecVirtual {
 	v := g.isa.vec(g.Context)
 	g.VMOVUPS(from, v)
 	return v
 }
 
-// field returns a new register with a field of the argument.
+// field loads a 64-bit value, usually a kernel argument, into a new general-purpose register.
 func (g *int8Writer) field(from operand.Mem) reg.GPVirtual {
 	r := g.GP64()
 	g.MOVQ(from, r)
 	return r
 }
 
-// begin begins a kernel, and returns a function that finds the fields of its argument.
+// begin starts a new kernel whose argument is a pointer to the struct type kind. It returns a function that gives the
+// address of a field of that struct.
 func (g *int8Writer) begin(name, kind string, f layout) func(field string) operand.Mem {
 	arg := function(g.Context, name, kind)
 	return func(field string) operand.Mem {
@@ -128,13 +132,13 @@ func (g *int8Writer) begin(name, kind string, f layout) func(field string) opera
 	}
 }
 
-// repeat jumps to a label until it has counted n down to 0.
+// repeat ends a loop: it decrements the counter n, and jumps to label unless n has reached 0.
 func (g *int8Writer) repeat(label string, n operand.Op) {
 	g.DECQ(n)
 	g.JNE(operand.LabelRef(label))
 }
 
-// count returns a new register with the number n.
+// count loads the constant n into a new general-purpose register.
 func (g *int8Writer) count(n int) reg.GPVirtual {
 	r := g.GP64()
 	g.MOVL(operand.U32(n), r.As32())
@@ -146,7 +150,8 @@ func (g *int8Writer) end() {
 	g.RET()
 }
 
-// transpose writes the kernel that transposes a tile: 16 by 16 squares of 4 by 4 bytes.
+// transpose writes the kernel that transposes a 64×64 tile of int8 weights. The tile is treated as a 16×16 grid of 4×4
+// blocks.
 func (g *int8Writer) transpose(f layout) {
 	arg := g.begin("int8Transpose_avx2", "int8Rows", f)
 	dst, src, n := g.field(arg("dst")), g.field(arg("src")), g.count(8)

@@ -9,16 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// A group is 16 products whose sum fits an int16: one half of each of eight words. Without VNNI, summing
-// them as int16 saves seven of eight VPMADDWD. The sums may wrap, because they start from the offset that
-// cancels the bias of B.
+// A group is a set of 16 int8 products whose sum fits in an int16. It consists of the same two bytes from each of eight
+// 32-bit words. On CPUs without VNNI, summing a group in int16 saves seven of every eight VPMADDWD instructions.
+//
+// Intermediate sums may wrap around. That is harmless, because each sum starts from a correction that cancels the bias
+// of the stored weights, so the final value is in range.
 const (
 	groupWords = 8
-	// A tile with a greater norm in one of its groups has an excess. Rounding adds up to 2 to the norm of A.
+	// int8NormOfB is the largest Euclidean norm that a group of weights may have, so that its dot product with a group
+	// of inputs fits in an int16. The 2 allows for rounding, which can increase the norm of the inputs by that much.
 	int8NormOfB = math.MaxInt16 / (neon.Int8NormOfA + 2)
 )
 
-// boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.
+// boundNorm raises top, the magnitude that is quantized to 127, so that no group of values in the block v exceeds the
+// allowed Euclidean norm. It is the vector version of groupSquares and boundNorm in package tensor.
 func (g *int8Writer) boundNorm(v []reg.VecVirtual, top reg.Register) {
 	chains, limit := make([]reg.VecVirtual, 16/g.isa.lanes), g.XMM()
 	for i, x := range v {
@@ -46,19 +50,21 @@ func (g *int8Writer) boundNorm(v []reg.VecVirtual, top reg.Register) {
 	g.VPMAXUD(norm, top, top)
 }
 
-// biasOf sets v, which holds bytes, to 128 times the sums of their pairs, as int16.
+// biasOf replaces each pair of bytes in v with 128 times the pair's sum, as an int16. This is the error that the
+// weights' bias of 128 adds to the pair's products.
 func (g *int8Writer) biasOf(v reg.VecVirtual) {
 	g.VPMADDUBSW(v, g.load(g.splat(0x80808080)), v)
 }
 
-// negated returns a new register with the negated int16 of v.
+// negated returns a new register that holds the negation of each int16 in v.
 func (g *int8Writer) negated(v reg.VecVirtual) reg.VecVirtual {
 	t := g.load(g.splat(0))
 	g.VPSUBW(v, t, t)
 	return t
 }
 
-// groupOffsets stores the offsets of the groups of a record. Every fourth register of v holds its values.
+// groupOffsets stores the four int16 corrections that cancel the weights' bias, one for each group of a quantized
+// block. The block's packed int8 values are in every fourth register of v.
 func (g *int8Writer) groupOffsets(v []reg.VecVirtual, to operand.Mem) {
 	for i := 0; i < len(v); i += 4 {
 		if g.biasOf(v[i]); i > 0 {
@@ -71,7 +77,8 @@ func (g *int8Writer) groupOffsets(v []reg.VecVirtual, to operand.Mem) {
 	g.VMOVQ(g.negated(v[0]).AsX(), to)
 }
 
-// groupedKernels writes the kernels grouped and excess of the paired form.
+// groupedKernels writes two kernels. int8Grouped multiplies with int16 accumulators, which is faster but needs weights
+// with small norms. int8Excess checks whether a tile of weights meets that condition.
 func (g *int8Writer) groupedKernels(rows, tile layout) {
 	t := g.newInt8Tile(formPaired, 6, true)
 	t.grouped = true
@@ -80,7 +87,7 @@ func (g *int8Writer) groupedKernels(rows, tile layout) {
 	arg := g.begin("int8Excess_"+g.isa.name, "int8Rows", rows)
 	src, n, greatest := g.field(arg("src")), g.count(512/g.isa.bytes()), g.load(g.splat(0))
 	bias := g.load(g.splat(0x80808080))
-	g.Label("columns") // of word 0, then of word 1
+	g.Label("columns") // The loop covers the columns of the even words first, and then those of the odd words.
 	sums := g.load(g.splat(0))
 	for i := range groupWords {
 		v := g.isa.vec(g.Context)
@@ -97,10 +104,12 @@ func (g *int8Writer) groupedKernels(rows, tile layout) {
 	g.end()
 }
 
-// startGroup loads the offset of row r into its last sum, from which all of its sums start.
+// startGroup loads the bias correction of row r into the row's last accumulator. The first addition to each of the
+// row's accumulators takes its starting value from there.
 func (t *int8Tile) startGroup(r int, offset operand.Mem) { t.VBROADCASTSS(offset, t.sum(r, t.vecs-1)) }
 
-// sumGroups sums the even words of a tile and then the odd ones, for the columns of the registers.
+// sumGroups multiplies a weight tile using int16 accumulators, for as many columns as fit in registers. It sums the
+// even 32-bit words along k first and then the odd ones, and adds the two results as int32.
 func (t *int8Tile) sumGroups(a, b, spare reg.GPVirtual, fetch func(i int)) {
 	for odd := range 2 {
 		for r := range t.rows {

@@ -10,7 +10,8 @@ import (
 
 func (g *int8Writer) swap(v reg.VecVirtual, d int) reg.VecVirtual { return g.isa.swap(g.Context, v, d) }
 
-// hadamard rotates a block. Within a vector, a multiply-add with ±1 adds and subtracts at once.
+// hadamard applies the Hadamard transform to a block of 64 floats in the registers v. For butterflies within a vector,
+// one multiply-add with a vector of ±1 computes both the sums and the differences.
 func (g *int8Writer) hadamard(v []reg.VecVirtual) {
 	for d := 1; d < g.isa.lanes; d *= 2 {
 		signs := g.table(fmt.Sprint("signs", d), func(i int) uint32 { return math.Float32bits(float32(1 - 2*(i/d%2))) })
@@ -30,7 +31,7 @@ func (g *int8Writer) hadamard(v []reg.VecVirtual) {
 	}
 }
 
-// block loads 64 float32.
+// block loads 64 float32 values into new registers.
 func (g *int8Writer) block(from reg.GPVirtual) (v []reg.VecVirtual) {
 	for at := 0; at < 256; at += g.isa.bytes() {
 		v = append(v, g.load(operand.Mem{Base: from, Disp: at}))
@@ -38,14 +39,15 @@ func (g *int8Writer) block(from reg.GPVirtual) (v []reg.VecVirtual) {
 	return v
 }
 
-// combine sets each vector of v to op of it and the block in memory.
+// combine applies the instruction op elementwise to the block in the registers v and a block in memory. The result
+// replaces v.
 func (g *int8Writer) combine(op func(...operand.Op), v []reg.VecVirtual, with reg.GPVirtual) {
 	for i, x := range v {
 		op(operand.Mem{Base: with, Disp: i * g.isa.bytes()}, x, x)
 	}
 }
 
-// reduce returns op of all elements of v, in the first element.
+// reduce folds all elements of v with the instruction op. The result is in the first element of the returned register.
 func (g *int8Writer) reduce(op func(...operand.Op), v reg.VecVirtual) reg.Register {
 	for d := g.isa.lanes / 2; d > 0; d /= 2 {
 		op(g.swap(v, d), v, v)
@@ -59,7 +61,7 @@ func (g *int8Writer) rotate(f layout) {
 	load, bias, step := g.field(arg("load")), g.field(arg("bias")), g.field(arg("dstStep"))
 	ahead := g.field(arg("ahead"))
 	g.Label("block")
-	for at := 0; at < 256; at += 64 { // rows of C lie too far apart for the hardware to prefetch them
+	for at := 0; at < 256; at += 64 { // The output rows are too far apart for the hardware prefetcher.
 		g.PREFETCHT0(operand.Mem{Base: dst, Index: step, Scale: 4, Disp: at})
 	}
 	v := g.block(src)
@@ -84,13 +86,14 @@ func (g *int8Writer) rotate(f layout) {
 	g.end()
 }
 
-// quantize writes a software pipeline: it rounds a block only after it has rotated the next one, because
-// the scale of a block ends a long chain of dependent instructions.
+// quantize writes the kernel that rotates blocks of 64 inputs and quantizes them to int8. Computing a block's scale
+// takes a long chain of dependent instructions. To hide that latency, the loop is software-pipelined: it rounds each
+// block only after it has rotated the next one.
 func (g *int8Writer) quantize(f layout, form int8Form) {
 	arg := g.begin("int8Quantize"+g.suffix(form), "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
 
-	const slotSize = 256 + 64 // a rotated block and its inverse scale
+	const slotSize = 256 + 64 // Each pipeline slot holds a rotated block and its inverse scale.
 	slot, other, pending := g.GP64(), g.GP64(), g.count(0)
 	g.LEAQ(g.AllocLocal(2*slotSize+64).Offset(63), slot)
 	g.ANDQ(operand.I8(-64), slot)
@@ -100,7 +103,7 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	for at := 0; at < 256; at += 64 {
 		g.PREFETCHT0(operand.Mem{Base: src, Disp: prefetchDistance + at})
 	}
-	for at := 0; at < form.values()+16; at += 64 { // the record of the next row
+	for at := 0; at < form.values()+16; at += 64 { // Prefetch the destination for the next row's quantized block.
 		g.PREFETCHT0(operand.Mem{Base: dst, Disp: 2*(form.values()+16) - at})
 	}
 	v := g.block(src)
@@ -129,7 +132,8 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	g.end()
 }
 
-// roundBlock rounds the block in a slot of quantize, and stores its values and offsets in the record at dst.
+// roundBlock rounds the rotated block in the pipeline slot to integers. It stores the integers and their bias
+// corrections at dst.
 func (g *int8Writer) roundBlock(slot, dst reg.GPVirtual, form int8Form) {
 	v, inverse := g.block(slot), g.load(operand.Mem{Base: slot, Disp: 256})
 	for _, x := range v {
@@ -145,8 +149,8 @@ func (g *int8Writer) roundBlock(slot, dst reg.GPVirtual, form int8Form) {
 	}
 }
 
-// scale stores the scale of a block and returns 127 divided by it. Magnitudes are compared as
-// integers, so that NaN is the greatest.
+// scale stores the quantization scale of the block v, and returns a vector of 127/scale. It compares magnitudes as
+// integers, so that a NaN counts as the largest.
 func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem, form int8Form) reg.VecVirtual {
 	tops, inverse, t := g.isa.vec(g.Context), g.isa.vec(g.Context), g.XMM()
 	g.VBROADCASTSS(least, tops)
@@ -162,7 +166,7 @@ func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem, form int8F
 	if form == formPaired {
 		g.boundNorm(v, top)
 	}
-	g.VSUBSS(top, top, t) // NaN if it is Inf
+	g.VSUBSS(top, top, t) // Compute top - top + top, which turns an infinite scale into NaN.
 	g.VADDSS(top, t, t)
 	g.VMOVSS(t, to)
 	g.VMOVSS(g.splat(math.Float32bits(127)), t)
@@ -171,7 +175,7 @@ func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem, form int8F
 	return inverse
 }
 
-// offset stores -128 times the sum of the integers in v.
+// offset stores -128 times the sum of the integers in v. This correction cancels the bias of 128 in the stored weights.
 func (g *int8Writer) offset(v []reg.VecVirtual, to operand.Mem) {
 	sums, sum := g.isa.vec(g.Context), g.GP32()
 	g.VPADDD(v[0], v[1], sums)
@@ -184,10 +188,10 @@ func (g *int8Writer) offset(v []reg.VecVirtual, to operand.Mem) {
 	g.MOVL(sum, to)
 }
 
-// storeValues narrows four vectors of integers and stores them in a record. They lie between -127
-// and 127, so packing never saturates.
+// storeValues packs four vectors of int32 into int8, or into int16 for formWide, and stores them. The values lie
+// between -127 and 127, so packing never saturates.
 func (g *int8Writer) storeValues(v []reg.VecVirtual, to operand.Mem, form int8Form) {
-	quarters := g.isa.lanes / 4 // packing works on each 128 bits by themselves
+	quarters := g.isa.lanes / 4 // The pack instructions work within each 128 bits, so a permutation must restore the order.
 	order := g.load(g.table("packed", func(i int) uint32 { return uint32(4*(i%quarters) + i/quarters) }))
 	g.VPACKSSDW(v[1], v[0], v[0])
 	g.VPACKSSDW(v[3], v[2], v[2])

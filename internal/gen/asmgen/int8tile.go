@@ -8,10 +8,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// multiplyKernels writes the kernels that multiply, for each number of rows, and returns Go that lists them.
+// multiplyKernels writes an int8 multiplication kernel for each number of rows, and returns the Go source of their
+// table.
 func (g *int8Writer) multiplyKernels(f layout, form int8Form) string {
 	most := 6
-	if g.isa.wide() && form == formWide { // more rows share the widening of a vector of weights
+	// Use taller tiles, so that more rows share the cost of widening the weights to int16.
+	if g.isa.wide() && form == formWide {
 		most = 12
 	}
 	text := fmt.Sprintf("\n// int8Multiply%s lists the kernels by rows.\nfunc int8Multiply%[1]s() []func(*int8Tile) {\nreturn []func(*int8Tile){\n", g.suffix(form))
@@ -23,17 +25,19 @@ func (g *int8Writer) multiplyKernels(f layout, form int8Form) string {
 	return text + "}\n}\n"
 }
 
-// int8Tile writes a kernel that keeps rows x vecs vectors of integer sums in registers for the 64
-// steps of a tile. The float32 sums stay in L1: scaling costs a conversion and a multiply-add per
-// vector, beside 16 VPDPBUSD, or 32 multiplications with their additions.
+// int8Tile writes a kernel that multiplies quantized inputs by 64×64 tiles of int8 weights. It keeps rows×vecs vectors
+// of integer sums in registers while it processes one tile.
 //
-// It assigns vector registers itself, because it must encode AVX-VNNI, which Go's assembler lacks.
+// The float32 sums stay in L1, because updating them is cheap. Each vector needs one conversion and one multiply-add
+// per tile, compared with 16 VPDPBUSD, or with 32 multiplications and their additions.
+//
+// int8Tile allocates vector registers itself, because it must encode AVX-VNNI instructions, which Go's assembler lacks.
 type int8Tile struct {
 	*int8Writer
 	form       int8Form
 	rows, vecs int
-	tallest    bool // other kernels only ever get one panel
-	grouped    bool // the registers hold int16 sums of groups: see int8group.go
+	tallest    bool // tallest marks the kernel with the most rows. Only that kernel is called with more than one panel of rows.
+	grouped    bool // grouped means that the accumulators are int16 instead of int32; see int8group.go.
 }
 
 func (g *int8Writer) newInt8Tile(form int8Form, rows int, tallest bool) *int8Tile {
@@ -44,22 +48,22 @@ func (g *int8Writer) newInt8Tile(form int8Form, rows int, tallest bool) *int8Til
 	return t
 }
 
-// int8Unroll is the number of words, of four steps each, in the body of the inner loop.
+// int8Unroll is the unroll factor of the inner loop, in 32-bit words. Each word holds four int8 values along k.
 const int8Unroll = 4
 
-// vec returns register i.
+// vec returns the physical vector register with the number i.
 func (t *int8Tile) vec(i int) reg.Physical {
 	return reg.Vector.Lookup(reg.Index(i), map[bool]reg.Spec{false: reg.S256, true: reg.S512}[t.isa.wide()])
 }
 
-// Registers hold, in this order: sums, weights, a broadcast word of A, and products. The last
-// product replaces the word.
+// sum returns the register that accumulates vector v of row r. The registers are allocated in this order: sums,
+// weights, a broadcast word of the input, and products. The last product reuses the register of the broadcast word.
 func (t *int8Tile) sum(r, v int) reg.Physical  { return t.vec(r*t.vecs + v) }
 func (t *int8Tile) weights(v int) reg.Physical { return t.vec(t.rows*t.vecs + v) }
 func (t *int8Tile) word() reg.Physical         { return t.weights(t.vecs) }
 func (t *int8Tile) product(v int) reg.Physical { return t.weights(2*t.vecs - 1 - v) }
 
-// record returns byte at of the record of row r.
+// record returns an address within the quantized input block of row r, at the byte offset at.
 func (t *int8Tile) record(a reg.GPVirtual, r, at int) operand.Mem {
 	return operand.Mem{Base: a, Disp: r*(t.form.values()+16) + at}
 }
@@ -89,7 +93,8 @@ func (t *int8Tile) write(arg func(string) operand.Mem) {
 	t.end()
 }
 
-// prefetchOut prefetches the next row of C, if one is left. Memory is otherwise idle while tiles are multiplied.
+// prefetchOut prefetches the next output row, if any remain. Memory would otherwise be idle while the kernel
+// multiplies.
 func (t *int8Tile) prefetchOut(arg func(string) operand.Mem) {
 	out := t.field(arg("out"))
 	t.CMPQ(out, arg("outEnd"))
@@ -102,8 +107,9 @@ func (t *int8Tile) prefetchOut(arg func(string) operand.Mem) {
 	t.Label("prefetched")
 }
 
-// tile multiplies the tile at b, and moves b to the next one. It prefetches from ahead on, moves
-// that pointer too, and returns by how many cache lines: a whole tile if there is only one panel.
+// tile multiplies the inputs by the weight tile at b, and advances b to the next tile. Meanwhile it prefetches later
+// weights at the pointer ahead, which it also advances. It returns the number of prefetched cache lines, which is a
+// whole tile for kernels that process only one panel.
 func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem) (lines int) {
 	width := t.vecs * t.isa.bytes()
 	rounds := 256 / width * 16 / int8Unroll
@@ -111,7 +117,7 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem)
 	if t.tallest {
 		each, prefetch = max(8/rounds, 1), t.PREFETCHT1
 	}
-	fetch := func(i int) { // precedes word i of int8Unroll
+	fetch := func(i int) { // fetch emits the prefetches that precede word i of the unrolled loop.
 		for l := each * i / int8Unroll; l < each*(i+1)/int8Unroll; l++ {
 			prefetch(operand.Mem{Base: ahead, Disp: 64 * l})
 		}
@@ -119,7 +125,7 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem)
 			t.ADDQ(operand.U32(64*each), ahead)
 		}
 	}
-	if t.tallest { // the records of the next panel
+	if t.tallest { // Prefetch the quantized inputs of the next panel of rows.
 		for at := 0; at < t.record(a, t.rows, 0).Disp; at += 64 {
 			t.PREFETCHT0(t.record(a, t.rows, at))
 		}
@@ -140,7 +146,8 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem)
 	return each * rounds
 }
 
-// sumWords sums the 16 words of a tile, for the columns of the registers.
+// sumWords accumulates the whole depth of a weight tile, which is 16 words of four bytes, for as many columns as fit in
+// registers.
 func (t *int8Tile) sumWords(a, b reg.GPVirtual, fetch func(i int)) {
 	for r := range t.rows {
 		for v := range t.vecs {
@@ -160,8 +167,8 @@ func (t *int8Tile) sumWords(a, b reg.GPVirtual, fetch func(i int)) {
 	t.SUBQ(operand.U32(4096), b)
 }
 
-// addWord adds the products of four steps. For wide records it widens the even bytes of the weights,
-// then the odd ones.
+// addWord accumulates word i, which holds four int8 values along k. If the inputs are int16, it needs two passes: one
+// widens the even bytes of the weights, and the other widens the odd bytes.
 func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 	for half := range t.form.values() / 64 {
 		for v := range t.vecs {
@@ -184,8 +191,8 @@ func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 	}
 }
 
-// row adds the products of the weights and the broadcast word to the sums of row r. The first word
-// of a group follows startGroup.
+// row multiplies the loaded weights by the broadcast input word, and adds the products to the sums of row r. If first
+// is set, the sums start from the bias correction that startGroup has loaded.
 func (t *int8Tile) row(r int, first bool) {
 	if t.form == formVNNI {
 		for v := range t.vecs {
@@ -216,7 +223,8 @@ func (t *int8Tile) row(r int, first bool) {
 	}
 }
 
-// ones returns a vector of int16 that are 1: the last register if the tile leaves it free, or else memory.
+// ones returns a vector of int16 ones. It is in the last register if the kernel leaves that register free, and in
+// memory otherwise.
 func (t *int8Tile) ones() operand.Op {
 	if t.isa.wide() && (t.rows+2)*t.vecs < 32 {
 		return t.vec(31)
@@ -224,21 +232,22 @@ func (t *int8Tile) ones() operand.Op {
 	return t.splat(0x00010001)
 }
 
-// loadOnes must precede the first row.
+// loadOnes loads the vector of ones into its register, if the kernel uses one. It must be called before the first call
+// of row.
 func (t *int8Tile) loadOnes() {
 	if ones := t.ones(); t.form == formPaired && !t.grouped && operand.IsRegister(ones) {
 		t.VMOVUPS(t.splat(0x00010001), ones)
 	}
 }
 
-// dot writes VPDPBUSD, which adds the products of unsigned weights and signed values to sum.
+// dot emits VPDPBUSD, which multiplies unsigned weights by signed values and adds the products to sum.
 func (t *int8Tile) dot(sum, weights, values reg.Physical) {
 	if t.isa.wide() {
 		all := []operand.Op{values, weights, sum}
 		t.Instruction(&ir.Instruction{Opcode: "VPDPBUSD", Operands: all, Inputs: all, Outputs: all[2:]})
 		return
 	}
-	// VEX.256.66.0F38.W0 50 /r
+	// Go's assembler lacks the AVX-VNNI form, so encode it by hand as VEX.256.66.0F38.W0 50 /r.
 	d, w, x := uint32(sum.PhysicalIndex()), uint32(weights.PhysicalIndex()), uint32(values.PhysicalIndex())
 	prefix := 0xc4 | (0xe2^d>>3<<7^x>>3<<5)<<8 | (0x7d^w<<3)<<16 | 0x50<<24
 	t.Commentf("{vex} VPDPBUSD %s, %s, %s", values.Asm(), weights.Asm(), sum.Asm())
@@ -246,7 +255,8 @@ func (t *int8Tile) dot(sum, weights, values reg.Physical) {
 	t.Instruction(&ir.Instruction{Opcode: "BYTE", Operands: []operand.Op{operand.U8(0xc0 | d&7<<3 | x&7)}})
 }
 
-// rescale adds the scaled integer sums to those at c.
+// rescale converts the integer sums to float32, multiplies them by the input and weight scales, and adds them to the
+// output at c.
 func (t *int8Tile) rescale(a, c, scales reg.GPVirtual) {
 	ofTile, scale := t.weights(0), t.weights(1)
 	t.VBROADCASTSS(operand.Mem{Base: scales}, ofTile)

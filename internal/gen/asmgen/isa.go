@@ -11,14 +11,14 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// isa holds what differs between instruction sets: the width of a register, how
-// many there are, and how a part of a vector is loaded and stored.
+// isa holds what differs between AVX2 and AVX-512: the width and number of the registers, and how a partial vector is
+// loaded and stored.
 type isa struct {
 	name  string
-	lanes int // float32 in a vector
-	rows  int // rows of the tile of a matrix product
+	lanes int // lanes is the number of float32 values in a vector.
+	rows  int // rows is the maximum number of rows in a tile of a matrix product.
 
-	labels *int // made so far, so that all are different
+	labels *int // labels counts the generated labels, to keep their names unique.
 }
 
 var (
@@ -28,7 +28,7 @@ var (
 
 func (s isa) wide() bool { return s.lanes == 16 }
 
-// bytes returns the size of a vector.
+// bytes returns the size of a vector in bytes.
 func (s isa) bytes() int { return 4 * s.lanes }
 
 // vec returns a new vector register.
@@ -39,15 +39,15 @@ func (s isa) vec(c *build.Context) reg.VecVirtual {
 	return c.YMM()
 }
 
-// mask says which elements of a vector exist: a mask register of AVX-512, or a vector of
-// ones and zeros.
+// mask selects elements of a vector. With AVX-512 it is a mask register. With AVX2 it is a vector whose elements are
+// all ones or all zeros.
 type mask struct {
 	k reg.OpmaskVirtual
 	v reg.VecVirtual
 }
 
-// loadMask reads a mask from where p points to: 16 bits for AVX-512, a vector of
-// 32-bit words else. Package tensor keeps the tables.
+// loadMask loads a mask from the address p. The mask is stored as 16 bits for AVX-512, and as a vector of 32-bit words
+// for AVX2. Package tensor provides the tables of masks.
 func (s isa) loadMask(c *build.Context, p operand.Mem) mask {
 	if s.wide() {
 		k := c.K()
@@ -59,7 +59,7 @@ func (s isa) loadMask(c *build.Context, p operand.Mem) mask {
 	return mask{v: v}
 }
 
-// loadPart loads the elements of m; the others are +0.
+// loadPart loads the elements that the mask m selects, and sets the other elements to +0.
 func (s isa) loadPart(c *build.Context, m mask, from operand.Mem, v reg.VecVirtual) {
 	if s.wide() {
 		c.VMOVUPS_Z(from, m.k, v)
@@ -68,9 +68,9 @@ func (s isa) loadPart(c *build.Context, m mask, from operand.Mem, v reg.VecVirtu
 	}
 }
 
-// storePart stores the elements of m and leaves the others as they are. For AVX2
-// it stores 4, 2 and 1 of them as their number says: masked stores are slow on
-// some processors.
+// storePart stores the leading elements that the mask m selects, and leaves the rest of the destination unchanged.
+// AVX2's masked stores are slow on some CPUs, so with AVX2 it counts the elements and stores them in pieces of 8, 4, 2
+// and 1.
 func (s isa) storePart(c *build.Context, m mask, v reg.VecVirtual, to operand.Mem) {
 	if s.wide() {
 		c.VMOVUPS(v, m.k, to)
@@ -124,7 +124,7 @@ func (s isa) and(c *build.Context, a operand.Op, b, dst reg.VecVirtual) {
 	}
 }
 
-// part sets the elements of v that m lacks to +0.
+// part sets the elements of v that the mask m does not select to +0.
 func (s isa) part(c *build.Context, m mask, v reg.VecVirtual) {
 	if s.wide() {
 		c.VMOVAPS_Z(v, m.k, v)
@@ -133,7 +133,7 @@ func (s isa) part(c *build.Context, m mask, v reg.VecVirtual) {
 	}
 }
 
-// swap returns v with each element in the place of the one that is d away.
+// swap returns a copy of v in which each element i is exchanged with element i^d. d must be 1, 2, 4 or 8.
 func (s isa) swap(c *build.Context, v reg.VecVirtual, d int) reg.VecVirtual {
 	t := s.vec(c)
 	switch order := operand.Imm(map[int]uint64{1: 0xb1, 2: 0x4e, 4: 0xb1, 8: 0x4e}[d]); {
@@ -147,8 +147,8 @@ func (s isa) swap(c *build.Context, v reg.VecVirtual, d int) reg.VecVirtual {
 	return t
 }
 
-// function begins a kernel: func name(p *kind), where kind is a struct of package
-// tensor. It returns the pointer.
+// function starts a new kernel with the signature func name(p *kind), where kind is the name of an argument struct. It
+// returns the register that holds p.
 func function(c *build.Context, name, kind string) reg.GPVirtual {
 	pkg := types.NewPackage("tensor", "tensor")
 	arg := types.NewNamed(types.NewTypeName(token.NoPos, pkg, kind, nil), types.NewStruct(nil, nil), nil)

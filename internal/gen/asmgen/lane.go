@@ -2,8 +2,9 @@ package main
 
 import "github.com/mmcloughlin/avo/operand"
 
-// laneLoop runs the product for each lane by itself and adds it to C as
-// integers. It reads the number of rows of the lanes one after the other.
+// laneLoop computes a separate matrix product for each lane (slice of the batch), quantizes it, and adds it to the
+// integer matrix C. The lanes follow each other along the inner dimension, and the argument laneSize lists their
+// lengths.
 func (t *tile) laneLoop() {
 	sizes, end := t.load("laneSize"), t.load("lanes")
 	t.LEAQ(operand.Mem{Base: sizes, Index: end, Scale: 8}, end)
@@ -23,8 +24,9 @@ func (t *tile) laneLoop() {
 	t.JNE(operand.LabelRef("lane"))
 }
 
-// quantize raises the lane's maxima of |acc| (as integers: a NaN is above Inf)
-// and adds round(acc*scale) to C.
+// quantize adds round(acc*scale) to the integer matrix C, for each accumulator acc. It also updates the largest
+// magnitudes seen in the current lane (slice of the batch). Magnitudes are compared as integers, so that NaN counts as
+// larger than Inf.
 func (t *tile) quantize(last *mask) {
 	top, sign, tops := t.bv[0], t.av[0], t.GP64()
 	t.MOVQ(t.moving("laneMax"), tops)

@@ -10,8 +10,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// constants are vectors of 16 equal words (or other tables of 16 words) in the
-// read-only data of a file.
+// constants collects the read-only data of an assembly file. Each constant is a vector of 16 32-bit words, which are
+// usually all equal.
 type constants struct {
 	c    *build.Context
 	base operand.Mem
@@ -41,7 +41,7 @@ func (k *constants) word(w uint32) operand.Mem {
 	return k.table(t)
 }
 
-// write adds the data to the file.
+// write adds the collected constants to the assembly file.
 func (k *constants) write(isa isa) error {
 	if isa.wide() {
 		if err := k.broadcast(); err != nil {
@@ -58,8 +58,8 @@ func (k *constants) write(isa isa) error {
 	return nil
 }
 
-// broadcast has instructions read one word of 16 equal ones. The linker aligns data to
-// 32 bytes only, and vectors of 64 that cross cache lines take twice as long.
+// broadcast rewrites the instructions that read a constant of 16 equal words, so that they broadcast a single word
+// instead. The linker aligns data to only 32 bytes, and a 64-byte load that crosses a cache line takes twice as long.
 func (k *constants) broadcast() error {
 	f, err := k.c.Result()
 	if err != nil {
@@ -79,7 +79,7 @@ func (k *constants) broadcast() error {
 	return nil
 }
 
-// equal reports whether an operand is a constant of equal words.
+// equal reports whether an operand refers to a constant whose words are all equal.
 func (k *constants) equal(o operand.Op) bool {
 	m, ok := o.(operand.Mem)
 	if !ok || m.Symbol != k.base.Symbol {
@@ -89,7 +89,7 @@ func (k *constants) equal(o operand.Op) bool {
 	return !slices.ContainsFunc(t[:], func(w uint32) bool { return w != t[0] })
 }
 
-// lowerer writes a kernel for vectors.
+// lowerer translates an elementwise kernel from expressions to AVX2 or AVX-512 assembly.
 type lowerer struct {
 	*build.Context
 	isa
@@ -99,13 +99,14 @@ type lowerer struct {
 
 	arg     reg.GPVirtual
 	f       layout
-	n, i    reg.GPVirtual // elements left, bytes done
+	n, i    reg.GPVirtual // n counts the remaining elements, and i is the current byte offset.
 	ptr     map[string]reg.GPVirtual
 	scalars map[value]reg.VecVirtual
-	acc     [][]reg.VecVirtual // by reduce, by half
+	acc     [][]reg.VecVirtual // acc holds the partial results of each reduction, in one register or two.
 
-	// These belong to the current one of the vectors that are computed side by side.
-	at     int // bytes from i
+	// The loop body interleaves the computation of several vectors. These fields belong to the vector whose code is
+	// being emitted.
+	at     int // at is the vector's byte offset from i.
 	vecs   map[value]reg.VecVirtual
 	truths map[value]mask
 }
@@ -118,7 +119,8 @@ func (l *lowerer) field(name string) operand.Mem {
 	return operand.Mem{Base: l.arg, Disp: at}
 }
 
-// halves returns the number of vectors per iteration: partial results have 16 places.
+// halves returns the number of vectors per loop iteration. It is 2 for reductions with AVX2, whose 16 partial results
+// need two registers, and 1 otherwise.
 func (l *lowerer) halves() int {
 	if len(l.p.reduces) > 0 && !l.wide() {
 		return 2
@@ -141,7 +143,7 @@ func (l *lowerer) write() {
 	l.RET()
 }
 
-// elements writes the loops over n elements.
+// elements writes the loops over all elements: an unrolled loop, a simple loop, and a masked tail.
 func (l *lowerer) elements() {
 	step := uint64(l.halves() * l.lanes)
 	if many := l.abreast(); many > 1 {
@@ -174,7 +176,8 @@ func (l *lowerer) elements() {
 	l.Label("done")
 }
 
-// eachPart calls f with each register of partial results, and its place in the vector.
+// eachPart calls f for each register of partial reduction results, together with its address in the kernel's argument
+// struct.
 func (l *lowerer) eachPart(f func(acc reg.VecVirtual, part operand.Mem)) {
 	for r := range l.p.reduces {
 		for h, acc := range l.acc[r] {
@@ -183,8 +186,8 @@ func (l *lowerer) eachPart(f func(acc reg.VecVirtual, part operand.Mem)) {
 	}
 }
 
-// partMasks loads the masks of what is left: of elements, and of the two vectors
-// that hold pairs of elements.
+// partMasks loads the masks for the tail of the loop. The first mask selects the remaining elements. If the kernel
+// reads or writes pairs of elements, two more masks cover the two vectors that hold the pairs.
 func (l *lowerer) partMasks(masks reg.GPVirtual, half int) []mask {
 	at := func(first uint64, times uint64) mask {
 		n := l.GP64()
@@ -218,13 +221,14 @@ func (p *prog) hasPairs() bool {
 	return slices.ContainsFunc(slices.Concat(inputs, outputs), p.holdsPairs)
 }
 
-// holdsPairs reports whether a field of vector has the elements 2i and 2i+1 for each i.
+// holdsPairs reports whether the kernel accesses the given operand in pairs, that is, at indexes 2i and 2i+1 for each
+// i.
 func (p *prog) holdsPairs(field string) bool {
 	return slices.ContainsFunc(p.exprs, func(x expr) bool { return x.op == "even" && inputField(int(x.imm)) == field }) ||
 		slices.ContainsFunc(p.outs, func(o output) bool { return o.pair && outputField(o.place) == field })
 }
 
-// begin loads what stays in registers.
+// begin loads the pointers and scalars that stay in registers for the whole kernel, and allocates the accumulators.
 func (l *lowerer) begin() {
 	l.n, l.i = l.GP64(), l.GP64()
 	l.MOVQ(l.field("n"), l.n)
@@ -249,25 +253,27 @@ func (l *lowerer) begin() {
 	}
 }
 
-// abreast returns the number of vectors that are computed side by side: where expressions are
-// long, each waits for the one before, and the processor does not look far enough
-// ahead to find the next vector. It is a multiple of halves, or 1.
+// abreast returns the number of vectors whose computations the loop body interleaves. A long expression is a chain of
+// dependent instructions, and the CPU does not look far enough ahead to overlap it with the next vector. The result is
+// 1 or a multiple of l.halves().
 func (l *lowerer) abreast() int {
 	if len(l.p.exprs) < 16 || l.p.hasPairs() {
 		return 1
 	}
 	values, truths := l.p.maxAlive(l.wide())
-	if truths > 1 { // masks do not suffice
+	if truths > 1 { // Interleaving would need too many mask registers.
 		return 1
 	}
 	const temporary = 2
-	free := 2*l.lanes - temporary - len(l.scalars) - l.halves()*len(l.p.reduces) // 16 registers, or 32
+	// AVX2 has 16 vector registers, and AVX-512 has 32.
+	free := 2*l.lanes - temporary - len(l.scalars) - l.halves()*len(l.p.reduces)
 	return max(min(free/values, 4)/l.halves()*l.halves(), 1)
 }
 
-// maxAlive returns the largest numbers of values and of truths that are needed at
-// the same time. For AVX2, truths are values, and a result takes the register of a dying operand.
-// With four vectors abreast, avo cannot allocate that tightly.
+// maxAlive returns the maximum numbers of vector values and of boolean masks that are live at the same time.
+//
+// With AVX2, masks count as vector values, and a result may reuse the register of an operand that dies there. With
+// AVX-512, that reuse is not assumed, because avo cannot allocate so tightly for four interleaved vectors.
 func (p *prog) maxAlive(wide bool) (values, truths int) {
 	last := p.lastUse()
 	for i := range p.exprs {
@@ -286,7 +292,8 @@ func (p *prog) maxAlive(wide bool) (values, truths int) {
 	return values, truths
 }
 
-// bodies computes the given number of vectors of elements. m is nil if all elements exist.
+// bodies emits the loop body for the given number of interleaved vectors. m holds the masks for the loop's tail, and is
+// nil for full vectors.
 func (l *lowerer) bodies(many, half int, m []mask) {
 	vecs, truths := make([]map[value]reg.VecVirtual, many), make([]map[value]mask, many)
 	each := func(f func()) {
@@ -339,7 +346,7 @@ func (l *lowerer) reduce(r *reduce, acc reg.VecVirtual, m []mask) {
 	case "fma":
 		l.VFMADD231PS(l.op(r.v), l.reg(r.w), to)
 	case "max":
-		// max32(v, acc): v if it is greater.
+		// The operand order matches max32(v, acc), which returns v only if v is greater.
 		l.VMAXPS(to, l.reg(r.v), to)
 	case "top":
 		l.VPMAXSD(l.op(r.v), to, to)
@@ -349,12 +356,12 @@ func (l *lowerer) reduce(r *reduce, acc reg.VecVirtual, m []mask) {
 	}
 }
 
-// doubled returns the address of pairs: 2i.
+// doubled returns the address of element 2i in an operand that is accessed in pairs, where i is the current index.
 func (l *lowerer) doubled(name string) operand.Mem {
 	return operand.Mem{Base: l.ptr[name], Index: l.i, Scale: 2}
 }
 
-// op returns a value as an operand, which may be in memory.
+// op returns a value as an instruction operand: a memory address for a constant, and a register otherwise.
 func (l *lowerer) op(v value) operand.Op {
 	if x := l.p.exprs[v]; x.op == "const" {
 		return l.k.word(x.imm)
@@ -362,7 +369,7 @@ func (l *lowerer) op(v value) operand.Op {
 	return l.reg(v)
 }
 
-// reg returns a value in a register, which must not be changed.
+// reg returns a register that holds the value v. The caller must not modify the register.
 func (l *lowerer) reg(v value) reg.VecVirtual {
 	if r, ok := l.scalars[v]; ok {
 		return r
@@ -378,8 +385,7 @@ func (l *lowerer) reg(v value) reg.VecVirtual {
 // isConst reports whether a value is a constant.
 func (l *lowerer) isConst(v value) bool { return l.p.exprs[v].op == "const" }
 
-// dies reports whether expression i is the last to read v, and v's register is free
-// to be changed.
+// dies reports whether expression i is the last one to read v, so that it may overwrite v's register.
 func (l *lowerer) dies(v, i value) bool {
 	_, fixed := l.scalars[v]
 	return !fixed && !l.isConst(v) && l.last[v] == int(i)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// goLowerer writes expressions as Go for one element.
+// goLowerer translates an elementwise kernel from expressions to scalar Go code.
 type goLowerer struct {
 	p    *prog
 	text strings.Builder
@@ -17,7 +17,7 @@ func (g *goLowerer) line(format string, args ...any) {
 	fmt.Fprintf(&g.text, format+"\n", args...)
 }
 
-// literal returns a constant as Go writes it.
+// literal returns Go source for the float32 constant with the given bits.
 func literal(bits uint32) string {
 	f := math.Float32frombits(bits)
 	switch {
@@ -45,7 +45,7 @@ func (g *goLowerer) name(v value) string {
 	return fmt.Sprintf("v%d", v)
 }
 
-// goOps are expressions over the names of their arguments.
+// goOps maps each operation to a format string for its Go expression.
 var goOps = map[string]string{
 	"add": "%s + %s", "sub": "%s - %s", "mul": "float32(%s * %s)", "div": "%s / %s", "fma": "fma32(%s, %s, %s)",
 	"max": "max32(%s, %s)", "min": "min32(%s, %s)", "sqrt": "sqrt32(%s)",
@@ -90,13 +90,13 @@ func (g *goLowerer) body() {
 	}
 }
 
-// places are the fields of vector through which inputs and outputs are reached.
+// inputs and outputs list the fields of the argument struct tensor.vector that point to a kernel's operands.
 var (
 	inputs  = []string{"x", "y", "z", "u", "a", "b"}
 	outputs = []string{"p", "q", "r"}
 )
 
-// kernel writes the loop over all elements.
+// kernel returns the Go source of the kernel, as a function that loops over all elements.
 func (g *goLowerer) kernel() string {
 	p := g.p
 	g.line("\n// %s is %s.", p.name, p.doc)
@@ -156,7 +156,8 @@ func (g *goLowerer) stores() {
 	}
 }
 
-// function writes a kernel of one input as a function of one number.
+// function returns the Go source of a scalar function float32 -> float32 that computes one element of the kernel. The
+// kernel must have a single input.
 func (g *goLowerer) function(name string) string {
 	g.line("\n// %s is %s.", name, g.p.doc)
 	g.line("func %s(v0 float32) float32 {", name)

@@ -8,26 +8,26 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// neonLowerer writes a kernel for NEON. It has three loops: over several registers of
-// elements side by side, which hides the latency of long expressions, over one register, and
-// over single elements. All do the same with other loads and stores.
+// neonLowerer translates an elementwise kernel from expressions to NEON assembly. The kernel gets three loops, which
+// differ only in how much they load and store. The first interleaves several vectors, to hide the latency of long
+// expressions. The second handles one vector at a time, and the third handles single elements.
 type neonLowerer struct {
 	*neon.Asm
 	p    *prog
-	root []value // the value whose register has the same bits: see aliases
-	last []int   // the last expression that reads a root
+	root []value // root maps each bit cast to the original value, whose register it shares.
+	last []int   // last holds the index of the last expression that reads each original value.
 
 	n, index, part, table neon.Reg
 	ptr                   map[string]neon.Reg
-	pairs                 map[string]bool // fields that hold elements 2i and 2i+1
+	pairs                 map[string]bool // pairs marks the operands that are accessed at indexes 2i and 2i+1.
 	scalars               map[value]neon.Vec
-	acc                   [][]neon.Vec // by reduce: 16 partial results
+	acc                   [][]neon.Vec // acc holds the 16 partial results of each reduction.
 
-	// These belong to the current block of elements.
-	many   int                  // registers side by side
-	single bool                 // one element only
-	vecs   []map[value]neon.Vec // by register
-	consts map[value]neon.Vec   // of the current expression
+	// These fields describe the loop body that is being emitted.
+	many   int                  // many is the number of interleaved vectors.
+	single bool                 // single is true if the body processes one element instead of vectors.
+	vecs   []map[value]neon.Vec // vecs maps values to registers, for each interleaved vector.
+	consts map[value]neon.Vec   // consts holds the constants loaded for the current expression.
 }
 
 func (l *neonLowerer) write(f layout) {
@@ -72,7 +72,8 @@ func (l *neonLowerer) write(f layout) {
 	l.I("RET")
 }
 
-// aliases finds the values that have the bits of others, and when each is read last.
+// aliases resolves bit casts to their original values, so that they can share a register. It also finds the last use of
+// each original value.
 func (l *neonLowerer) aliases() {
 	l.root, l.last = make([]value, len(l.p.exprs)), make([]int, len(l.p.exprs))
 	for i, x := range l.p.exprs {
@@ -92,7 +93,7 @@ func (l *neonLowerer) aliases() {
 	}
 }
 
-// begin loads what stays in registers.
+// begin loads the pointers and scalars that stay in registers for the whole kernel, and allocates the accumulators.
 func (l *neonLowerer) begin() {
 	l.ptr, l.pairs, l.scalars, l.acc = map[string]neon.Reg{}, map[string]bool{}, map[value]neon.Vec{}, nil
 	l.n, l.index, l.table = l.Load("n"), l.R(), l.Constants()
@@ -124,7 +125,7 @@ func (l *neonLowerer) begin() {
 	}
 }
 
-// moveSums loads or stores all partial results.
+// moveSums loads or stores the partial results of all reductions, using the given instruction format.
 func (l *neonLowerer) moveSums(format string) {
 	for r, acc := range l.acc {
 		for i, v := range acc {
@@ -133,7 +134,7 @@ func (l *neonLowerer) moveSums(format string) {
 	}
 }
 
-// abreast returns the number of registers that are computed side by side: 1, 2 or 4.
+// abreast returns the number of vectors that the main loop can interleave without running out of registers: 1, 2 or 4.
 func (l *neonLowerer) abreast() int {
 	most := 1
 	for i := range l.p.exprs {
@@ -153,7 +154,7 @@ func (l *neonLowerer) abreast() int {
 	return many
 }
 
-// block computes the given number of registers of elements, or one element.
+// block emits a loop body that processes the given number of interleaved vectors, or one element if single is set.
 func (l *neonLowerer) block(many, first int, single bool) {
 	l.many, l.single, l.vecs = many, single, make([]map[value]neon.Vec, many)
 	for j := range l.vecs {
@@ -176,7 +177,7 @@ func (l *neonLowerer) block(many, first int, single bool) {
 	l.advance()
 }
 
-// advance moves on to the next elements.
+// advance moves the pointers and the element index past the current loop body.
 func (l *neonLowerer) advance() {
 	n := 4 * l.many
 	if l.single {
@@ -193,10 +194,10 @@ func (l *neonLowerer) advance() {
 	}
 }
 
-// move writes a load or store of a register, or of one element.
+// move emits a load or store of a whole vector, or of one element in the single-element loop.
 func (l *neonLowerer) move(format string, v neon.Vec, at int, base neon.Reg) {
 	if l.single {
-		l.I("FMOVS "+format, v.F(), at/4, base) // elements lie where registers would
+		l.I("FMOVS "+format, v.F(), at/4, base) // at is an offset between 16-byte vectors, so scale it to 4-byte elements.
 	} else {
 		l.I("FMOVQ "+format, v.F(), at, base)
 	}
@@ -227,8 +228,8 @@ func (l *neonLowerer) store(o output, j int) {
 	l.Free(v)
 }
 
-// reduce folds register j into partial results. Those at the end of the elements are in
-// memory.
+// reduce folds interleaved vector j into the partial results of reduction r. The main loop keeps the partial results in
+// registers, and the tail loops keep them in memory.
 func (l *neonLowerer) reduce(r, place, j int) {
 	var acc neon.Vec
 	if l.acc != nil {
@@ -258,7 +259,7 @@ func (l *neonLowerer) reduce(r, place, j int) {
 	}
 }
 
-// reg returns value v of register j, which must not be changed.
+// reg returns the register that holds the value v for interleaved vector j. The caller must not modify the register.
 func (l *neonLowerer) reg(v value, j int) neon.Vec {
 	v = l.root[v]
 	if r, ok := l.scalars[v]; ok {
@@ -285,7 +286,7 @@ func (l *neonLowerer) loadConstant(v value, to neon.Vec) {
 	l.I("FMOVQ %d(%v), %s", l.Constant(w, w, w, w), l.table, to.F())
 }
 
-// freeAll gives back registers, always in the same order.
+// freeAll releases the given registers in sorted order, so that the generated code is deterministic.
 func (l *neonLowerer) freeAll(vecs map[value]neon.Vec) {
 	for _, v := range slices.Sorted(maps.Keys(vecs)) {
 		l.Free(vecs[v])

@@ -2,14 +2,14 @@ package main
 
 import "github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 
-// neonOps lists the expressions that are one instruction.
+// neonOps maps the operations that need only one instruction to their NEON mnemonics.
 var neonOps = map[string]string{
 	"add": "fadd", "sub": "fsub", "mul": "fmul", "div": "fdiv", "and": "and", "or": "orr", "xor": "eor",
 	"iadd": "add", "isub": "sub", "ieq": "cmeq", "both": "and", "sqrt": "fsqrt", "fromInt": "scvtf",
 	"shl": "shl", "shr": "ushr", "sar": "sshr",
 }
 
-// expr writes one expression for all registers side by side.
+// expr emits the code of expression i for each of the interleaved vectors.
 func (l *neonLowerer) expr(i value) {
 	x := &l.p.exprs[i]
 	switch x.op {
@@ -29,7 +29,7 @@ func (l *neonLowerer) expr(i value) {
 		default:
 			l.vecs[j][i] = l.compute(i, x, j)
 		}
-		if l.last[i] == 0 { // nobody reads it
+		if l.last[i] == 0 { // The value is never read, so release its register at once.
 			l.Free(l.vecs[j][i])
 			delete(l.vecs[j], i)
 		}
@@ -37,7 +37,7 @@ func (l *neonLowerer) expr(i value) {
 	l.freeAll(l.consts)
 }
 
-// release gives back the registers of operands that are read for the last time.
+// release frees the registers of the operands whose last use is expression i.
 func (l *neonLowerer) release(i value, j int, args ...value) {
 	for _, a := range args {
 		a = l.root[a]
@@ -48,8 +48,8 @@ func (l *neonLowerer) release(i value, j int, args ...value) {
 	}
 }
 
-// take returns the register of an operand if expression i is the last to read it, and no
-// other operand has it.
+// take lets expression i reuse the register of its operand v for its result. That is possible if this is the last use
+// of v, and if none of the other operands is the same value.
 func (l *neonLowerer) take(i value, j int, v value, others ...value) (neon.Vec, bool) {
 	v = l.root[v]
 	r, ok := l.vecs[j][v]
@@ -63,7 +63,7 @@ func (l *neonLowerer) take(i value, j int, v value, others ...value) (neon.Vec, 
 	return r, true
 }
 
-// compute writes an expression of other values.
+// compute emits an operation on earlier values for interleaved vector j, and returns the register with the result.
 func (l *neonLowerer) compute(i value, x *expr, j int) neon.Vec {
 	switch x.op {
 	case "fma":
@@ -138,7 +138,8 @@ func (l *neonLowerer) compare(i value, x *expr, j int, a, b neon.Vec) neon.Vec {
 	return d
 }
 
-// fma adds to a register that nobody reads any more, or to a copy.
+// fma emits a fused multiply-add. The instruction overwrites its addend, so the addend is copied first unless this is
+// its last use.
 func (l *neonLowerer) fma(i value, x *expr, j int) neon.Vec {
 	c := x.args[2]
 	d, ok := l.take(i, j, c, x.args[:2]...)
@@ -156,7 +157,8 @@ func (l *neonLowerer) fma(i value, x *expr, j int) neon.Vec {
 	return d
 }
 
-// indices counts the elements of a register from the start of the slices.
+// indices returns a register with the index of each element of interleaved vector j, counted from the start of the
+// kernel's input.
 func (l *neonLowerer) indices(j int) neon.Vec {
 	v, first := l.V(), l.V()
 	n := uint32(4 * j)
@@ -167,7 +169,8 @@ func (l *neonLowerer) indices(j int) neon.Vec {
 	return v
 }
 
-// loadPair loads 2i and 2i+1 for a register of i: two registers, sorted.
+// loadPair loads two vectors of an input, and deinterleaves them into a vector of the even elements and a vector of the
+// odd elements.
 func (l *neonLowerer) loadPair(i value, j int) {
 	from, x, y := l.ptr[inputField(int(l.p.exprs[i].imm))], l.V(), l.V()
 	l.move(loads, x, 32*j, from)

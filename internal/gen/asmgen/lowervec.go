@@ -7,14 +7,16 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// expr writes one expression for a vector.
+// expr emits the code of expression i for one vector. m holds the masks for the loop's tail, and is nil for a full
+// vector.
 func (l *lowerer) expr(i value, m []mask) {
 	x := &l.p.exprs[i]
 	switch x.op {
 	case "const", "scalar":
 		return
 	case "word", "float":
-		// The same bits: the register changes hands.
+		// A bit cast needs no instruction. It takes over the operand's register, or copies it if the operand is used
+		// again.
 		if l.isConst(x.args[0]) {
 			panic("constant of the wrong kind in " + l.p.name)
 		}
@@ -30,7 +32,7 @@ func (l *lowerer) expr(i value, m []mask) {
 	case "even":
 		l.loadPair(i, l.doubled(inputField(int(x.imm))), m)
 	case "odd":
-		// Made by even, which comes before it.
+		// The preceding "even" expression has already loaded this value.
 	case "index":
 		l.vecs[i] = l.indices()
 	case "cmp", "ieq", "both":
@@ -40,8 +42,8 @@ func (l *lowerer) expr(i value, m []mask) {
 	case "choose":
 		v := l.vec(l.Context)
 		if l.wide() && l.p.hasPairs() {
-			// avo takes a blend to read its destination, which would keep all of them alive
-			// from the start: too many for pooling.
+			// avo assumes that a blend reads its destination. Without this initialization, all destinations would be
+			// live from the start of the kernel, and the pooling kernels would run out of registers.
 			l.VMOVUPS(l.reg(x.args[2]), v)
 		}
 		l.blend(l.truths[x.args[0]], l.reg(x.args[1]), l.reg(x.args[2]), v)
@@ -58,13 +60,13 @@ func (l *lowerer) expr(i value, m []mask) {
 		l.vecs[i] = v
 	default:
 		v := l.vec(l.Context)
-		// In the order of Go: the second source comes first.
+		// Go's assembler takes the second source operand first.
 		l.binary(x.op)(l.op(x.args[1]), l.reg(x.args[0]), v)
 		l.vecs[i] = v
 	}
 }
 
-// input loads a vector of an input, or as much as the mask lets pass.
+// input loads one vector of an input. If m is not nil, it loads only the elements that the first mask selects.
 func (l *lowerer) input(x *expr, m []mask) reg.VecVirtual {
 	v := l.vec(l.Context)
 	from := operand.Mem{Base: l.ptr[inputField(int(x.imm))], Index: l.i, Scale: 1, Disp: l.at}
@@ -76,7 +78,8 @@ func (l *lowerer) input(x *expr, m []mask) reg.VecVirtual {
 	return v
 }
 
-// indices counts the elements of the vector from the start of the slices.
+// indices returns a register with the index of each element of the current vector, counted from the start of the
+// kernel's input.
 func (l *lowerer) indices() reg.VecVirtual {
 	v := l.vec(l.Context)
 	n := l.GP64()
@@ -126,8 +129,8 @@ func (l *lowerer) binary(op string) func(...operand.Op) {
 	return map[string]func(...operand.Op){"and": three(l.VPAND), "or": three(l.VPOR), "xor": three(l.VPXOR)}[op]
 }
 
-// fma chooses the form of the instruction that changes a register which nobody
-// reads any more.
+// fma emits a fused multiply-add. The instruction overwrites one operand, so fma chooses the form that overwrites an
+// operand which is no longer needed. If there is none, it copies the addend first.
 func (l *lowerer) fma(i value, x *expr) reg.VecVirtual {
 	a, b, c := x.args[0], x.args[1], x.args[2]
 	if l.isConst(a) || (l.isConst(c) && l.dies(b, i) && !l.dies(a, i)) {
@@ -175,7 +178,7 @@ func (l *lowerer) compare(x *expr) mask {
 	return mask{v: v}
 }
 
-// blend sets dst to yes where the mask is set, to no elsewhere.
+// blend sets each element of dst to the element of yes where the mask is set, and to the element of no elsewhere.
 func (l *lowerer) blend(m mask, yes, no, dst reg.VecVirtual) {
 	if l.wide() {
 		l.VBLENDMPS(yes, no, m.k, dst)
@@ -184,7 +187,8 @@ func (l *lowerer) blend(m mask, yes, no, dst reg.VecVirtual) {
 	}
 }
 
-// loadPair loads 2i and 2i+1 for a vector of i: two vectors, sorted.
+// loadPair loads two vectors of an input, and deinterleaves them into a vector of the even elements and a vector of the
+// odd elements.
 func (l *lowerer) loadPair(i value, from operand.Mem, m []mask) {
 	var v [2]reg.VecVirtual
 	for h := range v {
@@ -215,10 +219,10 @@ func (l *lowerer) loadPair(i value, from operand.Mem, m []mask) {
 	}
 }
 
-// oddKey names the other half of a pair.
+// oddKey returns the key in prog.known of the "odd" expression that belongs to the given "even" expression.
 func (l *lowerer) oddKey(even value) string { return key("odd", float, l.p.exprs[even].imm) }
 
-// storePair stores two vectors as 2i and 2i+1.
+// storePair interleaves two vectors and stores them, so that they fill the even and the odd elements of the output.
 func (l *lowerer) storePair(even, odd reg.VecVirtual, to operand.Mem, m []mask) {
 	var out [2]reg.VecVirtual
 	out[0], out[1] = l.vec(l.Context), l.vec(l.Context)
@@ -253,9 +257,9 @@ func (l *lowerer) storePair(even, odd reg.VecVirtual, to operand.Mem, m []mask) 
 // prefetchDistance is how far ahead of its loads and stores a kernel prefetches, in bytes.
 const prefetchDistance = 2048
 
-// prefetch prefetches as much of every operand as a block of that many bytes uses. Hardware
-// prefetchers stop at the end of each page, and do not run far ahead of a loop that computes much.
-// Passing the end of an operand is intended: the next call usually takes the row or plane behind it.
+// prefetch emits prefetches for every operand, for a loop body that processes the given number of bytes. Hardware
+// prefetchers stop at the end of each page, and do not run far ahead of a compute-heavy loop. Prefetching past the end
+// of an operand is intended, because the next call usually processes the row or plane that follows.
 func (l *lowerer) prefetch(bytes int) {
 	if l.p.ahead != nil {
 		l.prefetchChosen(bytes)
@@ -273,7 +277,8 @@ func (l *lowerer) prefetch(bytes int) {
 	}
 }
 
-// prefetchChosen is prefetch for the operands of prog.prefetchOnly.
+// prefetchChosen prefetches only the operands that were passed to prog.prefetchOnly, at the byte distance in the scalar
+// argument s8.
 func (l *lowerer) prefetchChosen(bytes int) {
 	if len(l.p.ahead) == 0 {
 		return

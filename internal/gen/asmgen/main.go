@@ -1,6 +1,6 @@
-// Command asmgen writes the kernels of pkg/tensor: the assembly for AVX2, AVX-512 and
-// NEON, and plain Go for the element-wise ones. It is a module of
-// its own, so that the generator's dependencies are not the project's.
+// Command asmgen generates the compute kernels of pkg/tensor. It writes assembly for AVX2, AVX-512, AMX and NEON, and
+// portable Go for the elementwise kernels. It is a separate module, so that its dependencies do not become dependencies
+// of the project.
 //
 // # Use
 //
@@ -8,38 +8,58 @@
 //
 // With -bitpack it writes the kernels of internal/numerics/bitpack instead (bitpack.go).
 //
-// # How
+// # Terms
 //
-// One description serves every instruction set:
+// The x86 generators are built on the avo library. Their methods emit instructions, so a comment such as "finish adds
+// the bias" describes what the emitted code does. Every kernel takes a pointer to one argument struct. The structs are
+// defined and documented in pkg/tensor, mostly in kernels.go.
 //
-//	tile.go        the kernel of the matrix product, by register width
-//	tilesum.go     its inner loop
-//	wide.go        its form for a B that is read where it is
-//	lane.go        its form for lanes, which adds integers
-//	direct.go      its form for convolutions, which reads images where they are
-//	weight.go      its form for the gradient of their weights
-//	across.go      its form for convolutions of many channels
-//	block.go       Winograd transforms and depthwise convolutions, on channel blocks
-//	prefetch.go    what both ask of the caches on the way
-//	pack.go        copies into panels
-//	turn.go        a transpose
-//	transposed.go  products of few rows and a B that is stored transposed
-//	held.go        products of very small depth, for which B stays in registers
-//	row.go         the same for one row and AVX2
-//	stream.go      how both read B: as float32 or bfloat16, with prefetching
-//	narrow*.go     products of few columns and a B that is stored transposed
-//	int8*.go       int8 products, with their rotation and quantization
-//	mixed*.go      mixed products: their integer sums, and their quantization as expressions
-//	amx*.go        both with AMX
-//	ops.go         the list of element by element kernels, as expressions
-//	rows.go        their loop over the rows of a tile
-//	planes.go      those of batch normalization; pixels.go has them for channels-last images
-//	mathfn.go      exp, log, tanh, …, as expressions
-//	lower*.go      expressions to assembly, and to Go
-//	neon.go        what the package neon writes for arm64, from the same expressions
+//   - A matrix product computes C = A·B. Its inner dimension is k, and a step is one index along k.
+//   - A tile is the small block of C whose sums a kernel keeps in registers. In int8 products, a tile is also a 64×64 block of weights.
+//   - A panel is a strip of rows of A, or of columns of B, that is as tall or as wide as a tile.
+//   - A tap is one position of a convolution filter. A line is one row of an image.
+//   - A word is 32 bits, except in the bitpack kernels, where it is 64 bits.
+//   - A record is a block of 64 quantized values of A, followed by their scale and bias correction.
+//   - A mixed product is a mixed-precision product, which quantizes both float32 operands to int8.
+//   - A lane is a fixed slice of a training batch. The field isa.lanes, however, counts the elements of a SIMD vector.
+//
+// # Files
+//
+// The same generator code serves both AVX2 and AVX-512:
+//
+//	tile.go        the general matrix product kernel
+//	tilesum.go     the inner loop of that kernel
+//	wide.go        products that read B in place, without packing it
+//	lane.go        products that quantize each lane's result and add it as integers
+//	direct.go      convolutions that read the image in place
+//	weight.go      the weight gradient of convolutions
+//	across.go      convolutions that are vectorized across output channels
+//	block.go       Winograd transforms and depthwise convolutions, on blocks of 16 channels
+//	prefetch.go    prefetching for direct.go and across.go
+//	pack.go        copies that pack matrices into panels
+//	turn.go        a transposing copy
+//	transposed.go  products of a few rows with a B that is stored transposed
+//	row.go         the single-row AVX2 version of transposed.go
+//	stream.go      how transposed.go and row.go read B: as float32 or bfloat16, with prefetching
+//	held.go        products with a very small k, for which B stays in registers
+//	narrow*.go     products with few columns and a B that is stored transposed
+//	int8*.go       int8 products, with their Hadamard rotation and quantization
+//	mixed*.go      mixed-precision products and their quantization
+//	amx*.go        int8 and mixed-precision products with AMX
 //	sums.go        sums in float64
-//	columns.go     sums of columns
-//	philox.go      random words
+//	columns.go     column sums
+//	philox.go      Philox random numbers
+//
+// Elementwise kernels are written once as expressions, and are then lowered to every instruction set and to Go:
+//
+//	expr.go        the expression language
+//	ops.go         the list of elementwise kernels
+//	mathfn.go      exp, log, tanh and other functions
+//	planes.go      batch normalization; pixels.go has the version for channels-last images
+//	rows.go        the loop that applies a kernel to many rows
+//	lower*.go      lowering of expressions to assembly and to Go
+//
+// neon.go writes the arm64 files, with the help of the package neon.
 package main
 
 import (
@@ -60,7 +80,8 @@ import (
 )
 
 func main() {
-	flags := flag.NewFlagSet("asmgen", flag.ExitOnError) // avo has put its own on the global one
+	// Use a separate flag set, because avo registers its own flags on the global one.
+	flags := flag.NewFlagSet("asmgen", flag.ExitOnError)
 	out := flags.String("out", "", "directory of package tensor, read and written")
 	packing := flags.String("bitpack", "", "directory of package bitpack, read and written")
 	if err := flags.Parse(os.Args[1:]); err != nil {
@@ -81,7 +102,8 @@ func run(dir string) error {
 	if err != nil {
 		return err
 	}
-	for name, at := range fields["vectorTile"] { // they follow its vector, which ends with two arrays
+	// A vectorTile embeds a vector, so its own fields start after the two 64-byte arrays at the end of the vector.
+	for name, at := range fields["vectorTile"] {
 		fields["vector"][name] = fields["vector"]["part0"] + 2*64 + at
 	}
 	for _, isa := range []isa{avx2, avx512} {
@@ -125,7 +147,7 @@ func run(dir string) error {
 	return portable(dir)
 }
 
-// convolutions writes the kernels that read images where they are.
+// convolutions writes the convolution kernels that read the image in place, without an im2col copy.
 func convolutions(dir string, isa isa, fields map[string]layout) error {
 	c := build.NewContext()
 	c.ConstraintExpr("!purego")
@@ -138,7 +160,7 @@ func convolutions(dir string, isa isa, fields map[string]layout) error {
 	return write(c, filepath.Join(dir, "conv_"+isa.name+"_amd64"), text)
 }
 
-// vectors writes the element by element kernels of one instruction set.
+// vectors writes the elementwise kernels for one instruction set.
 func vectors(dir string, isa isa, f layout) error {
 	c := build.NewContext()
 	c.ConstraintExpr("!purego")
@@ -157,7 +179,7 @@ func vectors(dir string, isa isa, f layout) error {
 	return write(c, filepath.Join(dir, "vec_"+isa.name+"_amd64"), vectorTable(all, "_"+isa.name, false))
 }
 
-// portable writes the element by element kernels in Go.
+// portable writes the portable Go versions of the elementwise kernels.
 func portable(dir string) error {
 	all := programs(false)
 	text := "// Code generated by asmgen. DO NOT EDIT.\n\npackage tensor\n\nimport (\n\"math\"\n\"unsafe\"\n)\n"
@@ -181,7 +203,8 @@ func portable(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "vec_portable.go"), src, 0o644)
 }
 
-// vectorTable is Go that lists the kernels. With loops, it adds those over the rows of tiles.
+// vectorTable returns the Go source of the table of elementwise kernels. If loops is set, each multi-row kernel is
+// wrapped in a Go loop over its rows.
 func vectorTable(all []*prog, suffix string, loops bool) string {
 	name := strings.TrimPrefix(suffix, "_")
 	if name == "" {
@@ -198,11 +221,11 @@ func vectorTable(all []*prog, suffix string, loops bool) string {
 	return text + "\t}\n}\n"
 }
 
-// highRegister returns a register that only AVX-512 has.
+// highRegister matches the names of registers that exist only with AVX-512.
 var highRegister = regexp.MustCompile(`\b(Z\d+|[XY](1[6-9]|2\d|3[01]))\b`)
 
-// structFields reads the structs through which Go hands arguments to assembly.
-// All their fields have 8 bytes, so that a place follows from the order alone.
+// structFields parses a Go file and returns the field offsets of each struct in it. The kernels receive their arguments
+// in these structs. Every field is taken to be 8 bytes long, so its offset follows from its position.
 func structFields(file string) (map[string]layout, error) {
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
 	if err != nil {
@@ -231,10 +254,12 @@ func structFields(file string) (map[string]layout, error) {
 // layout holds the offset of each field of a struct, in bytes.
 type layout map[string]int
 
-// write writes the assembly and the Go declarations, with more Go at their end.
+// write writes base.s and base.go for package tensor. The Go file holds the function declarations, followed by the
+// source text in more.
 func write(c *build.Context, base, more string) error { return writePackage(c, "tensor", base, more) }
 
-// writePackage is write for any package.
+// writePackage writes the assembly file base.s and the Go file base.go for the package pkg. The Go file holds the
+// function declarations, followed by the source text in more.
 func writePackage(c *build.Context, pkg, base, more string) error {
 	f, err := c.Result()
 	if err != nil {

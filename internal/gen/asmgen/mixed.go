@@ -2,8 +2,9 @@ package main
 
 import "math"
 
-// mixed lists the kernels that quantize the operands of mixed products and scale their sums. x, y, z
-// and u are the four steps of k that become the bytes of a word: see mixedKernel in package tensor.
+// mixed defines the elementwise kernels of mixed-precision matrix products. They quantize the operands to int8 and
+// scale the integer sums back to float32. In the quantizing kernels, the inputs x, y, z and u are the four values along
+// k that are packed into one 32-bit word. See mixedKernel in package tensor for the format.
 func mixed(def define) {
 	def("vecRowsMul", "p = x * y", func(p *prog) {
 		p.prefetchOnly("x")
@@ -62,17 +63,19 @@ func mixed(def define) {
 	})
 }
 
-// units computes the scales of lines of A or B, with the bound of boundNorm in package tensor. If a line is not
-// finite, its unit is NaN and its inverse 0.
+// units computes the int8 quantization step, and its inverse, for each row of A or column of B. Like boundNorm in
+// package tensor, it enlarges the step where necessary to keep sums of products within an int16. For a row or column
+// that is not finite, the step is NaN and the inverse is 0.
 func units(p *prog) {
 	p.prefetchOnly()
 	top := p.max(p.f(0x1p-100), p.add(p.in(0), p.scalar(2)))
 	norm := p.mul(p.sqrt(p.add(p.in(1), p.f(0x1p-126))), p.scalar(0))
-	bound := p.fma(top, p.f(0), p.max(top, p.min(p.mul(top, p.f(3)), norm))) // NaN if top is
+	// Adding top*0 makes the bound NaN if top is not finite.
+	bound := p.fma(top, p.f(0), p.max(top, p.min(p.mul(top, p.f(3)), norm)))
 	broken := p.notLE(bound, p.f(math.MaxFloat32))
 
-	// An outlier becomes a block of equal magnitudes, whose rounding errors would all have one sign. With
-	// an even number of levels it has none.
+	// The Hadamard rotation turns an outlier into a block of equal magnitudes, whose rounding errors would all have the
+	// same sign. Quantizing the largest magnitude to an even integer avoids that error.
 	most := p.mul(p.div(top, bound), p.f(127))
 	nearest := p.fromInt(p.toInt(most))
 	floor := p.choose(p.gt(nearest, most), p.sub(nearest, p.f(1)), nearest)
@@ -82,7 +85,7 @@ func units(p *prog) {
 	p.out(1, p.choose(broken, p.f(0), p.div(levels, top)))
 }
 
-// steps returns the first four inputs, with scaled each times its scalar.
+// steps returns the kernel's first four inputs. If scaled is set, input i is multiplied by scalar i.
 func (p *prog) steps(scaled bool) (v [4]value) {
 	for i := range v {
 		if v[i] = p.in(i); scaled {
@@ -92,8 +95,9 @@ func (p *prog) steps(scaled bool) (v [4]value) {
 	return v
 }
 
-// squares adds the squares of the first two scaled steps to q, and those of the others to r. Both
-// sums begin anew if the mask s4 is 0. a keeps the greatest.
+// squares accumulates sums of squares of the four scaled inputs. The first two inputs go to the output q, and the other
+// two go to the output r. Both sums restart from 0 if the scalar mask s4 is 0. The operand a tracks the largest sum so
+// far.
 func (p *prog) squares() {
 	v, greatest := p.steps(true), p.in(4)
 	for half := range 2 {
@@ -109,11 +113,12 @@ func (p *prog) pairSums(v [4]value) (first, second value) {
 	return p.add(p.abs(v[0]), p.abs(v[1])), p.add(p.abs(v[2]), p.abs(v[3]))
 }
 
-// sticky returns the greater of two magnitudes, and a positive NaN or Inf if one is not finite.
+// sticky returns the greater of two magnitudes. If either is not finite, the result is a positive NaN or Inf.
 func (p *prog) sticky(a, b value) value { return p.abs(p.fma(a, p.f(0), p.max(a, b))) }
 
-// bytes rounds four products to integers between -127 and 127, and returns their word and, if summed, their sum.
-// Adding 1.5 * 2^23 leaves the rounded number in the low bits of a float32.
+// bytes multiplies four values by factor, rounds them to integers between -127 and 127, and packs them into one 32-bit
+// word. If summed is set, it also returns the sum of the four integers. It rounds by adding 1.5 * 2^23, which leaves
+// the integer in the low bits of the float32.
 func (p *prog) bytes(v [4]value, factor value, summed bool) (packed, sum value) {
 	const zero = 0x4b400080 // the bits of 1.5 * 2^23 + 128
 	for i, x := range v {

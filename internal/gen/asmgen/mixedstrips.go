@@ -1,6 +1,7 @@
 package main
 
-// mixedStrips lists the kernels that quantize a strip of columns of B: see mixed_strips.go in package tensor.
+// mixedStrips defines the kernels that rotate and quantize a strip of columns of the right matrix in a mixed-precision
+// product. mixed_strips.go in package tensor calls them.
 func mixedStrips(def define) {
 	def("vecSignedButterflies", "p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u", func(p *prog) {
 		p.prefetchOnly("x", "y", "z", "u")
@@ -38,7 +39,8 @@ func mixedStrips(def define) {
 	})
 }
 
-// butterflies applies those of distance 1, and then those of distance 2.
+// butterflies returns the Hadamard transform of four values. It applies the butterflies of distance 1 first, and then
+// those of distance 2.
 func (p *prog) butterflies(v [4]value) [4]value {
 	a, b := p.add(v[0], v[1]), p.sub(v[0], v[1])
 	c, d := p.add(v[2], v[3]), p.sub(v[2], v[3])

@@ -7,26 +7,30 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// mixedTile writes the kernel of mixed products, which keeps the integer sums of one or two panels in
-// registers: with VNNI over the whole of k, and otherwise over a group. It has the registers of int8Tile.
+// mixedTile writes the x86 kernel that multiplies the quantized operands of a mixed-precision product. The kernel keeps
+// the integer sums for one or two panels of columns in registers. With VNNI, they are int32 sums over the whole inner
+// dimension. Without VNNI, they are int16 sums over one short group at a time. The registers are allocated as in
+// int8Tile.
 type mixedTile struct {
 	int8Tile
 	arg       func(string) operand.Mem
 	b, column reg.GPVirtual
-	left      operand.Mem   // see prefetchLeft
-	panel     reg.GPVirtual // its size in bytes, while two are computed at once
+	left      operand.Mem   // left counts the output rows that remain to be prefetched.
+	panel     reg.GPVirtual // panel is the size of a panel of B in bytes. It is set only when two panels are computed at once.
 }
 
 // panelVecs is the width of a panel of B in vectors.
 const panelVecs = 2
 
-// groupedRows is the number of rows of a kernel that sums groups, which has a pointer for each.
+// groupedRows is the number of rows in the kernel that accumulates in int16. That kernel needs a pointer register for
+// each row.
 const groupedRows = 6
 
-// mixedUnroll is the number of words in the body of the inner loop with VNNI.
+// mixedUnroll is the unroll factor of the VNNI kernel's inner loop, in 32-bit words.
 const mixedUnroll = 2
 
-// mixedKernel writes the kernel and returns Go that describes it.
+// mixedKernel writes the mixed-precision kernel for one form, and returns the Go source of a function that describes
+// the kernel to package tensor.
 func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
 	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, form: form, rows: g.isa.rows, vecs: panelVecs, grouped: form == formPaired}}
 	name, depth, more := "mixedMultiply"+g.suffix(form), mixedUnroll, ""
@@ -42,7 +46,8 @@ func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
 		g.suffix(form), t.rows, t.vecs*g.isa.lanes, depth, name, more)
 }
 
-// mixedOffsets writes the kernel offsets of mixedKernel. It sums a vector of groups at once.
+// mixedOffsets writes the kernel that appends bias corrections to each quantized row of A, one word per group. The
+// corrections cancel the 128 that is added to each byte of B. The kernel handles a whole vector of groups at once.
 func (g *int8Writer) mixedOffsets(arg func(string) operand.Mem) {
 	row, rows, groups, words := g.field(arg("a")), g.field(arg("panels")), g.field(arg("groups")), g.field(arg("words"))
 	g.Label("row")
@@ -67,7 +72,7 @@ func (g *int8Writer) mixedOffsets(arg func(string) operand.Mem) {
 	g.end()
 }
 
-// width returns the bytes of one word of a panel.
+// width returns the size in bytes of one row of a panel of B, which holds one 32-bit word per column.
 func (t *mixedTile) width() int { return panelVecs * t.isa.bytes() }
 
 func (t *mixedTile) write() {
@@ -84,7 +89,8 @@ func (t *mixedTile) write() {
 	t.end()
 }
 
-// pairs computes two panels at once, which share the broadcasts of A. The kernel ends unless one is left.
+// pairs writes a loop that computes two panels of columns at once, so that they share the broadcasts of A. Afterwards,
+// the kernel returns unless a single panel remains.
 func (t *mixedTile) pairs() {
 	pair := *t
 	pair.vecs, pair.panel = 2*panelVecs, t.GP64()
@@ -99,7 +105,7 @@ func (t *mixedTile) pairs() {
 	t.end()
 }
 
-// multiply computes the next vecs vectors of columns, and moves b by one panel.
+// multiply computes the next t.vecs vectors of output columns, and advances the pointer into B by one panel.
 func (t *mixedTile) multiply() {
 	if t.grouped {
 		t.sumGroups()
@@ -117,7 +123,8 @@ func (t *mixedTile) prefetchRow(row operand.Mem) {
 	}
 }
 
-// prefetchLeft prefetches one of the rows of the caller's result that are left, or jumps to a label.
+// prefetchLeft prefetches one more row of the caller's result. If all rows have been prefetched, it jumps to the label
+// none.
 func (t *mixedTile) prefetchLeft(none string) {
 	t.DECQ(t.left)
 	t.JLT(operand.LabelRef(none))
@@ -127,7 +134,7 @@ func (t *mixedTile) prefetchLeft(none string) {
 	t.prefetchRow(operand.Mem{Base: row, Index: t.column, Scale: 1})
 }
 
-// sumWords computes a panel, word after word.
+// sumWords computes one panel with VNNI, accumulating in int32 over the whole inner dimension.
 func (t *mixedTile) sumWords() {
 	aRow, thirds := t.field(t.arg("aRow")), []reg.GPVirtual{t.field(t.arg("a"))}
 	for len(thirds) < t.rows/3 {
@@ -158,9 +165,11 @@ func (t *mixedTile) sumWords() {
 	t.eachSum(func(sum reg.Physical, c operand.Mem) { t.VMOVUPS(sum, c) })
 }
 
-// sumGroups computes a panel, group after group. Each begins at its offsets, and goes down through its words,
-// which is the order of B. Scalar instructions take the place of products, so one index serves all rows
-// and both loops: between groups, it is minus the number of groups that are left.
+// sumGroups computes one panel without VNNI, accumulating one group of words at a time in int16. The sums of a group
+// start from its bias corrections. Its words are visited from last to first, which is the order in which B stores them.
+//
+// Scalar instructions compete with the multiplications for execution ports, so a single index register serves all rows
+// and both loops. Between groups, it holds minus the number of remaining groups.
 func (t *mixedTile) sumGroups() {
 	group, words, summed := fmt.Sprint("group", t.vecs), fmt.Sprint("words", t.vecs), fmt.Sprint("summed", t.vecs)
 	rows, groups, index := t.rowPointers(), t.field(t.arg("groups")), t.count(0)
@@ -173,7 +182,8 @@ func (t *mixedTile) sumGroups() {
 	t.SUBQ(groups, index)
 	t.MOVQ(operand.I32(t.rows), t.left)
 	t.Label(group)
-	t.prefetchLeft(group + "Sum") // all rows at once would occupy the fill buffers that B needs
+	// Prefetch only one row per group. All rows at once would occupy the CPU's fill buffers, which are needed for B.
+	t.prefetchLeft(group + "Sum")
 	t.Label(group + "Sum")
 	t.PREFETCHT1(operand.Mem{Base: t.field(t.arg("aNext"))})
 	t.ADDQ(operand.Imm(64), t.arg("aNext"))
@@ -212,7 +222,8 @@ func (t *mixedTile) sumGroups() {
 	t.Label(group + "Done")
 }
 
-// widen stores the sums of a group in C as int32, or adds them to those of earlier groups.
+// widen converts the int16 sums of a group to int32 and stores them in C. If add is set, it adds them to the sums of
+// the earlier groups instead.
 func (t *mixedTile) widen(add bool) {
 	t.VBROADCASTSS(t.splat(0x00010001), t.word())
 	t.eachSum(func(sum reg.Physical, c operand.Mem) {
@@ -224,7 +235,7 @@ func (t *mixedTile) widen(add bool) {
 	})
 }
 
-// rowPointers returns a new register for each row of A.
+// rowPointers returns one new register per row of A, which points to the start of that row.
 func (t *mixedTile) rowPointers() []reg.GPVirtual {
 	rows, step := []reg.GPVirtual{t.field(t.arg("a"))}, t.field(t.arg("aRow"))
 	for r := 1; r < t.rows; r++ {
@@ -234,7 +245,7 @@ func (t *mixedTile) rowPointers() []reg.GPVirtual {
 	return rows
 }
 
-// eachSum calls f with each register of sums, and its place in C.
+// eachSum calls f for each accumulator register, together with its address in the output C.
 func (t *mixedTile) eachSum(f func(sum reg.Physical, c operand.Mem)) {
 	t.eachRow(t.arg("c"), t.arg("cRow"), t.column, func(r int, row operand.Mem) {
 		for v := range t.vecs {
@@ -243,7 +254,8 @@ func (t *mixedTile) eachSum(f func(sum reg.Physical, c operand.Mem)) {
 	})
 }
 
-// eachRow calls f with the place of a column in each row of a matrix.
+// eachRow calls f for each row of a matrix, with the address at the byte offset column in that row. first and step hold
+// the matrix's address and row stride.
 func (t *mixedTile) eachRow(first, step operand.Mem, column reg.GPVirtual, f func(r int, row operand.Mem)) {
 	at := t.field(first)
 	t.ADDQ(column, at)
@@ -253,7 +265,8 @@ func (t *mixedTile) eachRow(first, step operand.Mem, column reg.GPVirtual, f fun
 	}
 }
 
-// step adds the products of word i of B and a word of each row, which may be the first of a group.
+// step multiplies word i of B by one 32-bit word from each row of A, and accumulates the products. first is true at the
+// start of an int16 group.
 func (t *mixedTile) step(i int, first bool, word func(r int) operand.Mem) {
 	for v := range t.vecs {
 		b := operand.Mem{Base: t.b, Disp: i*t.width() + v%panelVecs*t.isa.bytes()}

@@ -9,9 +9,9 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// narrows writes the kernels for products of rows of A with few rows of a transposed B.
-// Nothing is transposed: a vector holds the products of 16 steps of k, and its sums are
-// joined at the end.
+// narrows writes the kernels for products A·B with few columns, where B is stored transposed. They compute each output
+// as a dot product of two stored rows, so nothing needs to be transposed. Each output has 16 strided partial sums,
+// which are added together at the end.
 func narrows(c *build.Context, s isa, f layout) {
 	for r, most := range s.narrowCols() {
 		for cols := range most {
@@ -21,8 +21,8 @@ func narrows(c *build.Context, s isa, f layout) {
 	}
 }
 
-// narrowCols lists the largest number of columns of the kernels for one row, two, and so
-// on. There are as many sums as registers allow; AVX2 needs two registers for each.
+// narrowCols returns the maximum number of columns of the narrow kernels with one row, two rows, and so on. The limit
+// is the number of registers. With AVX2, each output needs two registers for its 16 partial sums.
 func (s isa) narrowCols() []int {
 	if s.wide() {
 		return []int{6, 6, 6, 6}
@@ -30,7 +30,7 @@ func (s isa) narrowCols() []int {
 	return []int{6, 3}
 }
 
-// narrowTable is Go that lists the kernels.
+// narrowTable returns the Go source of the table of kernels that narrows writes.
 func narrowTable(s isa) string {
 	text := fmt.Sprintf("\n// narrows_%s lists the kernels by rows and columns.\nfunc narrows_%[1]s() [][]func(*narrow) {\n\treturn [][]func(*narrow){\n", s.name)
 	for r, most := range s.narrowCols() {
@@ -46,17 +46,17 @@ func narrowTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// narrow writes one kernel.
+// narrow writes one kernel for matrix products with few columns and a transposed B.
 type narrow struct {
 	tile
 	cols     int
-	as       []reg.GPVirtual // rows of A
-	bs       []reg.GPVirtual // rows of B
-	at       reg.GPVirtual   // the present k, in bytes
-	prefetch reg.GPVirtual   // and what comes into the cache meanwhile
+	as       []reg.GPVirtual // as points to each row of A.
+	bs       []reg.GPVirtual // bs points to each stored row of B.
+	at       reg.GPVirtual   // at is the current byte offset within the rows.
+	prefetch reg.GPVirtual   // prefetch is the byte offset from the rows of A at which to prefetch.
 	sums     [][][]reg.VecVirtual
-	panel    operand.Mem // how many groups of rows are left
-	c        operand.Mem // where C is
+	panel    operand.Mem // panel is the stack slot that counts the remaining groups of rows.
+	c        operand.Mem // c is the stack slot that holds the output address.
 }
 
 func (n *narrow) write() {
@@ -77,8 +77,8 @@ func (n *narrow) write() {
 	n.step(func(int) func(operand.Mem, reg.VecVirtual) {
 		return func(m operand.Mem, v reg.VecVirtual) { n.VMOVUPS(m, v) }
 	})
-	// The processor does not foresee the next rows, because rows are short and read by twos
-	// or fours.
+	// Prefetch later rows of A. The hardware prefetcher does not predict them, because the rows are short and are read
+	// two or four at a time.
 	for _, p := range n.as[:(n.rows+1)/2] {
 		n.PREFETCHT0(operand.Mem{Base: p, Index: n.prefetch, Scale: 1})
 	}
@@ -111,7 +111,7 @@ func (n *narrow) clear() {
 	}
 }
 
-// begin reads the addresses of rows of A and B.
+// begin loads the addresses of the rows of A and B.
 func (n *narrow) begin() {
 	n.as = []reg.GPVirtual{n.load("a")}
 	step := n.load("aRow")
@@ -129,8 +129,8 @@ func (n *narrow) begin() {
 	}
 }
 
-// step adds the products of 16 steps of k, by halves if they take two registers. What get
-// returns for a half loads one.
+// step accumulates the next 16 elements of each dot product. With AVX2, that takes two halves of 8 elements. get
+// returns the function that loads a vector for the given half.
 func (n *narrow) step(get func(half int) func(m operand.Mem, v reg.VecVirtual)) {
 	for half := range 16 / n.isa.lanes {
 		load := get(half)
@@ -152,7 +152,8 @@ func (n *narrow) step(get func(half int) func(m operand.Mem, v reg.VecVirtual)) 
 	}
 }
 
-// tail adds the products of the last steps of k, fewer than 16, as if zeros followed.
+// tail accumulates the final elements of each dot product, if the length is not a multiple of 16. The missing elements
+// are treated as zeros.
 func (n *narrow) tail() {
 	p := n.load("mask")
 	n.TESTQ(p, p)
@@ -167,11 +168,11 @@ func (n *narrow) tail() {
 	n.Label("summed")
 }
 
-// next advances to the next rows while there are panels.
+// next advances to the next group of rows, and repeats the outer loop if any remain.
 func (n *narrow) next() {
 	rows := func(name string) reg.GPVirtual {
 		step := n.load(name)
-		if n.rows == 3 { // a multiplication takes so long that it shows
+		if n.rows == 3 { // Multiply by 3 with LEA, because IMUL is measurably slower here.
 			n.LEAQ(operand.Mem{Base: step, Index: step, Scale: 2}, step)
 		} else {
 			n.SHLQ(operand.Imm(uint64(n.rows/2)), step)

@@ -7,10 +7,11 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// block describes 128 bits of a joined vector: up to 4 columns of a row.
+// block describes up to 4 adjacent outputs in one row of C. Their final sums fill 128 bits of a vector.
 type block struct{ row, first, cols int }
 
-// vectors lists the blocks of each joined vector.
+// vectors divides the outputs of the tile into blocks, and returns the blocks grouped by the vector that will hold
+// their final sums.
 func (n *narrow) vectors() [][]block {
 	var all []block
 	for first := 0; first < n.cols; first += 4 {
@@ -21,9 +22,10 @@ func (n *narrow) vectors() [][]block {
 	return slices.Collect(slices.Chunk(all, n.isa.lanes/4))
 }
 
-// join adds partial sums of blocks by halves: 16, 8, 4, 2, 1.
+// join adds up the 16 partial sums of each output in the given blocks, and returns the totals in one vector. It
+// repeatedly adds the upper half of the partial sums to the lower half.
 func (n *narrow) join(blocks []block) reg.VecVirtual {
-	var quarters [4]reg.VecVirtual // 4 partial sums for each block
+	var quarters [4]reg.VecVirtual // quarters[c] holds 4 partial sums for column c of each block.
 	for c := range quarters {
 		sum := func(i int) reg.VecVirtual {
 			if i >= len(blocks) || c >= blocks[i].cols {
@@ -46,8 +48,7 @@ func (n *narrow) join(blocks []block) reg.VecVirtual {
 	return n.fold(n.floats, 0x88, 0xdd, low, high)
 }
 
-// fold adds the results of two shuffles of x and y. Either operand may be missing; if both
-// are, so is the result.
+// fold adds the results of two shuffles of x and y. Either operand may be nil. If both are nil, so is the result.
 func (n *narrow) fold(shuffle func(choice uint64, x, y, to reg.VecVirtual), first, second uint64, x, y reg.VecVirtual) reg.VecVirtual {
 	if x == nil {
 		x = y
@@ -65,7 +66,7 @@ func (n *narrow) fold(shuffle func(choice uint64, x, y, to reg.VecVirtual), firs
 	return a
 }
 
-// blocks chooses blocks of 128 bits of x, and then of y.
+// blocks shuffles 128-bit blocks. The lower half of the result is taken from x, and the upper half from y.
 func (n *narrow) blocks(choice uint64, x, y, to reg.VecVirtual) {
 	if n.wide() {
 		n.VSHUFF32X4(operand.Imm(choice), y, x, to)
@@ -74,12 +75,13 @@ func (n *narrow) blocks(choice uint64, x, y, to reg.VecVirtual) {
 	}
 }
 
-// floats chooses elements within each block.
+// floats shuffles the elements of x and y within each 128-bit block.
 func (n *narrow) floats(choice uint64, x, y, to reg.VecVirtual) {
 	n.VSHUFPS(operand.Imm(choice), y, x, to)
 }
 
-// finish adds C and the bias to blocks, applies max(0, x), and stores.
+// finish stores the final sums of the given blocks. Depending on the kernel's arguments, it first adds the old output,
+// adds the bias, and applies ReLU.
 func (n *narrow) finish(name string, blocks []block, sums reg.VecVirtual) {
 	x := []operand.Op{sums.AsX()}
 	for i := 1; i < len(blocks); i++ {
@@ -116,7 +118,7 @@ func (n *narrow) finish(name string, blocks []block, sums reg.VecVirtual) {
 	n.eachC(blocks, func(i int, at operand.Mem) { n.put(blocks[i].cols, x[i], at) })
 }
 
-// eachC calls f for every block with its place in C.
+// eachC calls f for each block, together with its address in the output C.
 func (n *narrow) eachC(blocks []block, f func(i int, at operand.Mem)) {
 	c := n.GP64()
 	n.MOVQ(n.c, c)

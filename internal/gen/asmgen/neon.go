@@ -29,7 +29,7 @@ func arm64(dir string, fields map[string]layout) error {
 	return nil
 }
 
-// writeNeon writes the assembly and the Go declarations.
+// writeNeon writes the assembly file base.s and the Go declarations in base.go.
 func writeNeon(base string, a *neon.Asm) error {
 	src, err := format.Source([]byte(a.Stubs()))
 	if err != nil {

@@ -1,7 +1,7 @@
 package main
 
-// programs lists the elementwise kernels. Their arguments are fields of struct vector:
-// inputs 0 to 5 are x, y, z, u, a, b, outputs 0 to 2 are p, q, r, and scalars are s0 to s8.
+// programs returns all elementwise kernels. The description of each kernel refers to the fields of the argument struct
+// tensor.vector: inputs 0 to 5 are x, y, z, u, a and b, outputs 0 to 2 are p, q and r, and the scalars are s0 to s8.
 func programs(scalef bool) []*prog {
 	var all []*prog
 	def := func(name, doc string, f func(p *prog)) {
@@ -74,7 +74,7 @@ func activations(def define) {
 		return p.choose(p.gt(x, p.f(0)), x, p.mul(x, p.scalar(0)))
 	})
 	forward("vecELU", "p = x if x > 0, else s0*(exp(x)-1)", func(p *prog, x value) value {
-		// exp(-20) is nothing beside 1.
+		// Clamp x at -20, where exp(x) is already negligible compared with 1.
 		return p.choose(p.gt(x, p.f(0)), x, p.mul(p.expm1(p.max(p.f(-20), x)), p.scalar(0)))
 	})
 	forward("vecGELU", "p = x times the normal distribution function of x", func(p *prog, x value) value {
@@ -103,7 +103,7 @@ func activations(def define) {
 		x := p.in(1)
 		n, bell := p.normal(x)
 		slope := p.fma(x, p.mul(bell, p.f(0.3989422804014327)), n)
-		p.out(0, p.mul(p.in(0), slope)) // loaded last, which leaves registers for two vectors
+		p.out(0, p.mul(p.in(0), slope)) // Load the gradient last, which leaves enough registers to interleave two vectors.
 	})
 	backward("vecSiLUBack", "p = x times the derivative of SiLU at y", func(p *prog, dy, x value) value {
 		s := p.sigmoid(x)
@@ -124,7 +124,7 @@ func reductions(def define) {
 	})
 }
 
-// softmax defines its stages, forward and backward.
+// softmax defines the kernels for the stages of softmax and of its backward pass.
 func softmax(def define) {
 	def("vecRowsMax", "total = the greatest x; the sign of a zero is unspecified", func(p *prog) { p.greatest(p.in(0)) })
 	def("vecRowsExpSum", "p = exp(x-s0); total += p", func(p *prog) {
@@ -137,7 +137,7 @@ func softmax(def define) {
 	def("vecRowsSoftmaxBack", "p = y*(x-s0)", func(p *prog) { p.out(0, p.mul(p.in(1), p.sub(p.in(0), p.ofRow(0, float)))) })
 }
 
-// norms defines the parts of normalization, of channels and of rows.
+// norms defines the kernels for normalization per channel and per row, such as batch, layer and RMS normalization.
 func norms(def define) {
 	def("vecChannel", "p = s0*x - s1, both rounded", func(p *prog) { p.out(0, p.sub(p.mul(p.in(0), p.scalar(0)), p.scalar(1))) })
 	planes(def)
@@ -216,7 +216,7 @@ func training(def define) {
 	})
 }
 
-// pooling defines the kernels for a row of windows of 2 by 2 or 3 by 3 at stride 2.
+// pooling defines the kernels for 2×2 and 3×3 pooling with stride 2. Each computes one output row.
 func pooling(def define) {
 	def("vecMaxPool", "p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y", func(p *prog) {
 		best, b := p.pair(0)
@@ -226,7 +226,7 @@ func pooling(def define) {
 		one := p.bits(1)
 		below := p.iadd(where, p.scalarWord(1))
 		for _, t := range []struct{ v, at value }{{b, p.iadd(where, one)}, {c, below}, {d, p.iadd(below, one)}} {
-			// A NaN is taken, and stays.
+			// A NaN replaces the maximum so far, and is never replaced itself.
 			better := p.both(p.notLE(t.v, best), p.eq(best, best))
 			best = p.choose(better, t.v, best)
 			where = p.choose(better, t.at, where)
@@ -271,7 +271,8 @@ func pooling(def define) {
 	})
 }
 
-// pairs defines copies between a line and its even and odd elements.
+// pairs defines the kernels that split a row into its even and odd elements, interleave two rows, and widen pairs of
+// bfloat16 values.
 func pairs(def define) {
 	def("vecSplit", "p = x[2i], q = x[2i+1]", func(p *prog) {
 		even, odd := p.pair(0)
@@ -289,7 +290,8 @@ func pairs(def define) {
 
 // cells defines the elementwise parts of recurrent cells.
 func cells(def define) {
-	slope := func(p *prog, s value) value { return p.mul(s, p.sub(p.f(1), s)) } // of sigmoid
+	// slope is the derivative of the sigmoid, given its output s.
+	slope := func(p *prog, s value) value { return p.mul(s, p.sub(p.f(1), s)) }
 	def("vecLSTM", "x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q", func(p *prog) {
 		i, f, g, o := p.sigmoid(p.in(0)), p.sigmoid(p.in(1)), p.tanh(p.in(2)), p.sigmoid(p.in(3))
 		c := p.add(p.mul(f, p.in(4)), p.mul(i, g))

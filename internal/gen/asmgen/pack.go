@@ -8,8 +8,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// packs writes the copies into panels. They use vectors of 256 bits and serve
-// both instruction sets.
+// packs writes the kernels that copy (pack) matrices into the panels that matrix products read. They use 256-bit
+// vectors, and serve both AVX2 and AVX-512.
 func packs(c *build.Context, s isa, f layout) {
 	p := &packer{Context: c, isa: s, f: f}
 	for vecs := 1; vecs <= 4; vecs++ {
@@ -24,8 +24,8 @@ func packs(c *build.Context, s isa, f layout) {
 	p.gather()
 }
 
-// peak writes a loop of nothing but fused multiply-adds: 12 chains in registers,
-// 24 instructions a round, n rounds.
+// peak writes a kernel for measuring the CPU's peak throughput. It runs n rounds of 24 fused multiply-adds, on 12
+// independent accumulators.
 func peak(c *build.Context, s isa, f layout) {
 	p := &packer{Context: c, isa: s, f: f}
 	p.begin("peak")
@@ -84,8 +84,8 @@ func (p *packer) prefetchRow(row, step reg.GPVirtual, vecs int) {
 	}
 }
 
-// copyRows copies n rows of vecs vectors, the last one masked; the place of
-// missing elements in dst is set to +0.
+// copyRows writes the kernel that copies n rows of vecs vectors each. The last vector of each row is masked, and its
+// missing elements become +0 in the copy.
 func (p *packer) copyRows(vecs int) {
 	p.begin(fmt.Sprintf("packCopy%d", vecs))
 	dst, src, n := p.load("dst"), p.load("src"), p.load("n")
@@ -114,8 +114,8 @@ func (p *packer) copyRows(vecs int) {
 	p.RET()
 }
 
-// panels copies n rows of several panels that lie side by side, and dstStep apart in the
-// copy. It goes row by row, which suits the caches.
+// panels writes the kernel that packs n rows of several adjacent panels of columns. In the copy, the panels are dstStep
+// bytes apart. The kernel reads the source row by row, which is cache-friendly.
 func (p *packer) panels(vecs int) {
 	p.begin(fmt.Sprintf("packPanels%d", vecs))
 	row, line, n := p.load("dst"), p.load("src"), p.load("n")
@@ -148,9 +148,8 @@ func (p *packer) panels(vecs int) {
 	p.RET()
 }
 
-// transpose writes 8 columns of a panel from 8 rows, each of which has its own
-// pointer: dst[k][j] = rows[j][k], in blocks of 8 by 8. The last block reads only
-// what exists (mask) but writes 8 rows.
+// transpose writes the kernel that copies 8 source rows, each with its own pointer, into 8 columns of a panel:
+// dst[k][j] = rows[j][k]. It works in 8×8 blocks. A partial last block is read with a mask, but still writes 8 rows.
 func (p *packer) transpose() {
 	p.begin("packTranspose")
 	table, dst, step, n := p.load("rows"), p.load("dst"), p.load("dstStep"), p.load("n")
@@ -179,8 +178,8 @@ func (p *packer) transpose() {
 	p.RET()
 }
 
-// block transposes 8 by 8, four columns at a time: rows i and i+4 meet in one
-// register by halves, so that only shuffles within halves are left.
+// block transposes one 8×8 block, four columns at a time. Rows i and i+4 are loaded into the two halves of one
+// register, so that the remaining shuffles stay within 128 bits.
 func (p *packer) block(rows []reg.GPVirtual, at, dst, step reg.GPVirtual, m *mask) {
 	for half := range 2 {
 		v := make([]reg.VecVirtual, 4)
@@ -218,9 +217,9 @@ func (p *packer) block(rows []reg.GPVirtual, at, dst, step reg.GPVirtual, m *mas
 	}
 }
 
-// taps writes 8 columns of a panel: column j of row k is at src + first +
-// offset[k] + 4j for the columns of mask, second in place of first for those of
-// mask2, and +0 for the others.
+// taps writes the kernel that copies 8 columns of a convolution's im2col matrix from the image. Two mask arguments
+// select where column j of row k comes from. For mask, its byte address is src + first + offsets[k] + 4j. For mask2,
+// second replaces first. Columns in neither mask become +0.
 func (p *packer) taps() {
 	p.begin("packTaps")
 	dst, src, src2, n := p.load("dst"), p.load("first"), p.load("second"), p.load("n")
@@ -244,7 +243,8 @@ func (p *packer) taps() {
 	p.RET()
 }
 
-// line does what taps does for 8 or 16 columns that all lie at src + first + offset[k].
+// line writes the kernel that copies 8 or 16 columns of a convolution's im2col matrix, when they are contiguous in the
+// image. Row k starts at the byte address src + first + offsets[k].
 func (p *packer) line(vecs int) {
 	p.begin(fmt.Sprintf("packLine%d", vecs))
 	dst, src, base, n := p.load("dst"), p.load("first"), p.load("src"), p.load("n")
@@ -265,8 +265,8 @@ func (p *packer) line(vecs int) {
 	p.RET()
 }
 
-// gather does what taps does for columns that lie anywhere: column j of row k is at src +
-// offset[k] + columns[j].
+// gather writes the kernel that copies 8 columns of a convolution's im2col matrix from arbitrary image positions.
+// Column j of row k is read from the byte address src + offsets[k] + columns[j].
 func (p *packer) gather() {
 	p.begin("packGather")
 	dst, src, n := p.load("dst"), p.load("src"), p.load("n")

@@ -6,11 +6,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// philox writes the random words of n*8 blocks of Philox4x32-10: s0, s1 are the key, s2 the number of
-// the first block, s3, s4 the fixed words; p is where the words go. The caller ensures that the low 32 bits
-// of the block's number do not overflow within a call.
+// philox writes the kernel that generates n*8 blocks of Philox4x32-10 random words into the output p. The scalar
+// arguments s0 and s1 are the key. s2 is the 64-bit number of the first block, and s3 and s4 are the fixed words of the
+// counter. The caller ensures that the low 32 bits of the block number do not overflow within a call.
 //
-// Each word has 64 bits of a vector, whose upper half is ignored. A product is then its own low half.
+// Each 32-bit word of the state occupies a 64-bit element, whose upper half is ignored. The 64-bit product of two words
+// can thus be used directly as the product's low word.
 func philox(c *build.Context, s isa, f layout, k *constants) {
 	p := &philoxer{Context: c, isa: s, f: f, k: k}
 	p.arg = function(c, "philox_"+s.name, "vector")
@@ -20,7 +21,7 @@ func philox(c *build.Context, s isa, f layout, k *constants) {
 	c.MOVQ(p.field("p"), p.dst)
 	c.MOVQ(p.field("s2"), p.block)
 
-	if s.wide() { // one chain of rounds would wait for its products
+	if s.wide() { // Interleave several independent states, to hide the latency of the multiplications.
 		p.loop("abreast", n, 4)
 	}
 	p.loop("eight", n, 1)
@@ -38,14 +39,15 @@ type philoxer struct {
 
 func (p *philoxer) field(name string) operand.Mem { return operand.Mem{Base: p.arg, Disp: p.f[name]} }
 
-// spread returns a new vector of equal words.
+// spread broadcasts a 32-bit word from memory into a new vector.
 func (p *philoxer) spread(from operand.Mem) reg.VecVirtual {
 	v := p.vec(p.Context)
 	p.VPBROADCASTD(from, v)
 	return v
 }
 
-// loop computes that many times 8 blocks side by side, as long as n has enough.
+// loop writes a loop that generates 8*eights Philox blocks per iteration. The register n counts the remaining groups of
+// 8 blocks, and the loop ends when too few remain.
 func (p *philoxer) loop(label string, n reg.GPVirtual, eights int) {
 	p.Label(label)
 	p.CMPQ(n, operand.Imm(uint64(eights)))
@@ -81,7 +83,8 @@ func (p *philoxer) loop(label string, n reg.GPVirtual, eights int) {
 	p.Label(label + "Done")
 }
 
-// counters returns those of the next blocks. Each 128 bits have a block of the first half and one of the second.
+// counters returns the four counter words of the next Philox blocks, as four vectors. To suit the shuffles in store,
+// each 128 bits hold one block from the first half of the sequence and one from the second half.
 func (p *philoxer) counters() [4]reg.VecVirtual {
 	var order [16]uint32
 	for i := range p.lanes / 2 {
@@ -96,7 +99,7 @@ func (p *philoxer) counters() [4]reg.VecVirtual {
 	return [4]reg.VecVirtual{low, p.spread(p.field("s2").Offset(4)), p.spread(p.field("s3")), p.spread(p.field("s4"))}
 }
 
-// mix sets word to its exclusive or with the high half of a product and a key.
+// mix XORs word with the high 32 bits of product and with key.
 func (p *philoxer) mix(word, product, key reg.VecVirtual) {
 	high := p.vec(p.Context)
 	p.VPSHUFD(operand.Imm(0xb1), product, high)
@@ -108,7 +111,7 @@ func (p *philoxer) mix(word, product, key reg.VecVirtual) {
 	p.VPXOR(high, word, word)
 }
 
-// store writes the blocks one after the other, 4 words each.
+// store writes the generated blocks to the output in order, with 4 words per block.
 func (p *philoxer) store(c [4]reg.VecVirtual) {
 	for _, unpack := range []func(...operand.Op){p.VPUNPCKLDQ, p.VPUNPCKHDQ} {
 		first, second := p.vec(p.Context), p.vec(p.Context)

@@ -1,7 +1,8 @@
 package main
 
-// pixels defines the passes over channels-last images. They round as those over planes do, but
-// read the factors of a channel, and keep its partial sums, in memory.
+// pixels defines the batch normalization kernels for channels-last images. They round exactly like the channels-first
+// kernels in planes.go. Because each element belongs to a different channel, they read the per-channel factors from
+// memory and keep the partial sums there.
 func pixels(def define) {
 	def("vecPixelSquares", "p += (x - z)², rounded once", func(p *prog) {
 		d := p.sub(p.in(0), p.in(2))

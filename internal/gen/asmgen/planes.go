@@ -1,12 +1,13 @@
 package main
 
-// rectifier is an activation that is fused into the passes over a plane.
+// rectifier is an activation function that can be fused into the batch normalization kernels.
 type rectifier struct {
 	name    string
-	doc     string // of the result, p
-	passes  string // describes where the gradient passes
+	doc     string // doc is appended to the description of the forward kernels.
+	passes  string // passes describes, for the backward kernels, the inputs for which the gradient is nonzero.
 	forward func(p *prog, x value) value
-	open    func(p *prog, x value) value // whether the gradient passes; nil if it always does
+	// open computes whether the gradient passes through the activation at x. It is nil if the gradient always passes.
+	open func(p *prog, x value) value
 }
 
 func rectifiers() []rectifier {
@@ -19,8 +20,9 @@ func rectifiers() []rectifier {
 	}
 }
 
-// planes defines the passes over a plane of a normalized channel. They compute x - s0
-// where they need it, which is cheaper than reading it. Each pass has a form for every rectifier.
+// planes defines the batch normalization kernels that process one channel (plane) of a channels-first image. They
+// recompute the centered input x - s0 where they need it, which is cheaper than reading it from memory. The forward and
+// backward kernels have a variant for every fused activation.
 func planes(def define) {
 	def("vecSquares", "part 0 += (x - s0)², rounded once", func(p *prog) {
 		d := p.sub(p.in(0), p.scalar(0))
@@ -31,7 +33,8 @@ func planes(def define) {
 	}
 	pixels(def)
 	for _, r := range rectifiers() {
-		// The output is recomputed from y: that takes less time than reading it.
+		// dy returns the gradient before the activation. It recomputes the normalized value from the layer's input,
+		// which is faster than reading the saved output.
 		dy := func(p *prog, shift int) value {
 			if r.open == nil {
 				return p.in(0)

@@ -6,21 +6,21 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// tapSteps is the number of unrolled steps in a convolution. The more there are, the fewer
-// additions of addresses take the place of products. Kernels across channels unroll
-// acrossSteps, the three taps of a line of most filters.
+// tapSteps is the unroll factor of the loop over a convolution's filter taps. More unrolling means fewer pointer
+// increments, which compete with the multiplications. The kernels that are vectorized across channels unroll by
+// acrossSteps instead, because most filters are three taps wide.
 const (
 	tapSteps    = 4
 	acrossSteps = 3
 )
 
-// prefetcher counts the unrolled steps, and prefetches meanwhile what will soon be read or
-// written.
+// prefetcher tracks the position within the unrolled loop of a convolution kernel. It inserts prefetches for the memory
+// that will soon be read and written.
 type prefetcher struct {
 	at    [2]reg.GPVirtual
 	step  [2]operand.Mem
-	all   int // that are written out
-	steps int // written so far; the last one is for rests
+	all   int // all is the loop's unroll factor.
+	steps int // steps counts the steps emitted so far. The step after the unrolled ones is the remainder loop.
 }
 
 func newPrefetcher(t *tile, all int) (s prefetcher) {
@@ -31,16 +31,17 @@ func newPrefetcher(t *tile, all int) (s prefetcher) {
 	return s
 }
 
-// next begins a step of k. It returns its place among the unrolled ones.
+// next starts emitting the next step of the loop, and returns the step's index within the unrolled body.
 func (s *prefetcher) next() int {
 	s.steps++
 	return (s.steps - 1) % s.all
 }
 
-// rest reports whether the current step is not an unrolled one.
+// rest reports whether the current step belongs to the remainder loop, which follows the unrolled loop.
 func (s *prefetcher) rest() bool { return s.steps > s.all }
 
-// ask prefetches twice during the unrolled steps.
+// ask emits a prefetch if the current step is the first or the middle one of the unrolled body. The first step
+// prefetches input, and the middle step prefetches output.
 func (s *prefetcher) ask(c *build.Context) {
 	if s.steps == 1 || s.steps == 1+s.all/2 {
 		i := min(s.steps-1, 1)
@@ -49,7 +50,8 @@ func (s *prefetcher) ask(c *build.Context) {
 	}
 }
 
-// done ends a step. It returns the number of steps by which pointers must move now, or 0.
+// done finishes the current step. It returns the number of steps by which the caller must now advance its pointers,
+// which is 0 in the middle of the unrolled body.
 func (s *prefetcher) done() int {
 	switch {
 	case s.steps == s.all:

@@ -6,13 +6,13 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// rowGroups is the number of columns, in eights, that a row kernel sums at once: as many
-// chains hide the time that one addition takes.
+// rowGroups is the number of 8-column vectors that the single-row kernel accumulates at once. That many independent
+// sums hide the latency of a multiply-add.
 const rowGroups = 4
 
-// row writes the product of one row of A and a B that is stored transposed:
-// blocks of 8 by 8 are transposed in registers and used right away. It is the one of
-// transposedKernels that AVX2 has registers for.
+// row writes the AVX2 kernel that multiplies a single row of A by a B that is stored transposed. It transposes 8×8
+// blocks of B in registers and uses them right away. AVX2 has too few registers for the multi-row versions, which
+// transposedKernels writes for AVX-512.
 func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t := &tile{Context: c, isa: s, f: f}
 	t.t = function(c, format.kernel(1, s), "tile")
@@ -44,7 +44,7 @@ func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t.Label("begun")
 	t.a, t.k = t.load("a"), t.load("k")
 	steps := format.steps()
-	blocks := func(n int) { // of each group
+	blocks := func(n int) { // blocks accumulates n 8×8 blocks for each group of 8 columns.
 		for g := range acc {
 			t.prefetchLines(rowGroups*n+g, ahead, 4*n, t.GP64())
 			for half := range 2 * n {
@@ -71,8 +71,11 @@ func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t.RET()
 }
 
-// byLines runs over k, two blocks at a time and then the last one. Two blocks use up a cache line at once:
-// of 32 rows that lie half a page apart, only some fit into L1. A word has steps steps of k.
+// byLines writes the loop over k. It processes two 8-word blocks per iteration, and a single block at the end if one
+// remains. steps is the number of values in each 32-bit word of B.
+//
+// Two blocks consume a whole cache line of each row at once. This matters because 32 rows that lie half a page apart do
+// not all fit in L1.
 func (t *tile) byLines(steps int, blocks func(n int)) {
 	t.Label("lines")
 	t.CMPQ(t.k, operand.Imm(uint64(16*steps)))

@@ -9,8 +9,9 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// A kernel whose name begins with vecRows runs over all rows of a vectorTile of package tensor. For x86 the loop over
-// the rows is part of the assembly, which saves a call and a reduction in Go for each row. Elsewhere it is Go.
+// An elementwise kernel whose name begins with vecRows processes several rows per call, as described by
+// tensor.vectorTile. On x86, the loop over the rows is part of the assembly, which saves a call and a reduction in Go
+// for each row. On other architectures, the loop is generated in Go.
 
 func (p *prog) tiled() bool { return strings.HasPrefix(p.name, "vecRows") }
 
@@ -22,14 +23,15 @@ func (p *prog) argument() string {
 	return "vector"
 }
 
-// ofRow is scalar 0 or 1, which each row reads from vectorTile.ofRow0 or ofRow1.
+// ofRow returns scalar argument i of a multi-row kernel, where i is 0 or 1. Each row reads its own value from the array
+// vectorTile.ofRow0 or vectorTile.ofRow1.
 func (p *prog) ofRow(i int, k kind) value {
 	v := p.add1("scalar", k, uint32(i))
 	p.ofRows = append(p.ofRows, v)
 	return v
 }
 
-// operands lists the fields of vector that point to the inputs and outputs.
+// operands returns the sorted names of the argument fields that point to the kernel's inputs and outputs.
 func (p *prog) operands() (fields []string) {
 	for _, x := range p.exprs {
 		if x.op == "in" || x.op == "even" {
@@ -42,7 +44,7 @@ func (p *prog) operands() (fields []string) {
 	return slices.Compact(slices.Sorted(slices.Values(fields)))
 }
 
-// rowLoop returns a Go function that runs a kernel for one row over a tile.
+// rowLoop returns the source of a Go function that calls a single-row kernel for each row of a vectorTile.
 func (p *prog) rowLoop(kernel string) string {
 	text := "func(t *vectorTile) {\nv := t.vector\nfor i := range uintptr(t.rows) {\n"
 	for _, field := range p.operands() {
@@ -66,7 +68,7 @@ func (p *prog) rowLoop(kernel string) string {
 	return text + call + "v.n += t.growth\n}\n}"
 }
 
-// rows writes the kernel for a tile.
+// rows writes the assembly loop that applies the kernel to each row of a vectorTile.
 func (l *lowerer) rows() {
 	row, length := l.GP64(), l.GP64()
 	l.XORQ(row, row)
@@ -104,7 +106,7 @@ func (l *lowerer) rows() {
 
 const minusInf = 0xff800000
 
-// join joins 16 partial results by halves.
+// join reduces the 16 partial results in acc to one, by repeatedly combining the upper half with the lower half.
 func (l *lowerer) join(op string, acc []reg.VecVirtual) reg.Register {
 	combine := map[string]func(...operand.Op){"add": l.VADDPS, "fma": l.VADDPS, "max": l.VMAXPS, "top": l.VPMAXSD}[op]
 	if len(acc) > 1 {

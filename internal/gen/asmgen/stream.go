@@ -7,11 +7,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// formatOfB is how the kernels for few rows read a transposed B. They transpose words of 32
-// bits, which hold one float32 or two bfloat16, so bfloat16 needs half of the shuffles.
+// formatOfB describes the element type of a transposed right matrix B, for the product kernels with few rows. These
+// kernels transpose 32-bit words, which hold one float32 or two bfloat16 values. bfloat16 therefore needs only half as
+// many shuffles.
 type formatOfB struct {
 	bf16 bool
-	high operand.Mem // a word with its upper half set; no register is free for it
+	high operand.Mem // high is a stack slot with the mask 0xffff0000, for which no register is free.
 }
 
 // kernel returns the name of the kernel for a number of rows.
@@ -22,7 +23,7 @@ func (f formatOfB) kernel(rows int, s isa) string {
 	return fmt.Sprintf("transposed%d_%s", rows, s.name)
 }
 
-// steps returns the steps of k in a word.
+// steps returns the number of values of B in a 32-bit word.
 func (f formatOfB) steps() int {
 	if f.bf16 {
 		return 2
@@ -30,7 +31,7 @@ func (f formatOfB) steps() int {
 	return 1
 }
 
-// prepare sets the constant that widen needs.
+// prepare stores the mask that widen needs for bfloat16 on the stack.
 func (f *formatOfB) prepare(t *tile) {
 	if f.bf16 {
 		f.high = t.AllocLocal(8)
@@ -38,7 +39,8 @@ func (f *formatOfB) prepare(t *tile) {
 	}
 }
 
-// widen returns one step of k of a vector of words, as float32.
+// widen converts a vector of words of B to float32. For bfloat16, step selects the low (0) or the high (1) half of each
+// word.
 func (f formatOfB) widen(t *tile, words reg.VecVirtual, step int) reg.VecVirtual {
 	if !f.bf16 {
 		return words
@@ -56,9 +58,11 @@ func (f formatOfB) widen(t *tile, words reg.VecVirtual, step int) reg.VecVirtual
 	return v
 }
 
-// prefetchLines loads cache lines into L2 from the address in next, unless it is nil, and
-// advances it. The hardware prefetcher follows 32 short rows at less than half of the
-// bandwidth that one linear stream gets. It overwrites p. id makes its label unique.
+// prefetchLines prefetches cache lines into L2, starting at the address stored in next, and advances that address. It
+// does nothing if the address is nil. p is a scratch register, and id makes the label unique.
+//
+// The kernels read 32 short rows at once. For that pattern, the hardware prefetcher reaches less than half the
+// bandwidth of one linear stream.
 func (t *tile) prefetchLines(id int, next operand.Mem, lines int, p reg.GPVirtual) {
 	skip := fmt.Sprintf("prefetched%d", id)
 	t.MOVQ(next, p)

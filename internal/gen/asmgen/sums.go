@@ -6,8 +6,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// sums writes kernels that add in float64: n runs of 16 float32 to the 16 strided partial
-// sums in p.
+// sums writes two kernels that accumulate in float64: one sums float32 values, and the other sums their squares. Each
+// reads 16*n values and adds them to the 16 strided partial sums in the output p.
 func sums(c *build.Context, s isa, f layout) {
 	for _, square := range []bool{false, true} {
 		name := "sum64_"
@@ -29,7 +29,7 @@ func sums(c *build.Context, s isa, f layout) {
 		for i, a := range acc {
 			v := s.vec(c)
 			c.VCVTPS2PD(operand.Mem{Base: x, Disp: i * s.bytes() / 2}, v)
-			if square { // the square of a float32 is exact
+			if square { // The square of a float32 is exact in float64, so fusing the addition does not change the result.
 				c.VFMADD231PD(v, v, a)
 			} else {
 				c.VADDPD(v, a, a)

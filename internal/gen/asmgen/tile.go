@@ -9,8 +9,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// tiles writes the inner kernels of the matrix product: for each number of rows
-// and of vectors, one that stores floats and one that adds integers for lanes.
+// tiles writes the inner kernels of the general matrix product. For each tile height and width, it writes two kernels.
+// One stores float32 results. The other quantizes the result of each lane (slice of the batch) and adds it as integers.
 func tiles(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= s.rows; rows++ {
 		for vecs := 1; vecs <= 2; vecs++ {
@@ -22,7 +22,7 @@ func tiles(c *build.Context, s isa, f layout) {
 	}
 }
 
-// tileTable is Go that lists the kernels.
+// tileTable returns the Go source of the table of kernels that tiles writes.
 func tileTable(s isa) string {
 	text := fmt.Sprintf("\n// tiles_%s lists the kernels by vectors and rows.\nfunc tiles_%[1]s() (tiles, lanes [2][]func(*tile)) {\n", s.name)
 	for _, kind := range []string{"tile", "lane"} {
@@ -42,29 +42,31 @@ func tileTable(s isa) string {
 	return text + "\treturn tiles, lanes\n}\n"
 }
 
-// tile writes one kernel. All its sums stay in registers while k runs:
+// tile writes one kernel of the matrix product C = A·B. The kernel keeps a tile of C in registers while it loops over
+// the inner dimension k:
 //
 //	acc[r][v] += a[r] * b[v]        r < rows, v < vecs
 //
-// Rows of A are reached from one pointer.
+// Here a[r] is a broadcast element from row r of A, and b[v] is a vector from a row of B. All rows of A are addressed
+// relative to one pointer.
 type tile struct {
 	*build.Context
 	isa
 	f          layout
 	rows, vecs int
 	lanes      bool
-	whole      bool // all vectors are
+	whole      bool // whole is true if the kernel never has to handle a partial last vector.
 
 	t        reg.GPVirtual
 	a        reg.GPVirtual
-	odd      map[int]reg.GPVirtual // multiples of aRow
+	odd      map[int]reg.GPVirtual // odd holds odd multiples of the row stride of A.
 	b        reg.GPVirtual
 	bRow     reg.GPVirtual
 	bRow3    reg.GPVirtual
 	k        reg.GPVirtual
-	prefetch reg.GPVirtual // what the cache is asked for next
-	left     reg.GPVirtual // unrolled steps before something else is prefetched
-	local    operand.Mem   // what changes from panel to panel: see moves
+	prefetch reg.GPVirtual // prefetch is the next address to prefetch.
+	left     reg.GPVirtual // left counts the loop iterations until the prefetch target changes.
+	local    operand.Mem   // local is the stack area for the values that change from one tile to the next.
 	acc      [][]reg.VecVirtual
 	bv, av   []reg.VecVirtual
 }
@@ -83,12 +85,12 @@ func (t *tile) load(name string) reg.GPVirtual {
 	return r
 }
 
-// moves lists the fields that a kernel copies to its frame and changes there. lanes becomes
-// the end of the sizes of the lanes.
+// moves lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the argument
+// lanes is reused to hold the end address of the list of lane sizes.
 var moves = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
 
-// own lists what else a kernel keeps in its frame: the steps of k left, the part of the
-// next tile of C to prefetch, and the distance between prefetches.
+// own lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of C to
+// prefetch, and the stride between prefetches.
 var own = []string{"k", "cAddr", "cLeft", "prefetchStep"}
 
 func (t *tile) moving(name string) operand.Mem {
@@ -134,14 +136,14 @@ func (t *tile) write() {
 	t.RET()
 }
 
-// next advances to the next rows of A or columns of B, and in C, while there are panels.
+// next advances the pointers into A, B and C to the next tile, and repeats the outer loop if any tiles remain.
 func (t *tile) next() {
 	t.advance("a", "b", "c")
 	t.DECQ(t.moving("panels"))
 	t.JNE(operand.LabelRef("panel"))
 }
 
-// advance moves pointers to the next panel.
+// advance moves the named pointers in the stack frame to the next tile.
 func (t *tile) advance(names ...string) {
 	step := t.GP64()
 	for _, p := range names {
@@ -150,13 +152,15 @@ func (t *tile) advance(names ...string) {
 	}
 }
 
-// rowsOfA prepares addresses of rows of A relative to the first one.
+// rowsOfA loads the strides that are needed to address all rows of A relative to the first row. It returns first
+// unchanged.
 func (t *tile) rowsOfA(first reg.GPVirtual) reg.GPVirtual {
 	t.odd = t.oddMultiples(t.load("aRow"), t.rows)
 	return first
 }
 
-// oddMultiples lists the odd multiples of the distance between rows that the given rows need.
+// oddMultiples computes step, 3*step, 5*step and so on, for all odd factors below rows. Together with x86's scaled
+// addressing, these registers can address every row from one base pointer.
 func (t *tile) oddMultiples(step reg.GPVirtual, rows int) map[int]reg.GPVirtual {
 	odd := map[int]reg.GPVirtual{1: step}
 	for i := 3; i < rows; i += 2 {
@@ -166,8 +170,8 @@ func (t *tile) oddMultiples(step reg.GPVirtual, rows int) map[int]reg.GPVirtual 
 	return odd
 }
 
-// multiple returns row r, counted from first. Its distance is an odd multiple, which
-// addresses can scale by 1, 2, 4 or 8.
+// multiple returns the address of row r of a matrix that starts at first. It factors r into an odd number and a power
+// of two. The map odd provides the odd multiple of the row stride, and the addressing mode scales it by 1, 2, 4 or 8.
 func multiple(first reg.GPVirtual, odd map[int]reg.GPVirtual, r int) operand.Mem {
 	m := operand.Mem{Base: first}
 	if r > 0 {
@@ -176,10 +180,11 @@ func multiple(first reg.GPVirtual, odd map[int]reg.GPVirtual, r int) operand.Mem
 	return m
 }
 
-// rowOfA returns the current element of row r.
+// rowOfA returns the address of the current element in row r of A.
 func (t *tile) rowOfA(r int) operand.Mem { return multiple(t.a, t.odd, r) }
 
-// loop runs over k, the given number of steps at a time.
+// loop writes a loop over the inner dimension k that is unrolled by the factor steps, followed by a loop for the
+// remainder. step emits one step.
 func (t *tile) loop(name string, steps int, step func()) {
 	t.SUBQ(operand.Imm(uint64(steps)), t.k)
 	t.JLT(operand.LabelRef(name + "Rest"))
@@ -199,7 +204,7 @@ func (t *tile) loop(name string, steps int, step func()) {
 	t.Label(name + "Done")
 }
 
-// eachC calls f for every vector of the tile with its place in C.
+// eachC calls f for each vector of the tile, together with its address in the output C.
 func (t *tile) eachC(f func(r, v int, at operand.Mem)) {
 	c, step := t.GP64(), t.load("cRow")
 	t.MOVQ(t.moving("c"), c)
@@ -213,8 +218,8 @@ func (t *tile) eachC(f func(r, v int, at operand.Mem)) {
 	}
 }
 
-// parts writes f twice: for tiles whose last vector is whole, and for those
-// where only the elements of a mask exist. last is nil for whole vectors.
+// parts emits the code of f twice, with a run-time branch between the versions. One version handles a full last vector,
+// and gets a nil mask. The other handles a partial last vector, and gets the mask of its valid elements.
 func (t *tile) parts(name string, f func(last *mask)) {
 	if t.whole {
 		f(nil)
@@ -255,7 +260,7 @@ func (t *tile) clear() {
 	}
 }
 
-// begin sets the sums to +0, or to C.
+// begin initializes the accumulators to +0, or loads them from C if the kernel's load argument is set.
 func (t *tile) begin() {
 	t.clear()
 	t.CMPQ(t.field("load"), operand.Imm(0))
@@ -266,7 +271,7 @@ func (t *tile) begin() {
 	t.Label("begun")
 }
 
-// finish adds the bias of columns or of rows, applies max(0, x), and stores.
+// finish adds the optional column and row biases, applies the optional ReLU, and stores the tile.
 func (t *tile) finish() {
 	p := t.GP64()
 	t.MOVQ(t.moving("colBias"), p)
@@ -290,7 +295,7 @@ func (t *tile) finish() {
 	})
 }
 
-// rectify applies max(0, x) if the arguments say so.
+// rectify applies ReLU to the accumulators if the kernel's relu argument is set. zero is a scratch register.
 func (t *tile) rectify(zero reg.VecVirtual) {
 	t.CMPQ(t.field("relu"), operand.Imm(0))
 	t.JEQ(operand.LabelRef("rectified"))
@@ -303,7 +308,7 @@ func (t *tile) rectify(zero reg.VecVirtual) {
 	t.Label("rectified")
 }
 
-// rowBias adds one number to each row.
+// rowBias adds each row's bias to its accumulators, if the kernel has a row bias.
 func (t *tile) rowBias() {
 	p := t.GP64()
 	t.MOVQ(t.moving("rowBias"), p)

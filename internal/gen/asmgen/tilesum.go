@@ -2,10 +2,11 @@ package main
 
 import "github.com/mmcloughlin/avo/operand"
 
-// stepsOut is the number of steps of k that are unrolled.
+// stepsOut is the unroll factor of the loop over a matrix product's inner dimension.
 const stepsOut = 4
 
-// sum runs over k: steps are unrolled only where elements of A are adjacent.
+// sum writes the loop over the inner dimension k. The kernel uses the unrolled loop only if the rows of A are
+// contiguous in memory.
 func (t *tile) sum() {
 	t.a, t.bRow, t.bRow3 = t.rowsOfA(t.a), t.load("bRow"), t.GP64()
 	t.LEAQ(operand.Mem{Base: t.bRow, Index: t.bRow, Scale: 2}, t.bRow3)
@@ -18,8 +19,8 @@ func (t *tile) sum() {
 	for at := 0; at < 2*t.bytes(); at += 64 {
 		t.PREFETCHT0(operand.Mem{Base: t.prefetch, Disp: at})
 	}
-	// A row that does not begin on a cache line reaches into one more. Parameters and their
-	// gradients lie side by side in one buffer, so theirs seldom do.
+	// Also prefetch the end of the row, because an unaligned row extends into one more cache line. Rows of parameters
+	// and gradients are seldom aligned, since those tensors are packed next to each other in one buffer.
 	t.PREFETCHT0(operand.Mem{Base: t.prefetch, Disp: 2*t.bytes() - 4})
 	for i := range stepsOut {
 		t.step(i, stepsOut)
@@ -39,12 +40,13 @@ func (t *tile) sum() {
 	t.Label("summed")
 }
 
-// ask chooses what to prefetch during the sum over k: first the next tile of C, then what
-// the arguments name, then nothing.
+// ask chooses what the next iterations of the unrolled loop prefetch, and how many iterations that takes. The kernel
+// first prefetches the next tile of C, and then the rows given in the argument aheadAddr. After that, it prefetches
+// only its own argument struct, which has no effect.
 func (t *tile) ask() {
 	written, step := t.prefetch, t.GP64()
 	t.MOVQ(t.moving("k"), written)
-	t.SHRQ(operand.Imm(2), written) // by stepsOut
+	t.SHRQ(operand.Imm(2), written) // Divide by stepsOut to get the number of unrolled iterations.
 	t.JEQ(operand.LabelRef("rest"))
 	for _, name := range []string{"c", "ahead"} {
 		t.MOVQ(t.moving(name+"Left"), t.left)
@@ -70,7 +72,7 @@ func (t *tile) ask() {
 	t.SUBQ(step, t.moving("k"))
 }
 
-// step writes the i-th of n unrolled steps of k.
+// step emits step i of a loop body that is unrolled n times along the inner dimension.
 func (t *tile) step(i, n int) {
 	for v := range t.bv {
 		t.VMOVUPS(t.rowOfB(i, v), t.bv[v])
@@ -87,7 +89,8 @@ func (t *tile) step(i, n int) {
 	}
 }
 
-// nextK advances by the given steps of k, several if elements of A are adjacent.
+// nextK advances the pointers into A and B by n steps along the inner dimension. n may exceed 1 only if the rows of A
+// are contiguous.
 func (t *tile) nextK(n int) {
 	if n == 1 {
 		t.ADDQ(t.field("aCol"), t.a)
@@ -97,7 +100,7 @@ func (t *tile) nextK(n int) {
 	t.LEAQ(operand.Mem{Base: t.b, Index: t.bRow, Scale: uint8(n)}, t.b)
 }
 
-// rowOfB returns vector v of the i-th row of B, counted from the current one.
+// rowOfB returns the address of vector v in row i of B, counted from the current row.
 func (t *tile) rowOfB(i, v int) operand.Mem {
 	m := operand.Mem{Base: t.b, Disp: v * t.bytes()}
 	switch i {
@@ -109,7 +112,7 @@ func (t *tile) rowOfB(i, v int) operand.Mem {
 	return m
 }
 
-// askForC prepares to prefetch the next tile of C, row by row.
+// askForC sets up the row-by-row prefetching of the next tile of the output C.
 func (t *tile) askForC() {
 	c := t.GP64()
 	t.MOVQ(t.moving("c"), c)

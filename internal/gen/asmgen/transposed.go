@@ -8,18 +8,20 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// transposedKernels writes products of few rows of A and a B that is stored transposed:
-// blocks of 16 columns by 8 steps of k are transposed in registers and used right away. Such a
-// block costs 32 instructions in the two places of products, 34 for one row, and each
-// row 8: the one thing that it waits for while B is in the first or second cache.
-// Every vector is made from 16 others by twos, which takes four of them. Pieces of
-// rows copied side by side would save one or two, but copies take longer than that:
-// loads are not free either while both places are taken.
+// transposedKernels writes the AVX-512 kernels that multiply a few rows of A by a B that is stored transposed. They
+// transpose blocks of B, of 16 columns by 8 steps along k, in registers and use them right away.
+//
+// While B is in L1 or L2, the bottleneck is the CPU's two vector execution ports. Transposing a block takes 32
+// instructions on those ports, or 34 in the single-row kernel, and each row of A adds 8 multiply-adds. Every transposed
+// vector is merged pairwise from 16 rows, which takes four instructions. Copying pieces of the rows next to each other
+// would save one or two of them. But the copies would cost more than that, because loads are not free either while both
+// ports are busy.
 func transposedKernels(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= s.rows; rows++ {
 		for _, bf16 := range []bool{false, true} {
 			t := &transposed{tile: tile{Context: c, isa: s, f: f, rows: rows, vecs: 2}, format: formatOfB{bf16: bf16}}
-			if rows > 7 || bf16 && rows > 4 { // enough chains to hide the time that one product takes
+			// With this many rows, one vector per row is enough to hide the multiply-add latency.
+			if rows > 7 || bf16 && rows > 4 {
 				t.vecs = 1
 			}
 			t.write()
@@ -27,7 +29,7 @@ func transposedKernels(c *build.Context, s isa, f layout) {
 	}
 }
 
-// transposedTable is Go that lists the kernels.
+// transposedTable returns the Go source of the table of kernels for a transposed B.
 func transposedTable(s isa) string {
 	rows := 1
 	if s.wide() {
@@ -44,18 +46,18 @@ func transposedTable(s isa) string {
 	return text + "return f32, bf16\n}\n"
 }
 
-// transposed writes one kernel, for 32 columns. Its vectors of C are taken one after
-// the other if there are many rows.
+// transposed writes one kernel that computes 32 output columns from a transposed B. Kernels with many rows compute
+// these columns in two passes of 16.
 type transposed struct {
 	tile
 	format  formatOfB
-	as      []reg.GPVirtual // the first rows of A
-	aHigh   reg.GPVirtual   // distance to the row of the second half
-	bs      []reg.GPVirtual // every eighth row of B
+	as      []reg.GPVirtual // as points to the first rows of A.
+	aHigh   reg.GPVirtual   // aHigh is the offset from the rows in as to the remaining rows of A.
+	bs      []reg.GPVirtual // bs points to every eighth stored row of B.
 	bOdd    map[int]reg.GPVirtual
-	columns [2][8]reg.VecVirtual // of two blocks, transposed: see turning
-	upper   reg.OpmaskVirtual    // the second half of a vector
-	second  reg.OpmaskVirtual    // every second element, if it blends
+	columns [2][8]reg.VecVirtual // columns holds two partly transposed blocks of B: the current one and the next.
+	upper   reg.OpmaskVirtual    // upper is the mask for the upper half of a vector.
+	second  reg.OpmaskVirtual    // second is the mask for every second element. Only the single-row kernel uses it.
 }
 
 func (t *transposed) write() {
@@ -101,7 +103,7 @@ func (t *transposed) write() {
 	t.RET()
 }
 
-// bits returns a mask.
+// bits returns a new mask register with the given bits set.
 func (t *transposed) bits(set uint32) reg.OpmaskVirtual {
 	r, k := t.GP32(), t.K()
 	t.MOVL(operand.U32(set), r)
@@ -109,8 +111,8 @@ func (t *transposed) bits(set uint32) reg.OpmaskVirtual {
 	return k
 }
 
-// pointAtA points at as many rows of A as registers allow: a product whose address is a sum
-// of two registers takes two micro-operations.
+// pointAtA gives as many rows of A their own pointer register as possible. A multiply-add with an indexed address takes
+// two micro-operations instead of one.
 func (t *transposed) pointAtA() {
 	step := t.load("aRow")
 	t.as = []reg.GPVirtual{t.load("a")}
@@ -124,7 +126,7 @@ func (t *transposed) pointAtA() {
 	}
 }
 
-// rowOfA returns the current element of row r.
+// rowOfA returns the address of the current element in row r of A.
 func (t *transposed) rowOfA(r int) operand.Mem {
 	n := len(t.as)
 	if r < n {
@@ -133,7 +135,7 @@ func (t *transposed) rowOfA(r int) operand.Mem {
 	return operand.Mem{Base: t.as[r-n], Index: t.aHigh, Scale: 1}
 }
 
-// start sets the sums to +0, or to C.
+// start initializes the accumulators to +0, or loads them from C if the kernel's load argument is set.
 func (t *transposed) start() {
 	t.clear()
 	t.CMPQ(t.field("load"), operand.Imm(0))
@@ -142,7 +144,7 @@ func (t *transposed) start() {
 	t.Label("begun")
 }
 
-// nextColumns advances to the second vector of C.
+// nextColumns advances to the second group of 16 output columns, and repeats the outer loop once.
 func (t *transposed) nextColumns() {
 	step := t.load("bRow")
 	t.SHLQ(operand.Imm(4), step)
@@ -152,7 +154,7 @@ func (t *transposed) nextColumns() {
 	t.JNE(operand.LabelRef("columns"))
 }
 
-// eachC calls f for every vector with its place in C.
+// eachC calls f for each vector of the tile, together with its address in the output C.
 func (t *transposed) eachC(f func(r, v int, at operand.Mem)) {
 	c, step := t.GP64(), t.load("cRow")
 	t.MOVQ(t.local.Offset(8), c)
@@ -164,9 +166,9 @@ func (t *transposed) eachC(f func(r, v int, at operand.Mem)) {
 	}
 }
 
-// blocks runs over k, 16 words at a time: both blocks of one vector, then those of the
-// next. So each cache line is used up at once; of 32 rows that lie half a page apart, only
-// some fit into the first-level cache.
+// blocks writes the loop over k, which handles 16 words of each stored row of B per iteration. It processes both 8-word
+// blocks of one output vector before those of the next, so that each cache line is consumed at once. This matters
+// because 32 rows that lie half a page apart do not all fit in L1.
 func (t *transposed) blocks() {
 	for _, do := range t.turning(0, 0) {
 		do()
@@ -190,18 +192,22 @@ func (t *transposed) blocks() {
 	t.block(last, nil)
 }
 
-// vector returns the vector that a block belongs to, and place its first step of k.
+// vector returns the index of the output vector to which a block of B contributes.
 func (t *transposed) vector(block int) int { return block / 2 }
-func (t *transposed) place(block int) int  { return block % 2 * 8 }
 
-// block adds the products of transposed columns. Between them it places the instructions
-// that transpose the next ones, because the processor looks ahead by less than a block.
+// place returns the offset of a block along k, in 32-bit words.
+func (t *transposed) place(block int) int { return block % 2 * 8 }
+
+// block emits the multiply-adds for one block of B. It interleaves them with the instructions in meanwhile, which
+// transpose the next block, because the CPU's out-of-order window is shorter than a block.
 func (t *transposed) block(block int, meanwhile []func()) {
-	t.prefetchLines(2*block+min(len(meanwhile), 1), t.local.Offset(32), 8, t.bOdd[7]) // no register is free
+	// No register is free, so borrow bOdd[7] as scratch and restore it afterwards.
+	t.prefetchLines(2*block+min(len(meanwhile), 1), t.local.Offset(32), 8, t.bOdd[7])
 	t.LEAQ(operand.Mem{Base: t.bOdd[5], Index: t.bOdd[1], Scale: 2}, t.bOdd[7])
 	now, done, products, steps := t.columns[block%2], 0, 0, t.format.steps()
 	for k := range 8 {
-		words, half := t.vec(t.Context), []uint64{0x88, 0xdd}[k/4] // words 0 to 3, 4 to 7
+		// The shuffle pattern differs for words 0 to 3 and words 4 to 7.
+		words, half := t.vec(t.Context), []uint64{0x88, 0xdd}[k/4]
 		t.VSHUFF64X2(operand.Imm(half), now[4+k%4], now[k%4], words)
 		for step := range steps {
 			b := t.format.widen(&t.tile, words, step)
@@ -216,11 +222,12 @@ func (t *transposed) block(block int, meanwhile []func()) {
 	}
 }
 
-// turning lists the instructions that transpose the 16 columns by 8 steps of k of a block,
-// which begins from steps after the current place in B. Of its eight vectors, i has columns
-// 0 to 3 for k = i, then for k = i+4, and the same of columns 4 to 7. Vector 4+i does so
-// for columns 8 to 15. Columns i and i+4 meet in one register, so that the remaining
-// shuffles stay within 128 bits.
+// turning returns the instructions that partly transpose one block of B, of 16 columns by 8 steps along k. from is an
+// extra offset along k, in words.
+//
+// The result is eight vectors. For i below 4, vector i holds columns 0 to 3 for k = i and for k = i+4, followed by the
+// same for columns 4 to 7. Vector 4+i holds columns 8 to 15 in the same way. Columns i and i+4 are loaded into one
+// register, so that the remaining shuffles stay within 128 bits.
 func (t *transposed) turning(block, from int) (list []func()) {
 	do := func(f func()) { list = append(list, f) }
 	for q := range 2 {
@@ -231,7 +238,8 @@ func (t *transposed) turning(block, from int) (list []func()) {
 		for i := range z {
 			z[i], u[i] = t.ZMM(), t.ZMM()
 			do(func() { t.VBROADCASTF64X4(at(i), z[i]) })
-			do(func() { t.VBROADCASTF64X4(at(i+4), t.upper, z[i]) }) // one instruction less on its way than VINSERTF64X4
+			// A masked broadcast needs one micro-operation less than VINSERTF64X4.
+			do(func() { t.VBROADCASTF64X4(at(i+4), t.upper, z[i]) })
 		}
 		pair, of, picks := t.unpack, [4]int{0, 0, 1, 1}, [4]uint64{0x44, 0xee, 0x44, 0xee}
 		if t.blends() && q == 0 {
@@ -240,7 +248,7 @@ func (t *transposed) turning(block, from int) (list []func()) {
 		for i := range 2 {
 			list = append(list, pair(z[2*i], z[2*i+1], u[2*i], u[2*i+1])...)
 		}
-		// In the order of k: two of these columns, then two of those.
+		// For each k, combine two columns from the first pair with two columns from the second pair.
 		for k, out := range t.columns[block%2][4*q : 4*q+4] {
 			do(func() { t.VSHUFPS(operand.Imm(picks[k]), u[2+of[k]], u[of[k]], out) })
 		}
@@ -248,7 +256,8 @@ func (t *transposed) turning(block, from int) (list []func()) {
 	return list
 }
 
-// unpack pairs columns x and y: u gets steps 0 and 1 of both, v steps 2 and 3.
+// unpack returns instructions that interleave the columns x and y. Within each 128 bits, u gets elements 0 and 1 of
+// both columns, and v gets elements 2 and 3.
 func (t *transposed) unpack(x, y, u, v reg.VecVirtual) []func() {
 	return []func(){
 		func() { t.VUNPCKLPS(y, x, u) },
@@ -256,13 +265,13 @@ func (t *transposed) unpack(x, y, u, v reg.VecVirtual) []func() {
 	}
 }
 
-// blends reports whether half of the pairs are made by blend. Products have two places in
-// the processor, and only one of them shuffles, 24 times for a block: it is what a
-// single row waits for.
+// blends reports whether the kernel interleaves half of the columns with blends instead of shuffles. Only one of the
+// CPU's two vector ports can shuffle, and a block needs 24 shuffles. For a single row, that port would be the
+// bottleneck.
 func (t *transposed) blends() bool { return t.rows == 1 }
 
-// blend pairs columns x and y without a shuffle: u gets steps 0 and 2, v steps 1 and 3 with
-// y before x. It changes y.
+// blend returns instructions that interleave the columns x and y without using the shuffle port. Within each 128 bits,
+// u gets elements 0 and 2 of both columns. v gets elements 1 and 3, with y before x. The instructions overwrite y.
 func (t *transposed) blend(x, y, u, v reg.VecVirtual) []func() {
 	return []func(){
 		func() { t.VPROLQ(operand.Imm(32), y, y) },

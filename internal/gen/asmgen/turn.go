@@ -6,12 +6,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// turn writes the transpose of groups of 16 rows that lie one step apart, in blocks of
-// 8 by 8. It uses vectors of 256 bits and serves both instruction sets.
+// turn writes the kernel that transposes groups of 16 evenly spaced rows, in 8×8 blocks. It uses 256-bit vectors, and
+// serves both AVX2 and AVX-512.
 type turn struct {
 	packer
 	row  func(r, disp int) operand.Mem
-	rows []reg.GPVirtual // every third one
+	rows []reg.GPVirtual // rows points to every third source row.
 	step reg.GPVirtual
 	dst  reg.GPVirtual
 }
@@ -77,7 +77,7 @@ func turns(c *build.Context, s isa, f layout) {
 	t.RET()
 }
 
-// begins sets the rows to those of the group that begins at src.
+// begins sets the row pointers to the group of 16 rows whose address is stored in src.
 func (t *turn) begins(src operand.Mem) {
 	t.MOVQ(src, t.rows[0])
 	for i, p := range t.rows[1:] {
@@ -86,15 +86,15 @@ func (t *turn) begins(src operand.Mem) {
 	}
 }
 
-// move advances in all rows.
+// move advances all row pointers by the given number of bytes.
 func (t *turn) move(by operand.Op) {
 	for _, p := range t.rows {
 		t.ADDQ(by, p)
 	}
 }
 
-// back moves back so that the last n elements, fewer than 4, become the last 4. Some are
-// then transposed twice.
+// back handles a remainder of n < 4 elements per row. It moves the pointers back so that a full step of 4 elements ends
+// at the end of the rows. Some elements are then transposed twice.
 func (t *turn) back(n, dstStep reg.GPVirtual) {
 	by := t.GP64()
 	t.SUBQ(operand.Imm(4), n)
@@ -106,7 +106,8 @@ func (t *turn) back(n, dstStep reg.GPVirtual) {
 	t.MOVQ(operand.I32(4), n)
 }
 
-// third reaches a row from every third one.
+// third returns the address at byte offset disp in source row r. Only every third row has its own pointer, and the
+// other rows are addressed relative to it.
 func (t *turn) third(r, disp int) operand.Mem {
 	m := operand.Mem{Base: t.rows[r/3], Disp: disp}
 	if r%3 > 0 {
@@ -115,7 +116,7 @@ func (t *turn) third(r, disp int) operand.Mem {
 	return m
 }
 
-// half writes 4 rows of dst.
+// half transposes 4 columns of the 16 source rows, and stores them as 4 rows of the destination.
 func (t *turn) half(half int, dstStep reg.GPVirtual, m *mask) {
 	var out [2][]reg.VecVirtual
 	for side := range out {
@@ -129,8 +130,8 @@ func (t *turn) half(half int, dstStep reg.GPVirtual, m *mask) {
 	}
 }
 
-// quarter returns 4 columns of 8 rows: rows i and i+4 meet in one register by
-// halves, so that only shuffles within halves are left.
+// quarter transposes 4 columns of 8 source rows, and returns one vector per column. Rows i and i+4 are loaded into the
+// two halves of one register, so that the remaining shuffles stay within 128 bits.
 func (t *turn) quarter(first, half int, m *mask) []reg.VecVirtual {
 	v := make([]reg.VecVirtual, 4)
 	for i := range v {

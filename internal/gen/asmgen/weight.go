@@ -10,9 +10,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// weights writes the inner kernels of the gradient of the weights of a
-// convolution: for rows of one tap or of three side by side, and one vector or two
-// of output channels.
+// weights writes the inner kernels for the weight gradient of a convolution. Each row of a kernel's tile covers one
+// filter tap or three adjacent taps, for one or two vectors of output channels.
 func weights(dir string, s isa, f, pack layout) error {
 	c := build.NewContext()
 	c.ConstraintExpr("!purego")
@@ -28,8 +27,8 @@ func weights(dir string, s isa, f, pack layout) error {
 	return write(c, filepath.Join(dir, "conv_weight_"+s.name+"_amd64"), weightTable(s))
 }
 
-// weightShape holds the largest number of rows of a kind of tile, the taps of a row, and the
-// vectors of output channels.
+// weightShape describes a family of weight gradient kernels: the maximum number of rows in a tile, the number of
+// adjacent filter taps per row (span), and the number of vectors of output channels.
 type weightShape struct{ rows, span, vecs int }
 
 func weightShapes(s isa) []weightShape {
@@ -56,29 +55,31 @@ func weightTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// weight writes one kernel. All its sums stay in registers while it goes over
-// the output elements of some images:
+// weight writes one kernel for the weight gradient of a convolution. The kernel keeps its sums in registers while it
+// loops over the output pixels of some images:
 //
 //	acc[r][s][v] += image[at+offset[r]+s] * dy[v]
 //
-// Each row has a register for where it begins, and all share the place. With
-// several taps side by side a number of the image is loaded once: it meets dy of
-// this element in the first tap, that of the element before in the next one.
+// Here r is a row of the tile, s is one of that row's adjacent filter taps, and dy[v] is a vector of the output
+// gradient. Each row has a base register, and all rows share the offset at.
+//
+// With adjacent taps, each image value is loaded only once. The first tap multiplies it by the gradient of the current
+// pixel, the second tap by the gradient of the previous pixel, and so on.
 type weight struct {
 	*build.Context
 	isa
 	f                layout
 	rows, span, vecs int
 
-	first []reg.GPVirtual // rows at the first output element
-	at    reg.GPVirtual   // bytes to the present one
+	first []reg.GPVirtual // first holds each tile row's image address for the first output pixel.
+	at    reg.GPVirtual   // at is the byte offset in the image from the first pixel to the current one.
 	dy    reg.GPVirtual
 	acc   [][]reg.VecVirtual
 	local operand.Mem
 }
 
-// weightFields lists the fields that a kernel copies to its frame. Its loops change those
-// at the end.
+// weightFields lists the stack variables of a weight gradient kernel. Those before linesLeft are copies of its
+// arguments, and the rest hold the state of its loops.
 var weightFields = []string{"sums", "line", "lineGap", "lines", "imageGap", "images", "ahead", "aheadStep",
 	"linesLeft", "lineEnd", "stepsEnd"}
 
@@ -86,7 +87,7 @@ func (w *weight) in(name string) operand.Mem {
 	return w.local.Offset(8 * slices.Index(weightFields, name))
 }
 
-// weightSteps is the number of output elements that are unrolled for rows of one tap.
+// weightSteps is the number of output pixels per loop iteration, in kernels whose tile rows have a single filter tap.
 const weightSteps = 4
 
 func (w *weight) write() {
@@ -104,7 +105,7 @@ func (w *weight) write() {
 	w.end()
 }
 
-// end stores the sums.
+// end stores the sums and returns from the kernel.
 func (w *weight) end() {
 	sums := w.GP64()
 	w.MOVQ(w.in("sums"), sums)
@@ -119,7 +120,7 @@ func (w *weight) copy(from, to string) {
 	w.MOVQ(r, w.in(to))
 }
 
-// begin reads the arguments and the sums.
+// begin starts the kernel, loads its arguments, and initializes the sums to zero or from memory.
 func (w *weight) begin(name string) {
 	p := function(w.Context, name, "weigh")
 	field := func(name string) operand.Mem {
@@ -161,8 +162,8 @@ func (w *weight) begin(name string) {
 	w.XORQ(w.at, w.at)
 }
 
-// until sets a local to the place that lies the given number of elements before the end of
-// the line.
+// until computes a loop bound and stores it in the named stack variable. The bound is the offset of the end of the
+// current image row, minus the given number of pixels.
 func (w *weight) until(name string, before int) {
 	w.ADDQ(w.in("line"), w.at)
 	w.SUBQ(operand.Imm(uint64(4*before)), w.at)
@@ -171,7 +172,7 @@ func (w *weight) until(name string, before int) {
 	w.SUBQ(w.in("line"), w.at)
 }
 
-// oneLine goes over the elements of a line, several at a time.
+// oneLine writes the loops over the pixels of one output row: an unrolled loop, and a loop for the remainder.
 func (w *weight) oneLine() {
 	steps := weightSteps
 	if w.span > 1 {
@@ -209,7 +210,7 @@ func (w *weight) oneLine() {
 	}
 }
 
-// enter handles the first elements of a line, where the later taps have not begun.
+// enter handles the first image values of a row, which the later of the adjacent filter taps do not read.
 func (w *weight) enter(dy []reg.VecVirtual) {
 	n := w.span - 1
 	for i := range n {
@@ -220,22 +221,23 @@ func (w *weight) enter(dy []reg.VecVirtual) {
 	w.advance(n)
 }
 
-// leave handles the elements after a line, where only the later taps continue.
+// leave handles the last image values of a row, which only the later of the adjacent filter taps read.
 func (w *weight) leave(dy []reg.VecVirtual) {
 	for i := range w.span - 1 {
 		w.multiply(dy, i+1, w.span-1, i)
 	}
 }
 
-// older moves dy on by one element.
+// older shifts the window of output gradients in the registers dy by one pixel, so that the next pixel's gradient can
+// be loaded at the front.
 func (w *weight) older(dy []reg.VecVirtual) {
 	for i := len(dy) - 1; i >= w.vecs; i-- {
 		w.VMOVAPS(dy[i-w.vecs], dy[i])
 	}
 }
 
-// multiply handles taps from to to for one number of the image in each row. dy begins with
-// that of the first tap.
+// multiply loads one image value per tile row, and accumulates it for the adjacent filter taps in the inclusive range
+// [from, to]. dy begins with the output gradient for the first of those taps.
 func (w *weight) multiply(dy []reg.VecVirtual, from, to, element int) {
 	for r, first := range w.first {
 		x := w.vec(w.Context)
@@ -248,8 +250,8 @@ func (w *weight) multiply(dy []reg.VecVirtual, from, to, element int) {
 	}
 }
 
-// steps handles the given number of elements. With several taps in a row there are as many
-// elements, so that dy is back in its registers at the end, or one.
+// steps processes n output pixels. With adjacent filter taps, n must be 1 or the number of taps. In the latter case,
+// the registers in dy rotate through a full cycle, so no values need to be moved.
 func (w *weight) steps(dy []reg.VecVirtual, n int) {
 	for i := range n {
 		if n > 1 && w.span > 1 {
@@ -261,20 +263,20 @@ func (w *weight) steps(dy []reg.VecVirtual, n int) {
 	w.advance(n)
 }
 
-// next loads dy of the element at the given distance behind the current one.
+// next loads the output gradient of a pixel into dy. element is the pixel's distance from the current one.
 func (w *weight) next(dy []reg.VecVirtual, element int) {
 	for v := range w.vecs {
 		w.VMOVUPS(operand.Mem{Base: w.dy, Disp: (element*w.vecs + v) * w.bytes()}, dy[v])
 	}
 }
 
-// advance moves on by the given number of elements.
+// advance moves the image offset and the gradient pointer forward by n pixels.
 func (w *weight) advance(n int) {
 	w.ADDQ(operand.Imm(uint64(4*n)), w.at)
 	w.ADDQ(operand.U32(uint32(n*w.vecs*w.bytes())), w.dy)
 }
 
-// ask prefetches the given number of cache lines.
+// ask prefetches the given number of cache lines into L2, and advances the prefetch address.
 func (w *weight) ask(lines int) {
 	ahead := w.GP64()
 	w.MOVQ(w.in("ahead"), ahead)

@@ -8,9 +8,9 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// wides writes the kernels of the matrix product that read B where it is. Its rows lie far
-// apart, so the processor does not foresee the next ones. Tiles are therefore wide and low,
-// and kernels prefetch what they need.
+// wides writes the matrix product kernels that read the right matrix B in place, without packing it. The rows of B are
+// then far apart, and the hardware prefetcher does not predict them. These kernels therefore use wide tiles with few
+// rows, and prefetch B explicitly.
 func wides(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= len(s.wideVecs()); rows++ {
 		for _, vecs := range s.wideVecs()[rows-1] {
@@ -20,9 +20,8 @@ func wides(c *build.Context, s isa, f layout) {
 	}
 }
 
-// wideVecs lists the number of vectors in tiles of 1, 2, 3, … rows: about as many
-// sums as there are registers for, and at least the eight that hide the time one
-// product takes.
+// wideVecs returns the available tile widths, in vectors, for tiles of 1, 2, 3, … rows. The widest tile has about as
+// many accumulators as there are registers. It has at least eight, which hides the latency of a multiply-add.
 func (s isa) wideVecs() [][]int {
 	if s.wide() {
 		return [][]int{{8, 4}, {8, 4}, {8, 4}, {4}, {4}, {4}, {3}, {3}}
@@ -30,7 +29,7 @@ func (s isa) wideVecs() [][]int {
 	return [][]int{{8, 4}, {4}, {4}, {3}, {2}, {2}}
 }
 
-// wideTable is Go that lists the kernels.
+// wideTable returns the Go source of the table of kernels that wides writes.
 func wideTable(s isa) string {
 	text := fmt.Sprintf("\n// wides_%s lists the kernels by rows.\nfunc wides_%[1]s() [][]wideTile {\n\treturn [][]wideTile{\n", s.name)
 	for r, all := range s.wideVecs() {
@@ -43,12 +42,11 @@ func wideTable(s isa) string {
 	return text + "\t}\n}\n"
 }
 
-// wide writes one kernel, a tile without a copy of B.
+// wide writes one matrix product kernel that reads B in place, without packing it.
 type wide struct{ tile }
 
-// prefetchRows is the number of steps of k by which rows of B are prefetched ahead. Kernels for
-// one row of A do not prefetch: they are limited by loads, and a prefetch takes the place
-// of a load.
+// prefetchRows is the distance at which the kernels prefetch B, in rows. Kernels for a single row of A do not prefetch,
+// because they are limited by loads and each prefetch displaces a load.
 const prefetchRows = 8
 
 func (w *wide) write() {
@@ -83,10 +81,12 @@ func (w *wide) vectors(n int) (all []reg.VecVirtual) {
 	return all
 }
 
-// low reports whether a row of A is kept in registers instead of one of B.
+// low reports whether the tile has so few rows that the kernel keeps their elements of A in registers, and loads the
+// vectors of B one at a time. Taller tiles keep the vectors of B in registers instead.
 func (w *wide) low() bool { return w.rows <= 3 }
 
-// sum runs over k.
+// sum writes the loop over the inner dimension k. The kernel uses the unrolled loop only if the rows of A are
+// contiguous in memory.
 func (w *wide) sum() {
 	w.a, w.bRow, w.bRow3 = w.rowsOfA(w.a), w.load("bRow"), w.GP64()
 	w.LEAQ(operand.Mem{Base: w.bRow, Index: w.bRow, Scale: 2}, w.bRow3)
@@ -113,7 +113,7 @@ func (w *wide) sum() {
 	w.Label("summed")
 }
 
-// step writes the i-th of n unrolled steps of k.
+// step emits step i of a loop body that is unrolled n times along the inner dimension.
 func (w *wide) step(i, n int) {
 	b := func(base reg.GPVirtual, v int) operand.Mem {
 		m := w.rowOfB(i, v)

@@ -16,10 +16,10 @@ import (
 // block is one generated part of a page.
 type block struct{ name, text string }
 
-// row describes one field.
+// row describes one field of a job file, as one item of a list in the reference.
 type row struct {
 	name, kind, fallback, summary string
-	main                          bool // the field is required, or has a short form
+	main                          bool // main is true if the field is required or has a short form.
 }
 
 // pages returns the generated blocks of each page, by file name.
@@ -39,7 +39,7 @@ func pages() map[string][]block {
 	}
 }
 
-// entries describes one class of the catalogue.
+// entries returns the Markdown for all entries of one class in the job catalogue, such as all layers or all losses.
 func entries(class string) string {
 	var b strings.Builder
 	seen := firstUses{}
@@ -50,7 +50,7 @@ func entries(class string) string {
 		name, fields := e.Name, e.Fields
 		if class == nn.TypeFormat {
 			name, fields = "format: "+name, withoutParts(fields)
-			if e.Name == "table" { // has the fields of csv
+			if e.Name == "table" { // The table format has the same fields as csv, so do not repeat them.
 				fields = nil
 			}
 		}
@@ -59,12 +59,14 @@ func entries(class string) string {
 	return strings.ReplaceAll(b.String(), "\n\n\n", "\n\n")
 }
 
-// firstUses maps a row to the first entry of a class that has it.
+// firstUses maps each field description to the name of the first catalogue entry that contains it.
 type firstUses map[row]string
 
-// shorten replaces each run of rows that an earlier entry has by one row that names that entry. A field
-// that has only its summary in common keeps its type and default, and a main field its whole row.
-// The order stays, since summaries may refer to it.
+// shorten avoids repeating field descriptions that an earlier catalogue entry has already documented. It replaces each
+// run of repeated rows with a single row that refers to the earlier entry.
+//
+// If only the summary is repeated, the field keeps its type and default. A field that is required or has a short form
+// keeps its whole row. The order of the rows is preserved, because summaries may refer to it.
 func (seen firstUses) shorten(entry string, rows []row) []row {
 	var out []row
 	for _, r := range rows {
@@ -85,13 +87,13 @@ func (seen firstUses) shorten(entry string, rows []row) []row {
 	return out
 }
 
-// note records that an entry has a row, and returns the first entry that has it.
+// note records that a catalogue entry contains the row r, and returns the name of the first entry that contained it.
 func (seen firstUses) note(r row, entry string) string {
 	seen[r] = cmp.Or(seen[r], entry)
 	return seen[r]
 }
 
-// shapes ends the summary of a layer.
+// shapes returns the suffix of a layer's summary that shows its input and output shapes, or "" if it has none.
 func shapes(e nn.Entry) string {
 	if e.Shapes == "" {
 		return ""
@@ -99,15 +101,16 @@ func shapes(e nn.Entry) string {
 	return " · `" + e.Shapes + "`"
 }
 
-// isSplit reports whether a field of a format names the files of a split.
+// isSplit reports whether a field of a data format lists the files of the train, validation or test split.
 func isSplit(f nn.Field) bool {
 	return f.Name == "train" || f.Name == "validation" || f.Name == "test"
 }
 
-// mappingRows lists the parts of the formats' other fields, each field once.
+// mappingRows lists the subfields of all data formats' fields, except for the splits. A field that several formats
+// share is listed once.
 func mappingRows() []row {
 	var all []row
-	seen := map[string]bool{"image": true} // has the fields of format images
+	seen := map[string]bool{"image": true} // Skip the field image, whose subfields are documented under the format images.
 	for _, format := range dataset.Catalogue() {
 		for _, f := range format.Fields {
 			if !isSplit(f) && !seen[f.Name] && len(f.Fields) > 0 {
@@ -119,8 +122,8 @@ func mappingRows() []row {
 	return all
 }
 
-// splitFields returns what formats can say about the files of a split, which has a
-// list of its own.
+// splitFields returns the subfields that describe the files of a split, across all data formats. The reference
+// documents them in a separate list.
 func splitFields() []nn.Field {
 	var all []nn.Field
 	for _, format := range dataset.Catalogue() {
@@ -135,8 +138,8 @@ func splitFields() []nn.Field {
 	return all
 }
 
-// rows lists fields, each followed by its parts. within is the field that they are
-// parts of.
+// rows returns a row for each field, followed by the rows of its subfields. within is the prefix for the field names,
+// such as "parent.".
 func rows(within string, fields []nn.Field) []row {
 	var all []row
 	for _, f := range fields {
@@ -151,7 +154,8 @@ func rows(within string, fields []nn.Field) []row {
 	return all
 }
 
-// withoutParts names the parts of fields instead of listing them.
+// withoutParts returns a copy of fields in which subfields get no rows of their own. Their names appear in the parent
+// field's type instead.
 func withoutParts(fields []nn.Field) []nn.Field {
 	fields = slices.Clone(fields)
 	for i, f := range fields {
@@ -184,8 +188,8 @@ func kindOf(f nn.Field) string {
 	return f.Type
 }
 
-// pageOf returns the name of the page that lists what a field of this type
-// can name, or "".
+// pageOf returns the name of the reference page that lists the possible values of a field type, or "" if there is no
+// such page.
 func pageOf(kind string) string {
 	switch kind {
 	case nn.TypeFormat:
@@ -204,7 +208,7 @@ func words(values []string) string {
 	return "`" + strings.Join(values, "`, `") + "`"
 }
 
-// bounds writes the range of a number as a mathematician does: ≥ 0, < 1.
+// bounds formats the allowed range of a numeric field, as in ", ≥ 0, < 1".
 func bounds(f nn.Field) string {
 	var b strings.Builder
 	for _, x := range []struct {
@@ -218,7 +222,8 @@ func bounds(f nn.Field) string {
 	return b.String()
 }
 
-// fallback says what holds if a field is not given, or returns "" if it has no default.
+// fallback describes a field's default value, or marks the field as required. It returns "" for an optional field
+// without a default.
 func fallback(v any, required bool) string {
 	if required {
 		return "**required**"
@@ -236,7 +241,7 @@ func fallback(v any, required bool) string {
 	return "default `" + string(text) + "`"
 }
 
-// list writes fields as the PyTorch manual writes parameters: name (type; default): effect.
+// list formats fields as a Markdown list in the style of the PyTorch manual: "name (type; default): effect".
 func list(rows []row) string {
 	var b strings.Builder
 	for _, r := range rows {

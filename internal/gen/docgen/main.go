@@ -1,11 +1,10 @@
-// Docgen writes the generated parts of the pages in docs/reference/job: lists of all that a
-// job file can say, taken from the tables that its reader is driven by. Text
-// outside the markers
+// Docgen writes the generated parts of the pages in docs/reference/job. These parts list every field of a job file, and
+// come from the same tables that drive the job file parser. Text outside the markers
 //
 //	<!-- begin NAME -->
 //	<!-- end NAME -->
 //
-// is kept. A test of this package fails when a page is not current.
+// is kept. A test of this package fails when a page is out of date.
 package main
 
 //go:generate go run . ../../../docs/reference/job
@@ -25,7 +24,7 @@ func main() {
 	}
 }
 
-// run brings the pages in the directory that args name up to date.
+// run updates the pages in the directory given as the only argument.
 func run(args []string) error {
 	if len(args) != 1 {
 		return fmt.Errorf("usage: docgen docs/reference/job")
@@ -46,8 +45,8 @@ func run(args []string) error {
 	return nil
 }
 
-// fill replaces what stands between the markers of each block. A marker without
-// a block, or a block without a marker, is an error.
+// fill replaces the text between the begin and end markers of each block. A marker without a block, or a block without
+// a marker, is an error.
 func fill(text []byte, blocks []block) ([]byte, error) {
 	for _, b := range blocks {
 		begin, end := []byte("<!-- begin "+b.name+" -->\n"), []byte("<!-- end "+b.name+" -->\n")

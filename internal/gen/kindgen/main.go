@@ -1,5 +1,5 @@
-// Kindgen writes the patterns of package filekind for the Python client and the web UI. They count the images in archives
-// before an upload, when no coordinator can see those yet.
+// Kindgen exports the file name patterns of package filekind to the Python client and the web UI. Both clients need the
+// patterns to count the images in an archive before uploading it, when the coordinator cannot see the archive yet.
 package main
 
 //go:generate go run . ../../..

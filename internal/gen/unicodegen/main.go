@@ -1,5 +1,6 @@
-// Command unicodegen writes the tables of package unicode15, from those of Go 1.26. A Go with another version
-// of Unicode leaves the file as it is; the tests of unicode15 pin its content.
+// Command unicodegen writes the tables of package unicode15, by copying the Unicode 15 tables of Go 1.26. If the Go
+// toolchain has another version of Unicode, the command leaves the file unchanged. The tests of unicode15 pin the
+// file's content.
 //
 //	unicodegen FILE
 package main
@@ -47,11 +48,13 @@ func main() {
 	}
 }
 
-// writeClasses writes the classes that package regexp of Go 1.26 knows, and the properties that tokenizers need.
+// writeClasses writes the Unicode categories and scripts that Go 1.26's regexp package supports, and the Unicode
+// properties that tokenizers need.
 func writeClasses(out *bytes.Buffer) {
 	tables := maps.Clone(unicode.Categories)
 	for name, table := range unicode.Scripts {
-		if name[1:] == lookupName(name[1:]) { // regexp does not find Old_Italic
+		// Skip names with several words, such as Old_Italic, which regexp fails to look up.
+		if name[1:] == lookupName(name[1:]) {
 			tables[name] = table
 		}
 	}

@@ -1,11 +1,11 @@
 //go:build linux
 
-// Emulate is the first and only program of a machine in an emulator: it runs the
-// test programs /packages/NAME/tests, each with the arguments in the file beside
-// it, prints how they ended and turns the machine off. See run.sh.
+// Emulate is the init process of an emulated machine, on which it runs the kernel tests. It runs each test binary
+// /packages/NAME/tests with the arguments in /packages/NAME/arguments, prints the result, and powers the machine off.
+// run.sh sets up the emulator.
 //
-// The tests get frequent signals, which must not disturb their registers. On a real machine,
-// emulate PROGRAM ARGUMENTS… does only that, for go test -exec.
+// Emulate sends frequent signals to the tests, to check that signals do not corrupt their registers. On a real machine,
+// "emulate PROGRAM ARGUMENTS…" only runs the program under these signals, for use with go test -exec.
 package main
 
 import (
@@ -36,7 +36,7 @@ func boot() {
 	} else {
 		fmt.Println("PASS in the emulator")
 	}
-	time.Sleep(5 * time.Second) // the serial port is slow to write the last line
+	time.Sleep(5 * time.Second) // Give the slow serial port time to print the last line.
 	syscall.Sync()
 	if err := syscall.Reboot(syscall.LINUX_REBOOT_CMD_POWER_OFF); err != nil {
 		fmt.Println("turning the machine off:", err)

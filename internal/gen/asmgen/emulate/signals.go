@@ -20,7 +20,8 @@ func runWithSignals(cmd *exec.Cmd) error {
 	ended, sent := make(chan error, 1), 0
 	go func() { ended <- cmd.Wait() }()
 	for len(ended) == 0 {
-		threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", cmd.Process.Pid)) // none if it has just ended
+		// Ignore the error: the process may have just exited.
+		threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", cmd.Process.Pid))
 		for i := 0; i < 20*len(threads) && len(ended) == 0; i++ {
 			id, err := strconv.Atoi(threads[i%len(threads)].Name())
 			if err == nil && syscall.Tgkill(cmd.Process.Pid, id, syscall.SIGURG) == nil {

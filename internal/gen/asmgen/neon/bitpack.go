@@ -1,6 +1,7 @@
 package neon
 
-// Bitpack writes the kernels of package bitpack. They follow those for AVX2; a block is 16 registers.
+// Bitpack writes the NEON kernels of package bitpack, which mirror the AVX2 kernels. A block of 64 integers fills 16
+// registers.
 func Bitpack(f Layout) *Asm {
 	p := &bitPacker{Asm: New("bitpack"), fields: f}
 	p.Package = "bitpack"
@@ -16,7 +17,7 @@ type bitPacker struct {
 
 	block, blocks, bytes, room Reg
 	top, shift, from, r        Reg
-	x, t, masks                []Vec // the block, eight planes, and the masks of transpose
+	x, t, masks                []Vec // x holds the block, t holds eight bit planes, and masks holds the constants for transpose.
 	a, b, c, d                 Vec
 }
 
@@ -51,13 +52,14 @@ func (p *bitPacker) loadBlock() {
 	}
 }
 
-// advance moves on by r bytes.
+// advance consumes as many bytes of the encoding as the register p.r specifies.
 func (p *bitPacker) advance() {
 	p.I("ADD %v, %v", p.r, p.bytes)
 	p.I("SUB %v, %v", p.r, p.room)
 }
 
-// span sets the two words of a to changes and set.
+// span computes two 64-bit masks in p.a that show which bits of the block carry information. The first marks the bits
+// that differ from the next lower bit in some value. The second marks the bits that are set in some value.
 func (p *bitPacker) span() {
 	p.Zero(p.a, p.b)
 	for _, x := range p.x {
@@ -75,11 +77,12 @@ func (p *bitPacker) spanKernel() {
 	p.begin("spanKernel")
 	p.loadBlock()
 	p.span()
-	p.I("FMOVQ %s, %s", p.a.F(), p.Field("changes")) // and set, which follows
+	p.I("FMOVQ %s, %s", p.a.F(), p.Field("changes")) // This 16-byte store also fills the next field, set.
 	p.I("RET")
 }
 
-// group sets from to the first of up to eight planes below top, and r to their number. It lowers top to from.
+// group selects the next group of up to eight bit planes, going from the high bits to the low bits. It sets p.from to
+// the group's lowest bit position and p.r to its number of planes, and then lowers p.top to p.from.
 func (p *bitPacker) group() {
 	p.I("SUB $8, %v, %v", p.top, p.from)
 	p.I("CMP %v, %v", p.shift, p.from)
@@ -119,7 +122,7 @@ func (p *bitPacker) packKernel() {
 	})
 }
 
-// pack writes a group of planes.
+// pack encodes the next group of up to eight bit planes.
 func (p *bitPacker) pack() {
 	p.group()
 	p.I("NEG %v, %[1]v", p.from)
@@ -142,7 +145,7 @@ func (p *bitPacker) pack() {
 func (p *bitPacker) addKernel() {
 	p.begin("addKernel")
 	p.loop(func() {
-		p.I("MOVBU (%v), %v", p.bytes, p.top) // room is at least 64
+		p.I("MOVBU (%v), %v", p.bytes, p.top) // At least 64 bytes of input remain, so the header can be read.
 		p.I("MOVBU 1(%v), %v", p.bytes, p.shift)
 		p.I("LSR $7, %v, %v", p.top, p.r)
 		p.I("MUL %v, %v", p.r, p.shift)
@@ -170,7 +173,8 @@ func (p *bitPacker) addKernel() {
 	})
 }
 
-// add adds a group of planes to the block. right shifts with or without the sign.
+// add decodes a group of bit planes and adds it to the block. right is the shift instruction: sshl for the group that
+// contains the sign bit, and ushl otherwise.
 func (p *bitPacker) add(right string) {
 	p.LoadPair(p.bytes, 0, p.t[0], p.t[1])
 	p.LoadPair(p.bytes, 32, p.t[2], p.t[3])
@@ -181,7 +185,7 @@ func (p *bitPacker) add(right string) {
 	p.I("VDUP %v, %v.S4", p.from, p.c)
 	p.I("NEG %v, %[1]v", p.from)
 	for i, x := range p.x {
-		if i%4 == 0 { // b moves the last plane of a byte to bit 31
+		if i%4 == 0 { // p.b is the left shift that moves the group's highest bit to bit 31.
 			p.I("VDUP %v, %v.S4", p.from, p.b)
 			p.I("SUB $8, %v", p.from)
 		}
@@ -194,7 +198,7 @@ func (p *bitPacker) add(right string) {
 	p.advance()
 }
 
-// transpose transposes the bits of the eight words in t.
+// transpose treats the eight 64-bit words in p.t as eight 8×8 bit matrices, and transposes them.
 func (p *bitPacker) transpose() {
 	swap := func(x, y Vec, log int) {
 		p.Shift("ushr", p.c, x, 1<<log)

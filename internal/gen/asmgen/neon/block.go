@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// BlockBytes is the size of one element of a channel block: 16 float32.
+// BlockBytes is the size of one pixel in an image that is stored in blocks of 16 interleaved float32 channels.
 const BlockBytes = 64
 
-// StencilGroup is the number of chains that the depthwise kernel keeps in registers.
+// StencilGroup is the number of output pixels that the depthwise convolution kernel accumulates in registers at once.
 const StencilGroup = 10
 
-// Transform is the sparsity pattern of one of winogradMatrices in package tensor, row by row:
-// '.' is 0, '1' is 1, and 'x' any other coefficient.
+// Transform is the sparsity pattern of a Winograd transform matrix from winogradMatrices in package tensor. In each
+// row, '.' stands for 0, '1' for 1, and 'x' for any other coefficient.
 type Transform struct {
 	Name string
 	Rows []string
 }
 
-// Transforms lists the Winograd transforms in the order of kernels.winograd.
+// Transforms lists the Winograd transforms, in the order of the table kernels.winograd in package tensor.
 func Transforms() []Transform {
 	return []Transform{
 		{"Input", []string{"x.x.1.", ".xxx1.", ".xxx1.", ".xxx1.", ".xxx1.", ".x.x.1"}},
@@ -29,14 +29,15 @@ func Transforms() []Transform {
 	}
 }
 
-// Term is one step of a chain: it multiplies element Column by the coefficient at Offset bytes
-// in the matrix, which need not be loaded if it is One.
+// Term is one nonzero coefficient in a row of a Winograd transform matrix. It multiplies the input element with the
+// index Column, and is stored at the byte offset Offset in the matrix. First marks the first term of the sum. One marks
+// a coefficient of 1, which need not be loaded.
 type Term struct {
 	Column, Offset int
 	First, One     bool
 }
 
-// Terms returns the chain of a row.
+// Terms returns the nonzero coefficients of a matrix row in the order of summation, which is from right to left.
 func (t Transform) Terms(row int) []Term {
 	var all []Term
 	for j := len(t.Rows[row]) - 1; j >= 0; j-- {
@@ -47,7 +48,7 @@ func (t Transform) Terms(row int) []Term {
 	return all
 }
 
-// TransformTable is Go that lists the transforms of an instruction set.
+// TransformTable returns the Go source of the table of Winograd kernels for an instruction set.
 func TransformTable(isa string) string {
 	var names []string
 	for _, t := range Transforms() {
@@ -57,7 +58,7 @@ func TransformTable(isa string) string {
 	return fmt.Sprintf("\n// winograds_%s lists the transforms.\nfunc winograds_%[1]s() %s {\n\treturn %[2]s{%s}\n}\n", isa, list, strings.Join(names, ", "))
 }
 
-// Blocks writes the kernels for channel blocks.
+// Blocks writes the Winograd and depthwise convolution kernels, for images stored in blocks of 16 interleaved channels.
 func Blocks(f map[string]Layout) *Asm {
 	a := New("block")
 	for _, t := range Transforms() {
@@ -68,7 +69,7 @@ func Blocks(f map[string]Layout) *Asm {
 	return a
 }
 
-// transform writes a Winograd transform, which takes four channels at a time.
+// transform writes the kernel for one Winograd transform, which processes four channels at a time.
 func (a *Asm) transform(t Transform, f Layout) {
 	a.Func("winograd"+t.Name+"_neon", "transform", f, 0)
 	src, dst, from, to := a.Load("src"), a.Load("dst"), a.Load("from"), a.Load("to")
@@ -109,7 +110,8 @@ func (a *Asm) transform(t Transform, f Layout) {
 	a.I("RET")
 }
 
-// chains multiplies the matrix by x and stores each element of the result.
+// chains multiplies the Winograd transform matrix by the column of vectors x, and calls store for each element of the
+// result.
 func (a *Asm) chains(t Transform, matrix Reg, x []Vec, store func(i int, v Vec)) {
 	sum, c := a.V(), a.V()
 	for i := range t.Rows {
@@ -133,7 +135,7 @@ func (a *Asm) chains(t Transform, matrix Reg, x []Vec, store func(i int, v Vec))
 	a.Free(c, sum)
 }
 
-// depthwise writes the kernel for depthwise convolutions, which takes eight channels at a time.
+// depthwise writes the kernel for depthwise convolutions, which processes eight channels at a time.
 func (a *Asm) depthwise(f Layout) {
 	a.Func("depthwise_neon", "stencil", f, 0)
 	ins, outs, groups := a.Load("ins"), a.Load("outs"), a.Load("groups")
@@ -148,7 +150,8 @@ func (a *Asm) depthwise(f Layout) {
 	a.I("RET")
 }
 
-// stencilHalf computes a group of chains for the channels that begin disp bytes into the block.
+// stencilHalf computes a group of output pixels for 8 of a block's 16 channels. disp is the byte offset of the first of
+// these channels.
 func (a *Asm) stencilHalf(ins, outs Reg, disp int) {
 	acc, v, rows := a.Vs(2*StencilGroup), a.Vs(4), a.Rs(StencilGroup)
 	x, y, w, taps, k := a.Load("x"), a.Load("y"), a.Load("w"), a.Load("taps"), a.Load("k")

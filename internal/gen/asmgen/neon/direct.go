@@ -2,12 +2,12 @@ package neon
 
 import "fmt"
 
-// DirectShape is the size of a tile of a convolution: vectors of a line, and lines.
+// DirectShape is the image area that a convolution tile covers: Lines image rows, with Per vectors of pixels in each.
 type DirectShape struct{ Per, Lines int }
 
-// DirectShapes lists the shapes of tiles with the given number of rows, by vectors of a line.
-// They have at least eight sums, which hide the time that one takes. All instruction sets have
-// the same.
+// DirectShapes lists the shapes of the convolution tiles for the given number of output channels, narrowest first.
+// Every shape has at least eight accumulators, to hide the latency of a multiply-add. All instruction sets use the same
+// shapes.
 func DirectShapes(rows int) []DirectShape {
 	switch {
 	case rows == 1:
@@ -18,8 +18,9 @@ func DirectShapes(rows int) []DirectShape {
 	return []DirectShape{{1, 2}, {2, 1}}
 }
 
-// Directs writes the kernels of convolutions, which read their image where it is: row k of B
-// begins at b + offsets[k], and the columns are lines.
+// Directs writes the convolution kernels that read the image in place, without an im2col copy. They compute a matrix
+// product whose right operand B is the image: the data for filter tap k starts at b + offsets[k]. The columns of a tile
+// are pixels from one or more image rows.
 func Directs(f map[string]Layout) *Asm {
 	a := New("direct")
 	table := "\n// directs_neon lists the kernels by rows and by vectors of a line: 1, 2, 4.\nfunc directs_neon() [][]func(*tile) {\n\treturn [][]func(*tile){\n"
@@ -36,13 +37,14 @@ func Directs(f map[string]Layout) *Asm {
 	return a
 }
 
-// direct writes one kernel. vecs of its tile counts the vectors of one line; the sums of a
-// row are those of its lines, one after the other.
+// direct writes one convolution kernel that reads the image in place. Each row of its tile is an output channel, and
+// spans several image rows. tile.vecs is the number of vectors per image row, and the accumulators of a channel are
+// ordered by image row.
 type direct struct {
 	tile
 	lines int
-	bs    []Reg // lines of B
-	left  Reg   // lines
+	bs    []Reg // bs holds the input address for each image row of the tile.
+	left  Reg   // left counts the remaining image rows.
 }
 
 func (a *Asm) direct(name string, rows int, s DirectShape, f Layout) {
@@ -77,14 +79,16 @@ func (a *Asm) direct(name string, rows int, s DirectShape, f Layout) {
 	d.I("RET")
 }
 
-// next moves to the next lines of a tile.
+// next advances the pointer p past the image rows of one tile. step is the name of the argument that holds the row
+// stride.
 func (d *direct) next(p Reg, step string) {
 	for range d.lines {
 		d.AddField(step, p)
 	}
 }
 
-// linesOf returns where the lines of b or c begin. Lines that do not exist are the last one.
+// linesOf returns the start address of each image row of the tile, given the address of the first row. If fewer image
+// rows remain than the tile covers, the last one is repeated.
 func (d *direct) linesOf(first Reg, step string) []Reg {
 	all := []Reg{d.R()}
 	d.I("MOVD %v, %v", first, all[0])
@@ -102,7 +106,8 @@ func (d *direct) linesOf(first Reg, step string) []Reg {
 	return all
 }
 
-// taps runs over k, four steps at a time, and calls ask for every four.
+// taps writes the loop over the filter taps, which is unrolled four times. ask emits the prefetches for each unrolled
+// iteration.
 func (d *direct) taps(offsets Reg, ask func()) {
 	at, line := d.R(), d.R()
 	step := func(i int) {
@@ -145,7 +150,7 @@ func (d *direct) taps(offsets Reg, ask func()) {
 	d.FreeR(at, line)
 }
 
-// store adds the bias, applies max(0, x) and stores.
+// store adds the optional bias, applies the optional ReLU, and stores the tile.
 func (d *direct) store() {
 	d.rowBias = d.Load("rowBias")
 	d.I("CBZ %v, noRowBias", d.rowBias)

@@ -2,15 +2,17 @@ package neon
 
 import "fmt"
 
-// form is an instruction of three vector registers.
+// form describes how to emit a vector instruction.
 type form struct {
 	code uint32
-	unit string // of what the registers consist
-	name string // in Go's assembler, "" if it lacks the instruction
+	// unit is the arrangement of the registers, such as "4s". In the table twos, it is the format of the whole
+	// instruction.
+	unit string
+	name string // name is the mnemonic in Go's assembler, or "" if that lacks the instruction.
 }
 
-// threes lists instructions that compute d from n and m. Those of one word a lane have the
-// names of the architecture; .2d works on pairs of words.
+// threes lists the instructions with one destination and two source registers. The keys are Arm's mnemonics. The suffix
+// .2d selects the variant for 64-bit elements instead of 32-bit ones.
 var threes = map[string]form{
 	"fadd":    {0x4e20d400, "4s", ""},
 	"fsub":    {0x4ea0d400, "4s", ""},
@@ -25,7 +27,7 @@ var threes = map[string]form{
 	"smax":    {0x4ea06400, "4s", ""},
 	"add":     {0x4ea08400, "4s", "VADD"},
 	"sub":     {0x6ea08400, "4s", "VSUB"},
-	"sshl":    {0x4ea04400, "4s", ""}, // to the right if m is negative
+	"sshl":    {0x4ea04400, "4s", ""}, // A negative count shifts to the right.
 	"ushl":    {0x6ea04400, "4s", ""},
 	"cmeq":    {0x6ea08c00, "4s", "VCMEQ"},
 	"and":     {0x4e201c00, "16b", "VAND"},
@@ -45,15 +47,15 @@ var threes = map[string]form{
 	"fmul.2d": {0x6e60dc00, "2d", ""},
 }
 
-// units translates the names of arrangements into Go's.
+// units maps Arm's names of register arrangements to the names in Go's assembler.
 var units = map[string]string{"4s": "S4", "16b": "B16", "2d": "D2"}
 
-// word writes an instruction that Go's assembler lacks, with what it is.
+// word emits an instruction that Go's assembler lacks as a raw 32-bit word, with its assembly text as a comment.
 func (a *Asm) word(code uint32, format string, args ...any) {
 	a.I("WORD $%#08x // %s", code, fmt.Sprintf(format, args...))
 }
 
-// Three writes d = op(n, m). Some instructions also read d.
+// Three emits the instruction d = op(n, m). Some instructions also read d.
 func (a *Asm) Three(op string, d, n, m Vec) {
 	f, ok := threes[op]
 	if !ok {
@@ -71,19 +73,19 @@ func (a *Asm) Three(op string, d, n, m Vec) {
 	a.word(f.code|uint32(m)<<16|uint32(n)<<5|uint32(d), "%s v%d.%s, v%d.%s, v%d.%s", mnemonic, int(d), f.unit, int(n), f.unit, int(m), f.unit)
 }
 
-// twos lists instructions that compute d from n.
+// twos lists the instructions with one destination and one source register.
 var twos = map[string]form{
 	"fsqrt":  {0x6ea1f800, "%s v%d.4s, v%d.4s", ""},
 	"scvtf":  {0x4e21d800, "%s v%d.4s, v%d.4s", ""},
 	"fcvtns": {0x4e21a800, "%s v%d.4s, v%d.4s", ""},
 	"fabs":   {0x4ea0f800, "%s v%d.4s, v%d.4s", ""},
 	"mvn":    {0x6e205800, "%s v%d.16b, v%d.16b", ""},
-	"fcmlt":  {0x4ea0e800, "%s v%d.4s, v%d.4s, #0.0", ""}, // below 0
+	"fcmlt":  {0x4ea0e800, "%s v%d.4s, v%d.4s, #0.0", ""}, // This form compares with zero.
 	"fcvtl":  {0x0e617800, "%s v%d.2d, v%d.2s", ""},
 	"fcvtl2": {0x4e617800, "%s v%d.2d, v%d.4s", ""},
 }
 
-// Two writes d = op(n).
+// Two emits the instruction d = op(n).
 func (a *Asm) Two(op string, d, n Vec) {
 	f, ok := twos[op]
 	if !ok {
@@ -92,13 +94,14 @@ func (a *Asm) Two(op string, d, n Vec) {
 	a.word(f.code|uint32(n)<<5|uint32(d), f.unit, op, int(d), int(n))
 }
 
-// MulAdd writes d += n * m[lane], each rounded once.
+// MulAdd emits a fused multiply-add by one element of a register: d += n * m[lane].
 func (a *Asm) MulAdd(d, n, m Vec, lane int) {
 	code := 0x4f801000 | uint32(lane&1)<<21 | uint32(m)<<16 | uint32(lane>>1)<<11 | uint32(n)<<5 | uint32(d)
 	a.word(code, "fmla v%d.4s, v%d.4s, v%d.s[%d]", int(d), int(n), int(m), lane)
 }
 
-// Shift shifts words: shl, ushr, or sshr, which keeps the sign.
+// Shift shifts each 32-bit element of n by a constant, and writes the result to d. op is "shl" (left), "ushr" (logical
+// right) or "sshr" (arithmetic right).
 func (a *Asm) Shift(op string, d, n Vec, by int) {
 	switch op {
 	case "shl":
@@ -113,14 +116,15 @@ func (a *Asm) Shift(op string, d, n Vec, by int) {
 // Move copies a register.
 func (a *Asm) Move(d, n Vec) { a.I("VMOV %v.B16, %v.B16", n, d) }
 
-// Zero sets all words to +0.
+// Zero sets all elements of the given registers to +0.
 func (a *Asm) Zero(vs ...Vec) {
 	for _, v := range vs {
 		a.I("VEOR %v.B16, %v.B16, %v.B16", v, v, v)
 	}
 }
 
-// Rectify sets v to max(0, v), where 0 is taken only if it is greater.
+// Rectify applies ReLU to v. Only negative elements become +0, so -0 and NaN are preserved. spare is a scratch
+// register.
 func (a *Asm) Rectify(v, spare Vec) {
 	a.Two("fcmlt", spare, v)
 	a.Three("bic", v, v, spare)
@@ -136,7 +140,7 @@ func (a *Asm) StorePair(x, y Vec, to Reg, at int) {
 	a.I("FSTPQ (%s, %s), %d(%v)", x.F(), y.F(), at, to)
 }
 
-// Spread loads a word and copies it to all lanes.
+// Spread loads a 32-bit word and broadcasts it to all elements of v.
 func (a *Asm) Spread(from string, v Vec) {
 	a.I("FMOVS %s, %s", from, v.F())
 	a.I("VDUP %s, %v.S4", v.S(0), v)

@@ -3,17 +3,16 @@ package neon
 import "fmt"
 
 const (
-	// heldRows is the number of rows of A that are summed at once, to hide the latency of a
-	// product.
+	// heldRows is the number of rows that a held kernel computes at once, to hide the latency of a multiply-add.
 	heldRows = 4
-	// heldDepth is the largest depth of a product whose B stays in registers.
+	// heldDepth is the largest inner dimension for which a kernel can hold a strip of B in registers.
 	heldDepth = 8
-	// transposedRows is the largest number of rows of products with a B that is transposed on the way.
+	// transposedRows is the maximum number of rows for the kernels that transpose B in registers.
 	transposedRows = 2
 )
 
-// Helds writes the kernels for products with very few steps of k, and for those of few rows
-// with a B that is stored transposed.
+// Helds writes two families of matrix product kernels. The held kernels are for a very small inner dimension. The
+// transposed kernels are for a few rows and a right matrix B that is stored transposed.
 func Helds(f map[string]Layout) *Asm {
 	a := New("held")
 	names := []string{"held", "heldTransposed"}
@@ -34,8 +33,8 @@ func Helds(f map[string]Layout) *Asm {
 	return a
 }
 
-// held writes a kernel for panels of one vector of columns: what they need of B stays in
-// registers while the rows of A pass by. B is read once, where it is.
+// held writes a kernel for products A·B with a very small inner dimension. The kernel holds a strip of 8 columns of B
+// in registers while it loops over the rows of A. It reads B once and in place.
 func (a *Asm) held(name string, depth int, transposed bool, f Layout) {
 	a.Func(name, "tile", f, 0)
 	h := &tile{Asm: a, rows: heldRows, vecs: 1, whole: true}
@@ -77,7 +76,7 @@ func (a *Asm) held(name string, depth int, transposed bool, f Layout) {
 	h.I("RET")
 }
 
-// readB loads all steps of k for the columns of a panel.
+// readB loads a strip of 8 columns of B into registers, with one pair of registers for each row.
 func (t *tile) readB(b Reg, columns [][]Vec, transposed bool) {
 	p, step := t.R(), t.Load("bRow")
 	t.I("MOVD %v, %v", b, p)
@@ -86,7 +85,7 @@ func (t *tile) readB(b Reg, columns [][]Vec, transposed bool) {
 			t.LoadPair(p, 0, columns[j][0], columns[j][1])
 			t.I("ADD %v, %v", step, p)
 		}
-		if transposed { // column by column
+		if transposed { // Each stored row is a column of B, so load it one element at a time.
 			at := t.R()
 			t.I("MOVD %v, %v", p, at)
 			for _, v := range columns {
@@ -99,7 +98,7 @@ func (t *tile) readB(b Reg, columns [][]Vec, transposed bool) {
 	t.FreeR(p, step)
 }
 
-// pass computes n rows and moves on behind them.
+// pass computes and stores n rows of the product, and advances the pointers rowA and rowC past them.
 func (t *tile) pass(label string, n int, columns [][]Vec, rowA, rowC Reg) {
 	aRow, cRow, at := t.Load("aRow"), t.Load("cRow"), t.R()
 	load, relu := t.Load("load"), t.Load("relu")
@@ -143,8 +142,8 @@ func (t *tile) pass(label string, n int, columns [][]Vec, rowA, rowC Reg) {
 	t.FreeR(aRow, cRow, at, load, relu)
 }
 
-// transposed writes a kernel for 32 columns of few rows, where columns of B lie bRow apart: blocks
-// of 4 by 4 are transposed in registers and used right away.
+// transposed writes a kernel that computes 32 columns for a few rows of A, where B is stored transposed. It transposes
+// 4×4 blocks of B in registers and uses them right away.
 func (a *Asm) transposed(name string, rows int, f Layout) {
 	a.Func(name, "tile", f, 0)
 	t := &tile{Asm: a, rows: rows, vecs: 4, whole: true}
@@ -158,7 +157,7 @@ func (a *Asm) transposed(name string, rows int, f Layout) {
 	t.rowsOfA(first)
 	t.c, t.k = t.Load("c"), t.Load("k")
 	t.begin()
-	// Four pointers take every fourth column each.
+	// Use four pointers into B. Pointer i visits columns i, i+4, i+8, and so on.
 	step, bs, firsts := t.Load("bRow"), make([]Reg, 4), make([]Reg, 4)
 	for i := range bs {
 		bs[i] = t.R()

@@ -5,16 +5,19 @@ import (
 	"math"
 )
 
-// int8Record is the size of a quantized block of A. Its scale follows its 64 values.
+// int8Record is the size in bytes of one quantized block of the input matrix A. The block's scale follows its 64
+// values.
 const int8Record = 80
 
-// The constants of boundNorm in package tensor.
+// These constants mirror the norm bound of boundNorm in package tensor. Int8NormOfA is the maximum Euclidean norm of a
+// group of quantized inputs. LostSquares is added to a sum of squares, to make up for terms that have underflowed.
 const (
 	Int8NormOfA = 136
 	LostSquares = 0x1p-126
 )
 
-// Int8 writes the kernels of int8 and mixed products. int8_kernels.go of package tensor defines the former.
+// Int8 writes the kernels for int8 and mixed-precision matrix products. int8_kernels.go in package tensor specifies the
+// int8 kernels.
 func Int8(rows, tile, mixed Layout) *Asm {
 	a := New("int8")
 	a.int8Rotate(rows)
@@ -35,13 +38,13 @@ func Int8(rows, tile, mixed Layout) *Asm {
 	return a
 }
 
-// repeat jumps to a label until it has counted n down to 0.
+// repeat ends a loop: it decrements the counter n, and jumps to label unless n has reached 0.
 func (a *Asm) repeat(label string, n Reg) {
 	a.I("SUBS $1, %v", n)
 	a.I("BNE %s", label)
 }
 
-// vector takes a register and loads four words into it.
+// vector loads four constant 32-bit words into a newly allocated register.
 func (a *Asm) vector(words ...uint32) Vec {
 	v, table := a.V(), a.Constants()
 	a.I("FMOVQ %d(%v), %s", a.Constant(words...), table, v.F())
@@ -49,15 +52,16 @@ func (a *Asm) vector(words ...uint32) Vec {
 	return v
 }
 
-// butterflySigns returns -1 for the upper element of each butterfly and 1 for the lower one, for the
-// distances 1 and 2.
+// butterflySigns returns the sign vectors for the Hadamard transform's butterflies of distance 1 and 2. The sign is 1
+// for the lower element of each butterfly, and -1 for the upper element.
 func (a *Asm) butterflySigns() [2]Vec {
 	plus, minus := math.Float32bits(1), math.Float32bits(-1)
 	return [2]Vec{a.vector(plus, minus, plus, minus), a.vector(plus, plus, minus, minus)}
 }
 
-// hadamard rotates a block. Within a register, a multiply-add with ±1 adds and subtracts at once.
-// It replaces registers of v by others.
+// hadamard applies the Hadamard transform to a block of 64 floats. For butterflies within a register, one multiply-add
+// with a vector of ±1 computes both the sums and the differences. The result ends up in different registers, which
+// replace the entries of v.
 func (a *Asm) hadamard(v []Vec, signs [2]Vec) {
 	for stage, swap := range []string{"VREV64 %v.S4, %v.S4", "VEXT $8, %[1]v.B16, %[1]v.B16, %v.B16"} {
 		for i, x := range v {
@@ -79,7 +83,7 @@ func (a *Asm) hadamard(v []Vec, signs [2]Vec) {
 	}
 }
 
-// int8Block takes registers and loads 64 float32 into them.
+// int8Block loads 64 float32 values into newly allocated registers.
 func (a *Asm) int8Block(from Reg) []Vec {
 	v := a.Vs(16)
 	for i := 0; i < len(v); i += 2 {
@@ -88,7 +92,8 @@ func (a *Asm) int8Block(from Reg) []Vec {
 	return v
 }
 
-// combine sets each register of v to op of it and the block in memory.
+// combine applies the instruction op elementwise to the block in the registers v and a block in memory. The result
+// replaces v.
 func (a *Asm) combine(op string, v []Vec, with Reg) {
 	t := a.Vs(2)
 	for i := 0; i < len(v); i += 2 {
@@ -121,7 +126,8 @@ func (a *Asm) int8Rotate(f Layout) {
 	a.I("RET")
 }
 
-// int8Quantize leaves out the offset of a record, because tiles have no bias on arm64.
+// int8Quantize writes the kernel that rotates blocks of 64 inputs and quantizes them to int8. Unlike on x86, it stores
+// no bias correction, because the weights are stored without a bias on arm64.
 func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 	a.Func(name, "int8Rows", f, 0)
 	dst, src, factors, n := a.Load("dst"), a.Load("src"), a.Load("factors"), a.Load("n")
@@ -134,7 +140,7 @@ func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 	if paired {
 		a.boundNorm(v, top)
 	}
-	a.I("FSUBS %s, %[1]s, %s", top.F(), t.F()) // NaN if it is Inf
+	a.I("FSUBS %s, %[1]s, %s", top.F(), t.F()) // Compute top - top + top, which turns an infinite scale into NaN.
 	a.I("FADDS %s, %s", top.F(), t.F())
 	a.I("FMOVS %s, 64(%v)", t.F(), dst)
 	a.I("FDIVS %s, %s, %s", top.F(), limit.F(), t.F())
@@ -156,9 +162,9 @@ func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 	a.I("RET")
 }
 
-// greatestMagnitude returns the greatest magnitude in v or the field least, in the first word of a
-// new register. Magnitudes are compared as integers, so that NaN is the greatest. With paired, those of
-// neighbors are added first.
+// greatestMagnitude computes the largest magnitude in v, but at least the kernel argument least. The result is in the
+// first element of a new register. Magnitudes are compared as integers, so that a NaN counts as the largest. If paired
+// is set, the magnitudes of each pair of adjacent elements are added first.
 func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
 	magnitudes := func(to, x Vec) {
 		if a.Two("fabs", to, x); paired {
@@ -178,12 +184,13 @@ func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
 	return t
 }
 
-// greatestWord sets the first word of v to the greatest of all.
+// greatestWord sets the first element of v to the maximum of its four int32 elements.
 func (a *Asm) greatestWord(v Vec) {
 	a.word(0x4eb0a800|uint32(v)<<5|uint32(v), "smaxv s%d, v%[1]d.4s", int(v))
 }
 
-// boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.
+// boundNorm raises top, the magnitude that is quantized to 127, so that no group of values in the block v exceeds the
+// allowed Euclidean norm. It is the vector version of groupSquares and boundNorm in package tensor.
 func (a *Asm) boundNorm(v []Vec, top Vec) {
 	s := a.Vs(4)
 	for i, x := range v {
@@ -208,7 +215,8 @@ func (a *Asm) boundNorm(v []Vec, top Vec) {
 	a.Free(s...)
 }
 
-// int8Transpose writes the kernel that transposes a tile: 16 by 16 squares of 4 by 4 bytes.
+// int8Transpose writes the kernel that transposes a 64×64 tile of int8 weights. The tile is treated as a 16×16 grid of
+// 4×4 blocks.
 func (a *Asm) int8Transpose(f Layout) {
 	a.Func("int8Transpose_neon", "int8Rows", f, 0)
 	dst, src, n := a.Load("dst"), a.Load("src"), a.R()

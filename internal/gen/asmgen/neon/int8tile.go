@@ -1,10 +1,11 @@
 package neon
 
-// int8Rows is the largest number of rows of a kernel that multiplies int8.
+// int8Rows is the maximum number of rows of an int8 multiplication kernel.
 const int8Rows = 4
 
-// int8Tile writes a kernel that keeps four registers of integer sums for each row during the 64
-// steps of a tile. With SDOT they hold 16 columns. Without it they hold 8, each as two partial sums.
+// int8Tile writes a kernel that multiplies quantized inputs by 64×64 tiles of int8 weights. It keeps four registers of
+// integer sums for each input row. With the SDOT instruction, they hold 16 columns. Without SDOT, they hold 8 columns
+// with two partial sums each.
 type int8Tile struct {
 	*Asm
 	sdot    bool
@@ -39,8 +40,9 @@ func (a *Asm) int8Multiply(rows int, sdot bool) {
 	a.I("RET")
 }
 
-// tile multiplies the tile at b, and moves b to the next one. It returns the number of cache lines
-// that it prefetches: a whole tile, except in the tallest kernel, which gets many panels.
+// tile multiplies the inputs by the weight tile at t.b, and advances t.b to the next tile. It returns the number of
+// cache lines of later weights that it prefetches. That is a whole tile, except in the kernel with the most rows, which
+// spreads the prefetching over many panels of rows.
 func (t *int8Tile) tile(scales Reg) (lines int) {
 	width, group, level := 32, t.widening, "PLDL1KEEP"
 	if t.sdot {
@@ -77,7 +79,7 @@ func (t *int8Tile) tile(scales Reg) (lines int) {
 	return lines
 }
 
-// values takes a register for each row, and loads 16 values into it.
+// values loads the next 16 int8 inputs of each row into a newly allocated register.
 func (t *int8Tile) values() []Vec {
 	x := t.Vs(len(t.sums))
 	for r, v := range x {
@@ -86,7 +88,7 @@ func (t *int8Tile) values() []Vec {
 	return x
 }
 
-// dots adds the products of 16 steps with SDOT, and moves b on.
+// dots accumulates the next 16 int8 products along k with the SDOT instruction, and advances the weight pointer.
 func (t *int8Tile) dots() {
 	x, weights := t.values(), t.Vs(8)
 	for g := range 4 {
@@ -103,13 +105,14 @@ func (t *int8Tile) dots() {
 	t.Free(append(x, weights...)...)
 }
 
-// dot writes d += the dot products of the words of w and one word of x.
+// dot emits SDOT. It adds to each element of d the dot product of the corresponding four bytes of w with the selected
+// four-byte word of x.
 func (a *Asm) dot(d, w, x Vec, word int) {
 	code := 0x4f80e000 | uint32(word&1)<<21 | uint32(x)<<16 | uint32(word>>1)<<11 | uint32(w)<<5 | uint32(d)
 	a.word(code, "sdot v%d.4s, v%d.16b, v%d.4b[%d]", int(d), int(w), int(x), word)
 }
 
-// widening does what dots does, without SDOT.
+// widening accumulates the next 16 int8 products along k on CPUs without SDOT, and advances the weight pointer.
 func (t *int8Tile) widening() {
 	x, w := t.values(), t.Vs(4)
 	for g := 0; g < 4; g += 2 {
@@ -123,8 +126,9 @@ func (t *int8Tile) widening() {
 	t.Free(append(x, w...)...)
 }
 
-// addWidened multiplies two words of x, from first on, by two rows of 8 words in w. It adds the products
-// to row, which has two partial sums for each column. Two products of at most 127 * 127 fit an int16.
+// addWidened accumulates 8 int8 products along k for 8 columns, using widening multiplications. The inputs are two
+// 32-bit words of x, starting at index first, and the weights are in w. The accumulators in row hold two partial sums
+// per column. Pairs of products are added in int16, which is safe because each is at most 127 * 127.
 func (a *Asm) addWidened(row, w []Vec, x Vec, first int) {
 	words, products := a.Vs(2), a.Vs(4)
 	for i, op := range []string{"smull", "smlal"} {
@@ -139,21 +143,24 @@ func (a *Asm) addWidened(row, w []Vec, x Vec, first int) {
 	a.Free(append(words, products...)...)
 }
 
-// joinHalves adds the partial sums of addWidened, and returns the registers that hold the result.
+// joinHalves adds up the two partial sums that addWidened keeps for each column, and returns the registers that hold
+// the result.
 func (a *Asm) joinHalves(row []Vec) []Vec {
 	a.I("VADDP %v.S4, %v.S4, %v.S4", row[1], row[0], row[0])
 	a.I("VADDP %v.S4, %v.S4, %v.S4", row[3], row[2], row[1])
 	return row[:2]
 }
 
-// multiplyLong writes smull or smlal for one half of the bytes of n and m.
+// multiplyLong emits smull or smlal, which multiply bytes into int16. half selects the lower (0) or the upper (1) half
+// of the registers n and m.
 func (a *Asm) multiplyLong(op string, half int, d, n, m Vec) {
 	code := map[string]uint32{"smull": 0x0e20c000, "smlal": 0x0e208000}[op] | uint32(half)<<30
 	suffix, unit := []string{"", "2"}[half], []string{"8b", "16b"}[half]
 	a.word(code|uint32(m)<<16|uint32(n)<<5|uint32(d), "%s%s v%d.8h, v%d.%s, v%d.%[5]s", op, suffix, int(d), int(n), unit, int(m))
 }
 
-// rescale adds the scaled integer sums to those at c.
+// rescale converts the integer sums to float32, multiplies them by the input and weight scales, and adds them to the
+// output.
 func (t *int8Tile) rescale(scales Reg) {
 	ofTile, scale, c := t.V(), t.V(), t.Vs(2)
 	t.I("FMOVS (%v), %s", scales, ofTile.F())

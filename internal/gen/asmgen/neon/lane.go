@@ -2,8 +2,9 @@ package neon
 
 import "math"
 
-// lanes writes a kernel that runs the product for each lane by itself and adds it to C as
-// integers. It reads the number of rows of the lanes one after the other.
+// lanes writes a kernel that computes a separate matrix product for each lane (slice of the batch), quantizes it, and
+// adds it to the integer matrix C. The lanes follow each other along the inner dimension, and the argument laneSize
+// lists their lengths.
 func (a *Asm) lanes(name string, rows, vecs int, f Layout) {
 	t := a.newTile(name, rows, vecs, f)
 	first, firstB := t.Load("a"), t.Load("b")
@@ -31,8 +32,9 @@ func (a *Asm) lanes(name string, rows, vecs int, f Layout) {
 	t.I("RET")
 }
 
-// quantize raises the lane's maxima of |acc| (as integers: a NaN is above Inf) and adds
-// round(acc*scale) to C.
+// quantize adds round(acc*scale) to the integer matrix C, for each accumulator acc. It also updates the largest
+// magnitudes seen in the current lane (slice of the batch), which are stored at tops. Magnitudes are compared as
+// integers, so that NaN counts as larger than Inf.
 func (t *tile) quantize(tops Reg) {
 	spare := append(t.av, t.bv...)
 	for len(spare) < 6 {
@@ -75,7 +77,7 @@ func (t *tile) quantize(tops Reg) {
 // Rounder holds the constants for Round.
 type Rounder struct{ Limit, Least Vec }
 
-// Rounder loads the constants into two registers.
+// Rounder loads the constants that Round needs into the two given registers.
 func (a *Asm) Rounder(limit, least Vec) Rounder {
 	r := a.Constants()
 	for i, w := range []uint32{math.Float32bits(1 << 31), 1 << 31} {
@@ -85,8 +87,8 @@ func (a *Asm) Rounder(limit, least Vec) Rounder {
 	return Rounder{limit, least}
 }
 
-// Round writes the nearest integers of n to d, -2^31 for a number that is out of range or
-// NaN. The instruction by itself would give the nearest that exists, and 0.
+// Round converts the floats in n to the nearest int32 values in d. As on x86, NaN and numbers that are out of range
+// become -2^31. The NEON instruction alone would saturate, and would convert NaN to 0.
 func (a *Asm) Round(r Rounder, d, n, spare Vec) {
 	a.Three("facgt", spare, r.Limit, n)
 	a.Two("fcvtns", d, n)

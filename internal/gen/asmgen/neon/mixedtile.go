@@ -2,28 +2,28 @@ package neon
 
 import "fmt"
 
-// mixedDepth is the number of words in the body of an inner loop.
+// mixedDepth is the unroll factor of the inner loop, in 32-bit words of four int8 values.
 const mixedDepth = 2
 
-// mixedTile writes a kernel of mixed products, which keeps four registers of integer sums for each
-// row over the whole of k.
+// mixedTile writes a kernel that multiplies the quantized operands of a mixed-precision product. For each row, it keeps
+// four registers of integer sums over the whole inner dimension.
 type mixedTile struct {
 	*Asm
 	sums [][]Vec
-	a    []Reg // of each row
+	a    []Reg // a points to each row of the left matrix.
 	b    Reg
 }
 
-// mixedForm is what the kernels differ in.
+// mixedForm describes one variant of the mixed-precision kernel: for plain NEON, for SDOT, or for I8MM.
 type mixedForm struct {
 	suffix     string
 	rows, cols int
-	step       func(*mixedTile)            // adds the products of mixedDepth words, and moves a on
-	row        func(*mixedTile, int) []Vec // returns the sums of a row, in the order of the columns
-	arrange    string                      // the kernel that reorders a panel of B, or nil
+	step       func(*mixedTile)            // step accumulates mixedDepth words, and advances the row pointers.
+	row        func(*mixedTile, int) []Vec // row returns the sums of a row, in column order.
+	arrange    string                      // arrange is the name of the kernel that reorders a panel of B, or "nil".
 }
 
-// mixed writes the kernels of mixed products. mixed_kernels.go of package tensor defines them.
+// mixed writes the kernels for mixed-precision products, which mixed_kernels.go in package tensor specifies.
 func (a *Asm) mixed(f Layout) {
 	a.mixedArrange(f)
 	for _, m := range []mixedForm{
@@ -68,7 +68,8 @@ func (a *Asm) mixedMultiply(m mixedForm) {
 	a.I("RET")
 }
 
-// eachRow calls f with the place of each row of a matrix, plus column unless that is negative.
+// eachRow calls f with the address of each row of the named matrix argument. The register column holds a byte offset to
+// add to each address. Pass -1 for no offset.
 func (t *mixedTile) eachRow(matrix string, column Reg, f func(r int, at Reg)) {
 	at, step := t.Load(matrix), t.Load(matrix+"Row")
 	if column >= 0 {
@@ -83,10 +84,11 @@ func (t *mixedTile) eachRow(matrix string, column Reg, f func(r int, at Reg)) {
 	t.FreeR(at, step)
 }
 
-// nextWords loads two words of a row into the lower half of v.
+// nextWords loads the next two 32-bit words of row r into the lower half of v, and advances the row's pointer.
 func (t *mixedTile) nextWords(r int, v Vec) { t.I("FMOVD.P 8(%v), %s", t.a[r], v.F()) }
 
-// widening is the step without dot products. Each column has two partial sums.
+// widening emits the inner loop's body for CPUs without dot product instructions. It keeps two partial sums for each
+// column.
 func (t *mixedTile) widening() {
 	w := t.Vs(4)
 	t.LoadPair(t.b, 0, w[0], w[1])
@@ -102,7 +104,7 @@ func (t *mixedTile) widening() {
 
 func (t *mixedTile) rowOfHalves(r int) []Vec { return t.joinHalves(t.sums[r]) }
 
-// dots is the step with SDOT.
+// dots emits the inner loop's body for CPUs with the SDOT instruction.
 func (t *mixedTile) dots() {
 	x, w := t.Vs(len(t.a)), t.Vs(2)
 	for r, v := range x {
@@ -118,8 +120,9 @@ func (t *mixedTile) dots() {
 	t.Free(append(x, w...)...)
 }
 
-// squares is the step with SMMLA, which multiplies two words of two rows by those of two columns. The
-// registers of two rows hold eight such squares: first those of the left half of the panel.
+// squares emits the inner loop's body for CPUs with the SMMLA instruction, which computes a 2×2 block of outputs from 8
+// bytes of each row and column. The eight accumulators of a pair of rows hold one such block each. The first four cover
+// the left half of the panel.
 func (t *mixedTile) squares() {
 	x, w := t.Vs(len(t.a)/2), t.Vs(4)
 	for i, v := range x {
@@ -140,7 +143,8 @@ func (t *mixedTile) squares() {
 	t.Free(append(x, w...)...)
 }
 
-// rowOfSquares returns registers that are free again, so they must be stored at once.
+// rowOfSquares extracts the sums of row r from SMMLA's 2×2 blocks. The returned registers have already been freed, so
+// the caller must store them before it allocates others.
 func (t *mixedTile) rowOfSquares(r int) []Vec {
 	row := t.Vs(4)
 	for v := range row {
@@ -151,7 +155,8 @@ func (t *mixedTile) rowOfSquares(r int) []Vec {
 	return row
 }
 
-// mixedArrange writes the kernel that turns a panel of (words, 16) into (words / 2, 16, 2), for SMMLA.
+// mixedArrange writes the kernel that reorders a panel of B for the SMMLA instruction. The panel has 16 columns of
+// 32-bit words, and its shape changes from (words, 16) to (words / 2, 16, 2).
 func (a *Asm) mixedArrange(f Layout) {
 	a.Func("mixedArrange_i8mm", "mixedTile", f, 0)
 	b, words, v, pair := a.Load("b"), a.Load("words"), a.Vs(8), a.Vs(2)

@@ -2,12 +2,13 @@ package neon
 
 import "fmt"
 
-// narrowCols lists the largest number of columns of the kernels for one row and for two.
-// There are as many sums as registers allow; each takes four.
+// narrowCols lists the maximum number of columns of the narrow kernels with one row and with two rows. The limit is the
+// number of registers, since each output needs four for its partial sums.
 var narrowCols = []int{6, 3}
 
-// Narrows writes the kernels for products of rows of A with few rows of a transposed B. Four
-// registers hold the products of 16 steps of k, and their sums are joined at the end.
+// Narrows writes the kernels for products A·B with few columns, where B is stored transposed. They compute each output
+// as a dot product of two stored rows. Each output has 16 strided partial sums in four registers, which are added
+// together at the end.
 func Narrows(f map[string]Layout) *Asm {
 	a := New("narrow")
 	table := "\n// narrows_neon lists the kernels by rows and columns.\nfunc narrows_neon() [][]func(*narrow) {\n\treturn [][]func(*narrow){\n"
@@ -24,17 +25,17 @@ func Narrows(f map[string]Layout) *Asm {
 	return a
 }
 
-// narrow writes one kernel.
+// narrow writes one kernel for matrix products with few columns and a transposed B.
 type narrow struct {
 	*Asm
-	as, bs []Reg // rows of A and of B
+	as, bs []Reg // These point to the rows of A and the stored rows of B.
 	sums   [][][]Vec
 	av, bv []Vec
-	tails  Reg // copies of the last steps of k of all rows, with zeros behind them
-	rest   Reg // how many these are
+	tails  Reg // tails points to a stack buffer with the final elements of each row, padded with zeros to 16 elements.
+	rest   Reg // rest is the number of final elements: the row length modulo 16.
 }
 
-// run is the number of bytes of 16 steps of k.
+// run is the size in bytes of the 16 float32 values that the inner loop reads from each row per iteration.
 const run = 64
 
 func (a *Asm) narrow(name string, rows, cols int, f Layout) {
@@ -84,7 +85,8 @@ func (a *Asm) narrow(name string, rows, cols int, f Layout) {
 	n.I("RET")
 }
 
-// begin points at the rows and copies the last steps of k of those of B.
+// begin loads the addresses of the rows of A and B. It also copies the final elements of B's rows into the zero-padded
+// buffer n.tails.
 func (n *narrow) begin(rows, cols int) {
 	step := n.Load("aRow")
 	n.as = []Reg{n.Load("a")}
@@ -118,7 +120,7 @@ func (n *narrow) begin(rows, cols int) {
 	n.Label("begun")
 }
 
-// copyTail copies the last steps of k of a row to a place among the tails.
+// copyTail copies the final n.rest elements of a row into the zero-padded buffer n.tails, at the byte offset at.
 func (n *narrow) copyTail(row Reg, at int) {
 	from, to := n.R(), n.R()
 	n.I("MOVD %v, %v", row, from)
@@ -138,8 +140,8 @@ func (n *narrow) copyTail(row Reg, at int) {
 	n.FreeR(from, to)
 }
 
-// step adds the products of 16 steps of k. place returns where the rows of A and then those
-// of B are.
+// step accumulates the next 16 elements of each dot product. place returns the base register and offset of row i, where
+// the rows of A are numbered first and the rows of B after them.
 func (n *narrow) step(place func(i int) (Reg, int)) {
 	for half := range 2 {
 		for r := range n.sums {
@@ -158,8 +160,8 @@ func (n *narrow) step(place func(i int) (Reg, int)) {
 	}
 }
 
-// finish joins the sums by halves, 16, 8, 4, 2, 1, adds C and the bias, applies max(0, x) and
-// stores.
+// finish adds up the 16 partial sums of each output by repeated halving, and stores the result. Depending on the
+// kernel's arguments, it first adds the old output, adds the bias, and applies ReLU.
 func (n *narrow) finish(c Reg) {
 	at, step, bias, load, relu := n.R(), n.Load("cRow"), n.Load("bias"), n.Load("load"), n.Load("relu")
 	n.I("MOVD %v, %v", c, at)
@@ -190,7 +192,7 @@ func (n *narrow) finish(c Reg) {
 	n.FreeR(at, step, bias, load, relu)
 }
 
-// join returns one register with the sums of up to four columns.
+// join adds up the partial sums of up to four columns, and returns the totals in one register.
 func (n *narrow) join(cols [][]Vec) Vec {
 	for _, s := range cols {
 		n.Three("fadd", s[0], s[0], s[2])
@@ -210,7 +212,7 @@ func (n *narrow) join(cols [][]Vec) Vec {
 	return halves[0]
 }
 
-// columns loads or stores one to four numbers.
+// columns loads or stores the first cols floats of v, where cols is from 1 to 4.
 func (n *narrow) columns(cols int, v Vec, base Reg, at int, store bool) {
 	move := func(op string, at int) {
 		if store {
@@ -233,7 +235,7 @@ func (n *narrow) columns(cols int, v Vec, base Reg, at int, store bool) {
 	n.FreeR(p)
 }
 
-// next moves on to the next rows of A and C, and back to the first steps of k.
+// next advances A and C to their next rows, and rewinds the pointers into A and B to the start of a row.
 func (n *narrow) next(c, whole Reg) {
 	aRow, cRow := n.Load("aRow"), n.Load("cRow")
 	for range n.as {

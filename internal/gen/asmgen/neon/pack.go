@@ -2,7 +2,8 @@ package neon
 
 import "fmt"
 
-// Packs writes the copies into panels that take long in plain Go.
+// Packs writes the kernels that copy (pack) matrices into the panels that matrix products read. These copies would be
+// slow in plain Go.
 func Packs(f map[string]Layout) *Asm {
 	a := New("pack")
 	a.transpose(f["pack"])
@@ -18,14 +19,14 @@ func Packs(f map[string]Layout) *Asm {
 	return a
 }
 
-// copyRows writes the kernel that copies n rows of vecs vectors, of which the last one may end
-// early. Zeros follow it.
+// copyRows writes the kernel that copies n rows of vecs vectors each. The last vector of each row may be partial, and
+// is then padded with zeros.
 func (a *Asm) copyRows(name string, vecs int, f Layout) {
 	a.Func(name, "pack", f, 0)
 	dst, src, n, last := a.Load("dst"), a.Load("src"), a.Load("n"), a.Load("mask")
 	dstStep, srcStep, v := a.Load("dstStep"), a.Load("srcStep"), a.Vs(2*vecs)
 	a.I("MOVD (%v), %v", last, last)
-	// rows copies all rows, with the last vector by f.
+	// rows emits the loop over all rows. f loads the last vector of each row.
 	rows := func(label string, f func(at int, x, y Vec)) {
 		a.Label(label)
 		for i := 0; i < 2*vecs; i += 2 {
@@ -49,8 +50,8 @@ func (a *Asm) copyRows(name string, vecs int, f Layout) {
 	rows("part", func(at int, x, y Vec) { a.LoadPart(Part{last}, src, at, x, y) })
 }
 
-// panels writes the kernel that copies n rows of several panels, which lie side by side, and
-// dstStep apart in the copy.
+// panels writes the kernel that packs n rows of several adjacent panels of columns. In the copy, the panels are dstStep
+// bytes apart.
 func (a *Asm) panels(f Layout) {
 	a.Func("packPanels_neon", "pack", f, 0)
 	row, line, n, v := a.Load("dst"), a.Load("src"), a.Load("n"), a.Vs(4)
@@ -78,7 +79,8 @@ func (a *Asm) panels(f Layout) {
 	a.I("RET")
 }
 
-// line writes the kernel that copies vectors of taps, which lie side by side in an image.
+// line writes the kernel that copies 8 or 16 columns of a convolution's im2col matrix, when they are contiguous in the
+// image.
 func (a *Asm) line(name string, vecs int, f Layout) {
 	a.Func(name, "pack", f, 0)
 	dst, src, first, offsets := a.Load("dst"), a.Load("src"), a.Load("first"), a.Load("offsets")
@@ -97,8 +99,8 @@ func (a *Asm) line(name string, vecs int, f Layout) {
 	a.I("RET")
 }
 
-// gather writes the kernel that copies elements from anywhere: column j of row k lies at src +
-// offsets[k] + columns[j].
+// gather writes the kernel that copies 8 columns of a convolution's im2col matrix from arbitrary image positions.
+// Column j of row k is read from the byte address src + offsets[k] + columns[j].
 func (a *Asm) gather(f Layout) {
 	a.Func("packGather_neon", "pack", f, 0)
 	places, table := a.Rs(8), a.Load("columns")
@@ -109,9 +111,9 @@ func (a *Asm) gather(f Layout) {
 	a.elements(places, nil)
 }
 
-// taps writes the kernel that does the same for columns of two masks: column j lies at first +
-// 4j or at second + 4j. Those of neither are +0; column 0, which always exists, is read in
-// their place.
+// taps writes the kernel that copies 8 columns of a convolution's im2col matrix from two runs of pixels. Two masks
+// select whether column j has the byte offset first + 4j or second + 4j. Columns in neither mask become +0. For those,
+// the kernel reads column 0, which is always valid, and discards the value.
 func (a *Asm) taps(f Layout) {
 	a.Func("packTaps_neon", "pack", f, 0)
 	places, masks := a.Rs(8), a.Rs(8)
@@ -133,7 +135,8 @@ func (a *Asm) taps(f Layout) {
 	a.elements(places, masks)
 }
 
-// elements copies n rows of 8 elements, which lie at places from src + offsets[k].
+// elements writes a loop that copies n rows of 8 elements. Element j of row k is read from src + offsets[k] +
+// places[j]. If masks is not nil, the element is ANDed with masks[j].
 func (a *Asm) elements(places, masks []Reg) {
 	dst, src, offsets, n := a.Load("dst"), a.Load("src"), a.Load("offsets"), a.Load("n")
 	at, x, y := a.R(), a.R(), a.R()
@@ -155,9 +158,8 @@ func (a *Asm) elements(places, masks []Reg) {
 	a.I("RET")
 }
 
-// transpose writes the kernel that stores 8 rows, each of which has its own pointer, as
-// columns: dst[k][j] = rows[j][k]. It turns blocks of 4 by 4, and the last steps of k one by
-// one.
+// transpose writes the kernel that copies 8 source rows, each with its own pointer, into 8 columns of a panel:
+// dst[k][j] = rows[j][k]. It transposes 4×4 blocks, and copies the remaining elements one by one.
 func (a *Asm) transpose(f Layout) {
 	a.Func("packTranspose_neon", "pack", f, 0)
 	table, dst, step, n := a.Load("rows"), a.Load("dst"), a.Load("dstStep"), a.Load("n")
@@ -196,7 +198,7 @@ func (a *Asm) transpose(f Layout) {
 	a.I("RET")
 }
 
-// Turn transposes four registers in place. It changes four others.
+// Turn transposes the 4×4 matrix in the registers v in place. It overwrites the four scratch registers in spare.
 func (a *Asm) Turn(v, spare []Vec) {
 	for i, op := range []string{"zip1", "zip2"} {
 		a.Three(op, spare[i], v[0], v[2])

@@ -1,10 +1,11 @@
 package neon
 
-// Part is the number of elements, 1 to 7, that exist in the last pair of registers.
+// Part describes a partial vector in a pair of registers. It holds the number of valid elements, from 1 to 7.
 type Part struct{ n Reg }
 
-// rest writes f for one register that holds what is left of the number, at most three
-// elements: f gets the size of the next piece, 8 or 4 bytes, and the element it begins with.
+// rest handles the last 0 to 3 elements of a partial vector, which do not fill a register. It emits branches on their
+// number, and calls f to emit each piece. f gets the size of the piece, 8 or 4 bytes, and the index of its first
+// element.
 func (a *Asm) rest(p Part, f func(bytes, element int)) {
 	alone, done := a.NewLabel("alone"), a.NewLabel("done")
 	a.I("TBZ $1, %v, %s", p.n, alone)
@@ -18,7 +19,7 @@ func (a *Asm) rest(p Part, f func(bytes, element int)) {
 	a.Label(done)
 }
 
-// LoadPart loads the elements of a pair that exist. The others are +0.
+// LoadPart loads the valid elements of a partial vector into the registers x and y, and sets the other elements to +0.
 func (a *Asm) LoadPart(p Part, from Reg, at int, x, y Vec) {
 	r, few, done := a.R(), a.NewLabel("few"), a.NewLabel("loaded")
 	a.I("ADD $%d, %v, %v", at, from, r)
@@ -45,7 +46,7 @@ func (a *Asm) LoadPart(p Part, from Reg, at int, x, y Vec) {
 	a.FreeR(r)
 }
 
-// StorePart stores the elements of a pair that exist, and may change the registers.
+// StorePart stores the valid elements of a partial vector from the registers x and y. It may overwrite x.
 func (a *Asm) StorePart(p Part, x, y Vec, to Reg, at int) {
 	r, few := a.R(), a.NewLabel("few")
 	a.I("ADD $%d, %v, %v", at, to, r)
@@ -66,7 +67,7 @@ func (a *Asm) StorePart(p Part, x, y Vec, to Reg, at int) {
 	a.FreeR(r)
 }
 
-// Keep sets the elements of a pair that do not exist to +0.
+// Keep keeps the valid elements of a partial vector in the registers x and y, and sets the other elements to +0.
 func (a *Asm) Keep(p Part, x, y, spare Vec) {
 	r, n := a.Constants(), a.R()
 	at := a.Constant(^uint32(0), ^uint32(0), ^uint32(0), ^uint32(0), ^uint32(0), ^uint32(0), ^uint32(0), ^uint32(0), 0, 0, 0, 0, 0, 0, 0, 0)

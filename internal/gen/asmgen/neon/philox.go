@@ -1,11 +1,12 @@
 package neon
 
-// philox writes the random words of n*8 blocks of Philox4x32-10, four blocks at a time: s0, s1
-// are the key, s2 the number of the first block, s3, s4 the fixed words; p is where the words
-// go. The caller ensures that the low 32 bits of the number do not overflow within a call.
+// philox writes the kernel that generates n*8 blocks of Philox4x32-10 random words into the output p, four blocks at a
+// time. The scalar arguments s0 and s1 are the key. s2 is the 64-bit number of the first block, and s3 and s4 are the
+// fixed words of the counter. The caller ensures that the low 32 bits of the block number do not overflow within a
+// call.
 func (a *Asm) philox(f Layout) {
 	a.Func("philox_neon", "vector", f, 0)
-	c := a.Vs(4) // one after the other, as the stores need them
+	c := a.Vs(4) // These registers must be consecutive, as the VST4 store requires.
 	key, first, mul, next, pair, fixed := a.Vs(2), a.Vs(2), a.Vs(2), a.Vs(2), a.Vs(2), a.Vs(2)
 	n, dst, block, table, high := a.Load("n"), a.Load("p"), a.Load("s2"), a.Constants(), a.R()
 	constant := func(v Vec, words ...uint32) { a.I("FMOVQ %d(%v), %s", a.Constant(words...), table, v.F()) }
@@ -36,7 +37,8 @@ func (a *Asm) philox(f Layout) {
 				a.Three("add", key[i], key[i], pair[0])
 			}
 		}
-		// The high words of a product meet the other two words, the low ones take their place.
+		// Multiply counter words 0 and 2. The high halves of the products are XORed with the other two words and the
+		// key. The low halves become the new words 1 and 3.
 		for i := range 2 {
 			a.wide(pair, c[2*i], mul[i])
 			a.Three("uzp1", next[i], pair[0], pair[1])
@@ -59,7 +61,8 @@ func (a *Asm) philox(f Layout) {
 	a.I("RET")
 }
 
-// wide multiplies four words by four others. Each of the two registers gets two products.
+// wide multiplies the four 32-bit elements of n and m into 64-bit products. Each of the two destination registers gets
+// two products.
 func (a *Asm) wide(to []Vec, n, m Vec) {
 	for i, code := range []uint32{0x2ea0c000, 0x6ea0c000} {
 		op, unit := []string{"umull", "umull2"}[i], []string{"2s", "4s"}[i]

@@ -2,7 +2,7 @@ package neon
 
 import "fmt"
 
-// Sums writes sums in float64 and of columns, and random words.
+// Sums writes the kernels for float64 sums, column sums and Philox random numbers.
 func Sums(f map[string]Layout) *Asm {
 	a := New("sums")
 	a.sums64("sum64_neon", false, f["vector"])
@@ -13,7 +13,8 @@ func Sums(f map[string]Layout) *Asm {
 	return a
 }
 
-// sums64 writes a kernel that adds n runs of 16 float32 to the 16 strided partial sums in p.
+// sums64 writes a kernel that adds 16*n float32 values, or their squares, to the 16 strided float64 partial sums in the
+// output p.
 func (a *Asm) sums64(name string, square bool, f Layout) {
 	a.Func(name, "vector", f, 0)
 	n, x, p, acc, v := a.Load("n"), a.Load("x"), a.Load("p"), a.Vs(8), a.Vs(3)
@@ -40,13 +41,14 @@ func (a *Asm) sums64(name string, square bool, f Layout) {
 	a.I("RET")
 }
 
-// columns writes a kernel that adds to n elements of p, row by row, those of x, or the rounded
-// products of those of x and y, for s1 rows that lie s0 bytes apart.
+// columns writes a kernel that sums the columns of a matrix. It adds each row of the input x to the n sums in the
+// output p. If product is set, it adds the rounded elementwise products of x and y instead. The argument s1 is the
+// number of rows, and s0 is the row stride in bytes.
 func (a *Asm) columns(name string, product bool, f Layout) {
 	a.Func(name, "vector", f, 0)
 	n, x, p, y := a.Load("n"), a.Load("x"), a.Load("p"), a.Load("y")
 	step, rows, rowX, rowY := a.Load("s0"), a.R(), a.R(), a.R()
-	// block sums the given number of registers of columns, or one column.
+	// block emits a loop that sums cols columns at a time in vecs registers, as long as enough columns remain.
 	block := func(vecs, cols int) {
 		move := map[bool]string{true: "FMOVS", false: "FMOVQ"}[cols == 1]
 		label := fmt.Sprintf("block%d", cols)

@@ -2,24 +2,25 @@ package neon
 
 import "fmt"
 
-// rows is the largest number of rows of a tile. Tiles of 6 rows and two vectors have 24
-// sums; 6 registers hold four steps of k of the rows of A, and 2 take B, pair by pair.
+// rows is the maximum number of rows in a tile of a matrix product. The largest tile uses all 32 registers: 24 for its
+// sums, 6 for four elements from each row of A, and 2 for B.
 const rows = 6
 
-// tile writes one kernel. All its sums stay in registers while k runs:
+// tile writes one kernel of the matrix product C = A·B. The kernel keeps a tile of C in registers while it loops over
+// the inner dimension k:
 //
 //	acc[r][v] += b[v] * a[r]        r < rows, v < 2*vecs
 //
-// A step of k multiplies a register of B by one of the four numbers of A in another, so that
-// four steps need one load per row.
+// Here b[v] is a register from a row of B, and a[r] is an element from row r of A. NEON can multiply by a single
+// element of a register, so one load per row of A serves four steps along k.
 type tile struct {
 	*Asm
 	rows, vecs int
-	whole      bool // all vectors are
+	whole      bool // whole is true if the kernel never has to handle a partial last vector.
 
-	as                     []Reg // rows of A
+	as                     []Reg // as points to each row of A.
 	b, bRow, c, k          Reg
-	prefetch, prefetchStep Reg // what to prefetch
+	prefetch, prefetchStep Reg // These hold the next address to prefetch, and its increment.
 	panels                 Reg
 	colBias, rowBias       Reg
 	acc                    [][]Vec
@@ -54,7 +55,7 @@ func Products(f map[string]Layout) *Asm {
 	return a
 }
 
-// list writes a line of a table: what name returns for 1 to n.
+// list writes one row of a Go table of kernels, with the entries name(1) to name(n).
 func (a *Asm) list(n int, name func(i int) string) {
 	a.stubs.WriteString("\t\t{")
 	for i := 1; i <= n; i++ {
@@ -66,8 +67,8 @@ func (a *Asm) list(n int, name func(i int) string) {
 	a.stubs.WriteString("},\n")
 }
 
-// wideVecs lists the numbers of vectors in tiles that read B where it is, by rows: as many
-// sums as there are registers for.
+// wideVecs lists the tile widths, in vectors, of the kernels that read B in place. wideVecs[r-1] is for tiles of r
+// rows. The widths are limited by the number of registers.
 var wideVecs = [rows][]int{{8, 4}, {4}, {4}, {3}, {2}, {2}}
 
 func (a *Asm) newTile(name string, rows, vecs int, f Layout) *tile {
@@ -82,7 +83,7 @@ func (a *Asm) newTile(name string, rows, vecs int, f Layout) *tile {
 	return t
 }
 
-// tile writes a kernel that stores floats.
+// tile writes a matrix product kernel that stores float32 results.
 func (a *Asm) tile(name string, rows, vecs int, whole bool, f Layout) {
 	t := a.newTile(name, rows, vecs, f)
 	t.whole = whole
@@ -107,7 +108,7 @@ func (a *Asm) tile(name string, rows, vecs int, whole bool, f Layout) {
 	t.I("RET")
 }
 
-// rowsOfA points at the rows of A, from the first one on.
+// rowsOfA sets the pointer to each row of A, given the address of the first row.
 func (t *tile) rowsOfA(first Reg) {
 	t.I("MOVD %v, %v", first, t.as[0])
 	if t.rows == 1 {
@@ -120,8 +121,9 @@ func (t *tile) rowsOfA(first Reg) {
 	t.FreeR(step)
 }
 
-// ask prefetches the place of C. It stops the prefetches of B, one for four steps of k, when
-// none are left.
+// ask prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be prefetched,
+// in the register left. The inner loop prefetches one row per four steps along k, and ask disables that once no rows
+// remain.
 func (t *tile) ask(left Reg) {
 	t.eachRow(func(r int, c Reg) {
 		for at := 0; at < 32*t.vecs; at += 64 {
@@ -140,8 +142,8 @@ func (t *tile) ahead() {
 	t.I("ADD %v, %v", t.prefetchStep, t.prefetch)
 }
 
-// sum runs over k: four steps at a time where elements of A are adjacent. It calls each for
-// every four.
+// sum writes the loop over the inner dimension k. If the rows of A are contiguous in memory, the kernel uses a loop
+// that is unrolled four times. The function each emits extra code for every iteration of that loop.
 func (t *tile) sum(label string, each func()) {
 	aCol := t.Load("aCol")
 	t.I("CMP $4, %v", aCol)
@@ -174,7 +176,7 @@ func (t *tile) sum(label string, each func()) {
 	t.FreeR(aCol)
 }
 
-// step does one step of k, with number i of each register of A.
+// step emits one step along the inner dimension, using element i of each register that was loaded from A.
 func (t *tile) step(i int) {
 	for v := 0; v < 2*t.vecs; v += 2 {
 		t.LoadPair(t.b, 16*v, t.bv[0], t.bv[1])
@@ -187,7 +189,7 @@ func (t *tile) step(i int) {
 	t.I("ADD %v, %v", t.bRow, t.b)
 }
 
-// eachRow calls f with the place of every row of C.
+// eachRow calls f with the address of each row of the output C.
 func (t *tile) eachRow(f func(r int, c Reg)) {
 	c, step := t.R(), t.Load("cRow")
 	t.I("MOVD %v, %v", t.c, c)
@@ -200,7 +202,8 @@ func (t *tile) eachRow(f func(r int, c Reg)) {
 	t.FreeR(c, step)
 }
 
-// parts writes f twice: for tiles whose last vector is whole, and for others.
+// parts emits the code of f twice, with a run-time branch between the versions. One version handles a full last vector
+// and gets nil. The other handles a partial last vector.
 func (t *tile) parts(name string, f func(last *Part)) {
 	if t.whole {
 		f(nil)
@@ -241,7 +244,7 @@ func (t *tile) clear() {
 	}
 }
 
-// begin sets the sums to +0, or to C.
+// begin initializes the accumulators to +0, or loads them from C if the kernel's load argument is set.
 func (t *tile) begin() {
 	t.clear()
 	load := t.Load("load")
@@ -257,7 +260,7 @@ func (t *tile) begin() {
 	t.Label("begun")
 }
 
-// finish adds the bias of columns or of rows, applies max(0, x), and stores.
+// finish adds the optional column and row biases, applies the optional ReLU, and stores the tile.
 func (t *tile) finish() {
 	t.I("CBZ %v, noColBias", t.colBias)
 	t.parts("colBias", func(last *Part) {
@@ -285,7 +288,7 @@ func (t *tile) finish() {
 	})
 }
 
-// addRowBias adds one number to each row.
+// addRowBias adds each row's bias to its accumulators.
 func (t *tile) addRowBias() {
 	for r, row := range t.acc {
 		t.Spread(fmt.Sprintf("%d(%v)", 4*r, t.rowBias), t.bv[0])
@@ -295,7 +298,7 @@ func (t *tile) addRowBias() {
 	}
 }
 
-// rectify applies max(0, x) if the arguments say so.
+// rectify applies ReLU to the accumulators if the kernel's relu argument is set.
 func (t *tile) rectify() {
 	relu := t.Load("relu")
 	t.I("CBZ %v, rectified", relu)
@@ -308,8 +311,8 @@ func (t *tile) rectify() {
 	t.Label("rectified")
 }
 
-// peak writes a loop of nothing but fused multiply-adds: 24 chains in registers, each of two
-// registers like all vectors here, so 48 instructions a round for the 24 that are counted.
+// peak writes a kernel for measuring the CPU's peak throughput. Each round counts as 24 fused multiply-adds on vectors
+// of 8 floats. NEON registers hold only 4 floats, so a round has 48 instructions, on 24 independent accumulators.
 func (a *Asm) peak(f Layout) {
 	a.Func("peak_neon", "pack", f, 0)
 	n, chains, x := a.Load("n"), a.Vs(24), a.V()

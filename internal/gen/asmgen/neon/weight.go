@@ -2,11 +2,12 @@ package neon
 
 import "fmt"
 
-// weightShapes lists the largest number of rows of a kind of kernel for the gradient of the
-// weights of a convolution, the taps of a row, and the vectors of output channels.
+// weightShapes lists the families of kernels for the weight gradient of a convolution. Each entry gives the maximum
+// number of rows in a tile, the number of adjacent filter taps per row (span), and the number of vectors of output
+// channels.
 var weightShapes = []struct{ rows, span, vecs int }{{6, 1, 1}, {6, 1, 2}, {4, 3, 1}}
 
-// Weights writes these kernels.
+// Weights writes the kernels for the weight gradient of a convolution.
 func Weights(f map[string]Layout) *Asm {
 	a := New("weight")
 	var table []func()
@@ -25,19 +26,20 @@ func Weights(f map[string]Layout) *Asm {
 	return a
 }
 
-// weight writes one kernel. All its sums stay in registers while it goes over the output
-// elements of some images:
+// weight writes one kernel for the weight gradient of a convolution. The kernel keeps its sums in registers while it
+// loops over the output pixels of some images:
 //
 //	acc[r][s][v] += dy[v] * image[at+offset[r]+s]
 //
-// A register holds four elements of the image: those that four output elements meet in one
-// tap, or two of them in three taps side by side.
+// Here r is a row of the tile, s is one of that row's adjacent filter taps, and dy[v] is a vector of the output
+// gradient. One load fetches four image values. They serve four output pixels for a single tap, or two output pixels
+// for three adjacent taps.
 type weight struct {
 	*Asm
 	span, vecs int
-	as         []Reg // the place of each row in the image
+	as         []Reg // as holds the current image address for each row of the tile.
 	dy         Reg
-	acc        [][]Vec // by row: taps, vectors
+	acc        [][]Vec // acc holds the sums of each tile row, ordered by filter tap and then by channel.
 	av, dv     []Vec
 }
 
@@ -76,7 +78,7 @@ func (a *Asm) weight(name string, rows, span, vecs int, f Layout) {
 	w.I("RET")
 }
 
-// begin reads the places of the rows, and the sums if they go on.
+// begin loads the image address for each row of the tile, and initializes the sums to zero or from memory.
 func (w *weight) begin() {
 	image, offsets := w.Load("image"), w.Load("offsets")
 	for r, a := range w.as {
@@ -95,7 +97,7 @@ func (w *weight) begin() {
 	w.Label("begun")
 }
 
-// eachSum calls f for each pair of sums with its place.
+// eachSum calls f for each pair of accumulator registers, together with its location in the output.
 func (w *weight) eachSum(f func(sums Reg, at int, x, y Vec)) {
 	sums, at := w.Load("sums"), 0
 	for _, row := range w.acc {
@@ -107,7 +109,7 @@ func (w *weight) eachSum(f func(sums Reg, at int, x, y Vec)) {
 	w.FreeR(sums)
 }
 
-// skip moves all rows by a field.
+// skip advances the image address of every tile row by the value of the named kernel argument.
 func (w *weight) skip(name string) {
 	gap := w.Load(name)
 	for _, a := range w.as {
@@ -116,7 +118,7 @@ func (w *weight) skip(name string) {
 	w.FreeR(gap)
 }
 
-// line goes over a line for rows of one tap.
+// line writes the loops over the pixels of one output row, for kernels whose tile rows have a single filter tap.
 func (w *weight) line(left Reg, ask func()) {
 	step := func(i int) {
 		for v := 0; v < 2*w.vecs; v += 2 {
@@ -155,9 +157,9 @@ func (w *weight) line(left Reg, ask func()) {
 	w.Label("done")
 }
 
-// lineOfThrees goes over a line for rows of three taps side by side, two elements at a time.
-// A line has at least two, so that the last one of an odd number can be reached from the one
-// before it.
+// lineOfThrees writes the loop over the pixels of one output row, for kernels whose tile rows have three adjacent
+// filter taps. It processes two pixels at a time. If one pixel remains, its load starts at the previous pixel, so the
+// output row must have at least two pixels.
 func (w *weight) lineOfThrees(left Reg, ask func()) {
 	multiply := func(dy []Vec, first int) {
 		for half, d := range dy {
