@@ -1,6 +1,6 @@
-// Cluster writes a table of what coordinators need for many workers. It reads the records of
-// `lockstep bench cluster --json`; `make bench-cluster` measures several sizes. It also estimates what
-// 10,000 workers need.
+// Cluster writes a table of the coordinators' resource use and recovery times for large numbers of workers, and
+// extrapolates it to 10,000 workers. It reads the output of `lockstep bench cluster --json` from standard input. `make
+// bench-cluster` measures several cluster sizes.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 	}
 }
 
-// row is a line of the table, with a value for each size.
+// row is one row of the table, which shows one metric for each cluster size.
 type row struct {
 	name   string
 	format string
@@ -96,7 +96,7 @@ func write(w io.Writer, from io.Reader) error {
 	return estimate(w, all)
 }
 
-// method follows the table.
+// method is the text below the table, which explains how it was measured.
 const method = `
 
 ` + "`make bench-cluster`" + ` measures the table. Each worker has its own certificate and port, and the leader checks its address with a
@@ -108,10 +108,11 @@ The workers share the cores with the coordinators, so the largest sizes wait for
 2,000 workers can do to two, a leader may miss its lease and cause another election; their number varies from run to run.
 `
 
-// aim is the number of workers that estimate is about.
+// aim is the number of workers to which estimate extrapolates.
 const aim = 10_000
 
-// estimate says what aim workers need, by what some sizes did, the smallest first.
+// estimate extrapolates the measured results to a cluster of 10,000 workers, and writes a section about it. The results
+// must be sorted by cluster size, smallest first.
 func estimate(w io.Writer, all []bench.ClusterResult) error {
 	a, b := all[len(all)-2], all[len(all)-1]
 	memory := b.Leader.Memory + float64((b.Leader.Memory-a.Leader.Memory)/float64(b.Workers-a.Workers)*float64(aim-b.Workers))
@@ -122,7 +123,8 @@ func estimate(w io.Writer, all []bench.ClusterResult) error {
 		}
 		return aim * most
 	}
-	rate := float64(b.Workers) / b.ToSessions.Median // they queue during the election, too
+	// The time includes the election, during which workers already queue up to reconnect.
+	rate := float64(b.Workers) / b.ToSessions.Median
 	_, err := fmt.Fprintf(w, `
 ## What limits 10,000 workers
 

@@ -17,15 +17,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// cluster is a group of processes on this machine.
+// cluster is the local cluster of coordinator and worker processes that the benchmark measures.
 type cluster struct {
 	settings
 	dir          string
-	addresses    []string // of the coordinators
+	addresses    []string // addresses holds the coordinators' addresses.
 	all, workers []*process
 }
 
-// start returns once four workers have registered. Each may cache a number of bytes of shards.
+// start starts the coordinators and four workers, and waits until the workers have registered. cache is the size of
+// each worker's shard cache in bytes.
 func (c *cluster) start(ctx context.Context, cache int64) error {
 	var peers []string
 	for i := range c.coordinators {
@@ -72,7 +73,7 @@ func (c *cluster) add(id, role string, args ...string) *process {
 
 func (c *cluster) flag() string { return "--coordinators=" + strings.Join(c.addresses, ",") }
 
-// audit returns the file to which all workers append their steps.
+// audit returns the path of the audit log in which all workers record their steps.
 func (c *cluster) audit() string { return filepath.Join(c.dir, "audit") }
 
 func (c *cluster) leader(ctx context.Context) (*process, error) {
@@ -91,7 +92,8 @@ func (c *cluster) leader(ctx context.Context) (*process, error) {
 	return nil, errors.Join(errors.New("no coordinator leads"), err)
 }
 
-// stuck returns an error if the job has lost its workers, as when their caches are too small.
+// stuck returns an error if the job is waiting because it has lost its workers. That happens, for example, if their
+// caches are too small.
 func (c *cluster) stuck(ctx context.Context) error {
 	asking, err := client.New(client.Config{Coordinators: c.addresses})
 	if err != nil {
@@ -99,7 +101,8 @@ func (c *cluster) stuck(ctx context.Context) error {
 	}
 	defer asking.Close()
 
-	if jobs, _ := asking.Jobs(ctx); len(jobs) > 0 && jobs[0].State == pb.JobState_JOB_STATE_WAITING { // submit reports an outage
+	// Ignore the error: the submit command reports it if the coordinators are down.
+	if jobs, _ := asking.Jobs(ctx); len(jobs) > 0 && jobs[0].State == pb.JobState_JOB_STATE_WAITING {
 		return errors.New("the job waits: " + jobs[0].Reason)
 	}
 	return nil

@@ -1,9 +1,12 @@
 //go:build linux
 
-// Command datasets measures what a large dataset costs a cluster, from `lockstep submit` to the 50th step of a small
-// network. It generates JPEGs or text, starts coordinators and four workers that may not read those files and whose
-// caches are smaller, and prints a Markdown table with the CPU time, peak memory and peak disk use of each role.
-// It works with every release from 0.8 on, which needs --version "", and for JPEGs --layout one and a larger --cache.
+// Command datasets measures the cost of a large dataset on a cluster, from `lockstep submit` to the 50th step of a
+// small network. It generates JPEGs or text, and starts coordinators and four workers. These processes may not read the
+// generated files directly, and the workers' caches are smaller than the dataset. The output is a Markdown table with
+// the CPU time, peak memory and peak disk use of each role.
+//
+// It works with release 0.8 and later. Release 0.8 needs --version "", and for JPEGs also --layout one and a larger
+// --cache.
 //
 //	go run ./bench/datasets --lockstep dist/lockstep --gigabytes 1
 //	go run ./bench/datasets --lockstep dist/lockstep --tiny-images 1000000 --layout loose
@@ -24,7 +27,7 @@ import (
 	"time"
 )
 
-// settings are the flags.
+// settings holds the command-line flags.
 type settings struct {
 	program, layout     string
 	gigabytes, millions float64
@@ -39,7 +42,7 @@ type settings struct {
 // dataset is a generated dataset.
 type dataset struct {
 	title string
-	job   string // the fields data, model and loss
+	job   string // job is the dataset-specific part of the job file: data, model and loss.
 	bytes int64
 }
 
@@ -101,7 +104,7 @@ func (s settings) run(ctx context.Context) error {
 	defer c.stop()
 	cache := min(int64(s.cacheShare*float64(d.bytes)), 1<<30)
 	if s.gigabytes > 0 {
-		cache = max(cache, 160<<20) // a step may read two shuffle windows
+		cache = max(cache, 160<<20) // The cache must hold two shuffle windows, because a step may read from both.
 	}
 	if err := c.start(ctx, cache); err != nil {
 		return err

@@ -21,13 +21,14 @@ import (
 
 const sampleEvery = 200 * time.Millisecond
 
-// result has the times since the submission, and the hash of the model.
+// result holds the time from the submission to each stage of the job, and the hash of the trained model.
 type result struct {
 	preparing, firstStep, end time.Duration
 	hash                      [sha256.Size]byte
 }
 
-// measure submits the job, and samples all processes until the command has written the model.
+// measure submits the job, and samples the resource use of all processes until the submit command has written the
+// model.
 func (c *cluster) measure(ctx context.Context) (r result, err error) {
 	for _, p := range c.all {
 		p.sample()
@@ -58,7 +59,7 @@ func (c *cluster) measure(ctx context.Context) (r result, err error) {
 			for _, p := range c.all {
 				p.sampleDisk()
 			}
-			diskDue = now.Add(50 * time.Since(now)) // many files take long to count
+			diskDue = now.Add(50 * time.Since(now)) // Walking many files is slow, so spend only about 2 % of the time on it.
 		}
 		if err := c.noteStage(&r); err != nil {
 			return r, err
@@ -94,10 +95,10 @@ func (c *cluster) measure(ctx context.Context) (r result, err error) {
 	return r, err
 }
 
-// hasChild reports whether a daemon prepares data.
+// hasChild reports whether a coordinator or worker has a child process, which means that it is preparing data.
 func hasChild(p *process) bool { return len(p.pids()) > 1 }
 
-// noteStage notes when the workers begin to prepare data, and when they finish their first step.
+// noteStage records when the workers start to prepare the data, and when they finish their first step.
 func (c *cluster) noteStage(r *result) error {
 	if r.firstStep > 0 {
 		return nil
@@ -120,7 +121,7 @@ func (c *cluster) noteStage(r *result) error {
 
 var errTooLate = errors.New("the preparation ended before a worker and the leader were killed; lower --kill")
 
-// killOne kills the leader or a busy worker, and starts it again.
+// killOne kills and restarts the leader if leads is set, and otherwise a worker that is preparing data.
 func (c *cluster) killOne(ctx context.Context, leads bool) error {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -137,14 +138,15 @@ func (c *cluster) killOne(ctx context.Context, leads bool) error {
 	log.Printf("killing %s", victim.id)
 	victim.kill()
 	if leads && c.coordinators > 1 {
-		if _, err := c.leader(ctx); err != nil { // waits until another one leads
+		if _, err := c.leader(ctx); err != nil { // This call blocks until another coordinator has become the leader.
 			return err
 		}
 	}
 	return victim.start()
 }
 
-// print writes a row for the run, and one for each role. CPU times are sums over the machines of a role, and peaks their maximum.
+// print writes a table row for the whole run, and one for each role. Within a role, CPU times are summed over the
+// processes, and peaks are the maximum.
 func (c *cluster) print(d dataset, r result) error {
 	version, err := exec.Command(c.program, "version").Output()
 	if err != nil {

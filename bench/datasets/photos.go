@@ -20,7 +20,7 @@ import (
 
 const (
 	classes       = 100
-	photoBytes    = 100_000 // about
+	photoBytes    = 100_000 // approximate size of one JPEG
 	photosPerPart = 1000
 	tinySide      = 8
 )
@@ -31,23 +31,23 @@ loss: cross_entropy
 global_batch: 64
 `
 
-// photos makes JPEGs, sorted by class. It encodes one image for each class.
+// photos generates JPEG files, sorted by class. It encodes only one image per class, and derives the others from it.
 type photos struct {
 	count   int
 	bounds  image.Rectangle
 	encoded [classes][]byte
-	bytes   int64 // made so far
+	bytes   int64 // bytes is the total size of the files generated so far.
 }
 
-// get returns the name and the content of an image. The digits of its number in base 4 are added to the
-// lowest frequencies of the quantization table, so no two images have the same pixels.
+// get returns the file name and content of image n. To give each image different pixels, it adds the base-4 digits of n
+// to the low-frequency entries of the JPEG quantization table.
 func (p *photos) get(n int) (name string, file []byte) {
 	class := n * classes / p.count
 	if p.encoded[class] == nil {
 		p.encoded[class] = encode(class, p.bounds)
 	}
 	file = bytes.Clone(p.encoded[class])
-	table := file[bytes.Index(file, []byte{0xff, 0xdb})+5:] // after the marker, its length and the table's number
+	table := file[bytes.Index(file, []byte{0xff, 0xdb})+5:] // Skip the segment's marker, its length and the table number.
 	for digit := range 12 {
 		table[1+digit] += byte(n >> (2 * digit) & 3)
 	}
@@ -55,7 +55,7 @@ func (p *photos) get(n int) (name string, file []byte) {
 	return fmt.Sprintf("class%02d/%08d.jpg", class, n), file
 }
 
-// encode returns stripes with noise. The class sets the color.
+// encode returns a JPEG of noisy stripes, whose color depends on the class.
 func encode(class int, bounds image.Rectangle) []byte {
 	img := image.NewYCbCr(bounds, image.YCbCrSubsampleRatio420)
 	noise := rand.New(rand.NewPCG(uint64(class), 0))
@@ -67,7 +67,7 @@ func encode(class int, bounds image.Rectangle) []byte {
 		img.Cb[i], img.Cr[i] = byte(128+int(40*sin)), byte(128+int(40*cos))
 	}
 	var file bytes.Buffer
-	_ = jpeg.Encode(&file, img, &jpeg.Options{Quality: 90}) // a buffer takes everything
+	_ = jpeg.Encode(&file, img, &jpeg.Options{Quality: 90}) // Writing to a bytes.Buffer cannot fail.
 	return file.Bytes()
 }
 
@@ -100,7 +100,7 @@ func (s settings) writePhotos(ctx context.Context, dir string) (_ dataset, err e
 	return dataset{fmt.Sprintf("%d JPEGs, %.2f GB", p.count, float64(p.bytes)/1e9), fmt.Sprintf(photoJob, train, s.size), p.bytes}, err
 }
 
-// checkInodes returns an error unless a file system can take a number of further files.
+// checkInodes returns an error unless the file system of dir has enough free inodes for the given number of files.
 func checkInodes(dir string, files int) error {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err != nil || fs.Files == 0 || fs.Ffree > uint64(files) {

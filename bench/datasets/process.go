@@ -14,19 +14,20 @@ import (
 	"time"
 )
 
-// process is a daemon or the command, with what it and its children have used over all its starts.
+// process is a coordinator, a worker or the submit command. It tracks the resources that the process and its children
+// have used, across restarts.
 type process struct {
 	id, role string
-	dir      string // its home, with its data directory and its temporary files
+	dir      string // dir is the process's home directory, which holds its data and temporary files.
 	args     []string
 
 	cmd   *exec.Cmd
 	ended chan struct{}
 
-	cpu, earlierCPU float64 // seconds of this start, and of those before
-	startCPU        float64 // seconds before the submission
-	firstStepCPU    float64 // seconds from the submission to the first step
-	memory, disk    int64   // peak bytes
+	cpu, earlierCPU float64 // These are the CPU seconds since the latest start, and those of all earlier starts.
+	startCPU        float64 // startCPU is the CPU seconds used before the job was submitted.
+	firstStepCPU    float64 // firstStepCPU is the CPU seconds used from the submission to the first step.
+	memory, disk    int64   // These are the peak memory and disk use, in bytes.
 }
 
 func (p *process) start() error {
@@ -43,7 +44,7 @@ func (p *process) start() error {
 	p.cmd, p.ended = cmd, ended
 	p.earlierCPU, p.cpu = p.earlierCPU+p.cpu, 0
 	go func() {
-		_ = cmd.Wait() // ProcessState has the result
+		_ = cmd.Wait() // Ignore the error: the exit status is available in cmd.ProcessState.
 		close(ended)
 	}()
 	return nil
@@ -58,13 +59,13 @@ func (p *process) running() bool {
 	}
 }
 
-// kill ends the process and its children at once.
+// kill kills the process and its children with SIGKILL, and waits for it to exit.
 func (p *process) kill() {
 	if !p.running() {
 		return
 	}
 	for _, pid := range p.pids() {
-		_ = syscall.Kill(int(number(pid)), syscall.SIGKILL) // it may have ended
+		_ = syscall.Kill(int(number(pid)), syscall.SIGKILL) // Ignore the error: the process may already have exited.
 	}
 	<-p.ended
 }
@@ -85,7 +86,7 @@ func (p *process) pids() []string {
 // usedCPU returns the CPU seconds since the submission.
 func (p *process) usedCPU() float64 { return p.earlierCPU + p.cpu - p.startCPU }
 
-// sample updates the CPU time, and the peak of the resident memory of all its processes together.
+// sample updates the CPU time and the peak resident memory, both summed over the process and its descendants.
 func (p *process) sample() {
 	if !p.running() {
 		p.cpu = max(p.cpu, (p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime()).Seconds())
@@ -94,11 +95,12 @@ func (p *process) sample() {
 	var ticks, pages int64
 	for _, pid := range p.pids() {
 		stat, _ := os.ReadFile("/proc/" + pid + "/stat")
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // from the third of proc_pid_stat(5) on
+		// Skip the pid and the command name, so that fields[0] is field 3 of proc_pid_stat(5).
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		if len(fields) < 22 {
 			continue
 		}
-		for _, field := range fields[11:15] { // with the children that have ended
+		for _, field := range fields[11:15] { // Add the user and system time of the process and of its exited children.
 			ticks += number(field)
 		}
 		pages += number(fields[21])
@@ -107,7 +109,8 @@ func (p *process) sample() {
 	p.memory = max(p.memory, pages*int64(os.Getpagesize()))
 }
 
-// sampleDisk updates the peak size of its files. Hard links count once, and deleted files while they are open.
+// sampleDisk updates the peak disk use of the process. Hard links count once, and deleted files count as long as they
+// are open.
 func (p *process) sampleDisk() {
 	var total int64
 	seen := map[uint64]bool{}
@@ -118,7 +121,8 @@ func (p *process) sampleDisk() {
 			total += s.Blocks * 512
 		}
 	}
-	_ = filepath.WalkDir(p.dir, func(path string, _ fs.DirEntry, _ error) error { // files come and go
+	// Ignore errors, because files are created and deleted during the walk.
+	_ = filepath.WalkDir(p.dir, func(path string, _ fs.DirEntry, _ error) error {
 		add(path)
 		return nil
 	})

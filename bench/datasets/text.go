@@ -30,14 +30,15 @@ global_batch: 4
 // prose makes sentences of random words, whose frequencies follow Zipf's law.
 type prose struct {
 	words  []string
-	length []int64 // of each word, in tokens
-	draws  []int32 // numbers of words, each as often as it should occur
+	length []int64 // length holds the number of tokens in each word.
+	draws  []int32 // draws is a sampling table of word indexes, in which frequent words occur more often.
 	random *rand.Rand
 
-	tokens, bytes int64 // made so far
+	tokens, bytes int64 // These count the tokens and bytes generated so far.
 }
 
-// newProse takes the frequent words from a tokenizer, and joins two of them for each rare one.
+// newProse builds a vocabulary. The frequent words are tokens of the tokenizer t, and each rare word is a concatenation
+// of two frequent ones.
 func newProse(t *tokenizer.Tokenizer) *prose {
 	p := &prose{random: rand.New(rand.NewPCG(1, 2)), draws: make([]int32, 1<<20)}
 	for id := range int32(t.VocabSize()) {
@@ -58,7 +59,7 @@ func newProse(t *tokenizer.Tokenizer) *prose {
 	return p
 }
 
-// appendDocument appends about 700 tokens.
+// appendDocument appends a random document of about 700 tokens to text.
 func (p *prose) appendDocument(text []byte, newline string) []byte {
 	for range 1 + p.random.IntN(60) {
 		for range 20 {

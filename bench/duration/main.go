@@ -23,13 +23,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 )
 
-// job is a job, with the arguments that validate and train get.
+// job is one benchmark case, with the arguments for `lockstep validate` and `lockstep train`.
 type job struct {
 	name string
 	args []string
 }
 
-// jobs returns the jobs. csv is the file of writeTable.
+// jobs returns the benchmark cases. csv is the path of the table that writeTable has generated.
 func jobs(csv string) []job {
 	const intents = "examples/intents-small/job.yaml"
 	const frozen = `model=[{pretrained: {model: "hf://sentence-transformers/all-MiniLM-L6-v2", mode: frozen}}]`
@@ -80,11 +80,12 @@ func compare(ctx context.Context, out io.Writer, program, only string) error {
 	return nil
 }
 
-// compare writes the row of a job.
+// compare predicts and measures the job's training time, and writes both as a table row.
 func (j job) compare(ctx context.Context, out io.Writer, program, model string) error {
 	var predicted struct{ Duration estimate.Report }
 	var real struct{ Steps, Workers int }
-	if _, err := j.run(ctx, nil, program, "validate", "--resolved"); err != nil { // downloads the model
+	// Run validate once without timing it, so that the pretrained model is downloaded.
+	if _, err := j.run(ctx, nil, program, "validate", "--resolved"); err != nil {
 		return err
 	}
 	validating, err := j.run(ctx, &predicted, program, "validate", "--json")
@@ -104,7 +105,8 @@ func (j job) compare(ctx context.Context, out io.Writer, program, model string) 
 	return err
 }
 
-// run runs a command on the job, decodes its output into result unless that is nil, and returns its seconds.
+// run runs a lockstep command on the job, and returns its wall time in seconds. If result is not nil, it decodes the
+// command's JSON output into result.
 func (j job) run(ctx context.Context, result any, program string, args ...string) (float64, error) {
 	cmd := exec.CommandContext(ctx, program, slices.Concat(args, j.args)...)
 	var stderr bytes.Buffer

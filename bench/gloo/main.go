@@ -1,6 +1,6 @@
-// Command gloo compares the ring with Gloo, PyTorch's all-reduce library for CPUs, and writes
-// a table. bench/gloo.sh finds PyTorch and runs it; rank.py is the other side. As root it puts
-// each rank in a network namespace of its own. A whole comparison takes about two minutes.
+// Command gloo compares lockstep's all-reduce with Gloo, PyTorch's all-reduce library for CPUs, and writes a table.
+// bench/gloo.sh locates PyTorch and runs this command, and rank.py implements the Gloo ranks. When run as root, the
+// command puts each rank in its own network namespace. A whole comparison takes about two minutes.
 package main
 
 import (
@@ -34,7 +34,8 @@ func main() {
 // worlds returns the numbers of ranks that are measured, in ascending order.
 func worlds() []int { return []int{2, 4} }
 
-// write writes both tables. ours and peer are the command lines of a rank.
+// write writes one table for TCP and one for shared memory. ours and peer are the command lines that start a lockstep
+// rank and a Gloo rank.
 func write(ctx context.Context, w io.Writer, o bench.AllReduceOptions, ours, peer []string) error {
 	fmt.Fprint(w, `
 All-reduce of int32 vectors over processes on one machine: `+"`lockstep bench allreduce`"+` and
@@ -70,11 +71,11 @@ func writeTCP(ctx context.Context, w io.Writer, o bench.AllReduceOptions, ours, 
 	return writeTable(ctx, w, o)
 }
 
-// onHosts returns a function that makes the command of each rank, on its own host.
+// onHosts returns a function that creates the command for each rank, which runs in that rank's network namespace.
 func onHosts(network *netns.Network, line []string) func(context.Context, int) *exec.Cmd {
 	return func(ctx context.Context, rank int) *exec.Cmd {
 		cmd := network.Hosts[rank].Command(ctx, line[0], line[1:]...)
-		// PyTorch warns about every address that has no host name.
+		// Raise the log level, because PyTorch warns about every address that has no host name.
 		cmd.Env = append(os.Environ(), "GLOO_SOCKET_IFNAME="+netns.Interface, "TORCH_CPP_LOG_LEVEL=ERROR")
 		cmd.Stderr = os.Stderr
 		return cmd

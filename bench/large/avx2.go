@@ -18,8 +18,9 @@ with torch.backends.mkl.verbose(1), torch.backends.mkldnn.verbose(1):
     torch.rand(64, 64) @ torch.rand(64, 64)
     torch.conv2d(torch.rand(16, 16, 16, 16), torch.rand(16, 16, 3, 3))`
 
-// restrictToAVX2 restricts this process and all that it starts. lockstep refuses an instruction set
-// that it cannot use, but PyTorch's libraries may ignore their variables, so they are asked.
+// restrictToAVX2 sets environment variables that restrict lockstep and PyTorch to AVX2, in this process and its
+// children. lockstep fails if it cannot honor the setting. PyTorch's libraries may ignore it silently, so
+// restrictToAVX2 checks which instruction set they report.
 func restrictToAVX2(ctx context.Context, python string) error {
 	err := errors.Join(os.Setenv("LOCKSTEP_ISA", "avx2"), os.Setenv("ATEN_CPU_CAPABILITY", "avx2"),
 		os.Setenv("MKL_ENABLE_INSTRUCTIONS", "AVX2"), os.Setenv("ONEDNN_MAX_CPU_ISA", "AVX2"))
@@ -35,7 +36,7 @@ func restrictToAVX2(ctx context.Context, python string) error {
 	return checkAVX2(string(out))
 }
 
-// checkAVX2 checks the output of isaProbe.
+// checkAVX2 returns an error unless the output of isaProbe shows that all of PyTorch's libraries use AVX2.
 func checkAVX2(output string) error {
 	for _, library := range []string{"ATen", "MKL", "oneDNN"} {
 		if !regexp.MustCompile(`(?im)^` + library + `.* AVX2`).MatchString(output) {

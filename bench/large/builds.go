@@ -14,14 +14,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
-// builds is a comparison of programs on the same jobs.
+// builds holds the settings for comparing several builds of lockstep on the same jobs.
 type builds struct {
-	programs       []string
-	sets, variants []string // changes to all jobs, and to one job each
+	programs []string
+	// sets holds overrides for all jobs. Each of the variants is an override that gets its own table rows.
+	sets, variants []string
 	runs, threads  int
 }
 
-// compareBuilds times the jobs of compareTraining without PyTorch, for several builds in alternation.
+// compareBuilds implements the subcommand time. It runs the benchmark jobs with several builds of lockstep in
+// alternation, without PyTorch.
 func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	var b builds
 	list := flags.String("lockstep", "dist/lockstep", "the programs, separated by commas")
@@ -60,7 +62,7 @@ func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	}
 }
 
-// appendTo returns the function of a flag that may be repeated.
+// appendTo returns the handler for a repeatable flag, which appends each value to list.
 func appendTo(list *[]string) func(string) error {
 	return func(s string) error {
 		*list = append(*list, s)

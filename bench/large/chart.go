@@ -22,7 +22,7 @@ const (
 	chartFile  = "docs/images/speed.svg"
 )
 
-// The chart, in pixels.
+// These constants define the layout of the chart, in pixels.
 const (
 	chartWidth          = 760
 	chartTop, chartFoot = 64, 34
@@ -30,10 +30,12 @@ const (
 	rowHeight           = 24
 )
 
-// bar is a network on one CPU.
+// bar is one bar of the chart, which shows the result for one network on one CPU.
 type bar struct {
 	title, precision string
-	ratios           []float64 // lockstep's step rate with nothing set over PyTorch's in float32; one for each pair
+	// ratios holds lockstep's throughput in its default precision divided by PyTorch's in float32, for each pair of
+	// runs.
+	ratios []float64
 }
 
 // cpuBars holds the bars of one file of results, fastest first.
@@ -51,7 +53,8 @@ func writeChart() error {
 	return os.WriteFile(chartFile, chart(all), 0o644)
 }
 
-// readBars reads the results of all CPUs in a repository, and keeps the build that was measured last.
+// readBars reads the recorded results of all CPUs from the repository. It keeps only the results of the most recently
+// measured commit.
 func readBars(repository fs.FS) (all []cpuBars, err error) {
 	names, err := fs.Glob(repository, resultsDir+"/*.json")
 	if err != nil {
@@ -83,8 +86,8 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// lastCommit returns the last build that was measured on more than half as many networks as any other. A few
-// networks that were measured again do not stand for all.
+// lastCommit returns the most recently measured commit that covers more than half as many networks as the best-covered
+// commit. This keeps a partial rerun of a few networks from replacing the whole chart.
 func lastCommit(files []results) string {
 	count, most := map[conditions]int{}, 0
 	for _, recorded := range files {
@@ -104,7 +107,8 @@ func lastCommit(files []results) string {
 	return last.Commit
 }
 
-// bars selects the jobs of a commit that were long enough for a step ratio.
+// bars returns a bar for each network that was measured at the given commit, with enough steps for a reliable
+// throughput.
 func (all results) bars(commit string) (c cpuBars) {
 	for _, n := range networks() {
 		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() {
@@ -115,7 +119,7 @@ func (all results) bars(commit string) (c cpuBars) {
 	return c
 }
 
-// axis is the ratio at the right end of the chart. The left end is 0.
+// axis is the chart's horizontal scale, given as the ratio at its right end. The left end is 0.
 type axis float64
 
 func (a axis) x(ratio float64) float64 { return barsLeft + float64(barsWidth*ratio/float64(a)) }

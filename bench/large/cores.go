@@ -42,7 +42,7 @@ func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	}
 }
 
-// simulate writes the row of a network.
+// simulate simulates the network's training step on several numbers of cores, and writes the results as a table row.
 func (n network) simulate(ctx context.Context, w io.Writer, runs int, sets []string) error {
 	t, err := newTask(ctx, n, n.plan(shortJob))
 	if err != nil {

@@ -18,19 +18,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// source makes the data of some networks. Speed depends on the sizes of photos and ratings, not on
-// their content, so they are generated. The texts are real, and cut to one length.
+// source generates a dataset for the benchmark. Photos and ratings are synthetic, because speed depends only on their
+// size and not on their content. Texts are real, and are cut to a fixed length.
 type source struct {
-	name string // of the directory, with the numbers of records
-	file string // as in the job file
-	// write writes train and test records to the two paths.
+	name string // name is the prefix of the dataset's directory name, which also includes the record counts.
+	file string // file is the data path that the job file refers to.
+	// write writes the given numbers of training and test records to trainPath and testPath.
 	write func(ctx context.Context, trainPath, testPath string, train, test int) error
 }
 
 // isText reports whether networks read the data as tokens.
 func (s source) isText() bool { return s.file == "text.txt" || s.file == "intents.csv" }
 
-// workDir returns this user's directory for data and temporary files. Unlike /tmp, it is on a disk.
+// workDir returns the directory for datasets and temporary files. It is in the user's cache directory, because /tmp may
+// be in memory.
 func workDir() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -48,8 +49,8 @@ func tempDir() (string, error) {
 	return os.MkdirTemp(dir, "tmp-")
 }
 
-// prepare writes the files, unless they exist, and returns their directory. The test file is in
-// its subdirectory test.
+// prepare generates the dataset unless it already exists, and returns its directory. The test data is in the
+// subdirectory test.
 func (s source) prepare(ctx context.Context, train, test int) (string, error) {
 	temp, err := tempDir()
 	if err != nil {
@@ -76,7 +77,8 @@ func photoSource() source {
 	}}
 }
 
-// linkPhotos fills dir with links to photos that all jobs share, and writes those that are new.
+// linkPhotos fills dir with hard links to a pool of photos that all jobs share. It generates the photos that the pool
+// does not have yet.
 func linkPhotos(dir string, first, count int) error {
 	work, err := workDir()
 	if err != nil {
@@ -117,7 +119,7 @@ func writePhoto(path string, i int) error {
 	return os.WriteFile(path, file.Bytes(), 0o644)
 }
 
-// ratingSource makes ratings of up to 200,000 users for as many items.
+// ratingSource generates random ratings, with up to 200,000 users and up to 200,000 items.
 func ratingSource() source {
 	return source{"ratings", "ratings.csv", func(_ context.Context, trainPath, testPath string, train, test int) error {
 		random, ids := rand.New(rand.NewPCG(1, 2)), min(train, 200_000)

@@ -21,20 +21,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// characterSource cuts windows of this many characters from the manual.
+// characterSource generates a character-level dataset from lockstep's documentation, for sequences of the given length.
 func characterSource(length int) source {
 	return source{fmt.Sprint("characters", length), "text.txt", func(_ context.Context, trainPath, testPath string, train, test int) error {
 		manual, err := readManual()
 		if err != nil {
 			return err
 		}
-		cut := train*length + 1 // the last character is only a target
+		cut := train*length + 1 // Add one character, which is the target of the last position.
 		text := cycle([]rune(manual), cut+test*length+1)
 		return errors.Join(writeText(trainPath, string(text[:cut])), writeText(testPath, string(text[cut:])))
 	}}
 }
 
-// tokenSource cuts whole windows of 128 tokens of a pretrained model from the manual.
+// tokenSource generates a dataset from lockstep's documentation, whose length is a whole number of 128-token sequences
+// for the given model's tokenizer.
 func tokenSource(model string) source {
 	const length = 128
 	return source{fmt.Sprint("tokens", length, "-", path.Base(model)), "text.txt", func(ctx context.Context, trainPath, testPath string, train, test int) error {
@@ -47,15 +48,17 @@ func tokenSource(model string) source {
 			return err
 		}
 		ids := cycle(t.Encode(manual, tokenizer.Options{}).IDs, (train+test)*length)
-		write := func(path string, ids []int32) error { // both programs append an end token, the last target
+		// No extra token is needed, because lockstep and PyTorch both append an end token as the last target.
+		write := func(path string, ids []int32) error {
 			return writeText(path, textOfLength(t, ids, len(ids)))
 		}
 		return errors.Join(write(trainPath, ids[:train*length]), write(testPath, ids[train*length:]))
 	}}
 }
 
-// intentSource makes texts of this many tokens, special ones included, from customers' questions
-// in an example. A text joins questions of one class. With a length of 0, it is one question as it stands.
+// intentSource generates a text classification dataset from the customer questions in examples/intents-small. Each text
+// joins questions of one class, up to exactly length tokens including special tokens. If length is 0, each text is a
+// single, unchanged question.
 func intentSource(model string, length int) source {
 	return source{fmt.Sprint("intents", length, "-", path.Base(model)), "intents.csv", func(ctx context.Context, trainPath, testPath string, train, test int) error {
 		t, err := tokenizers.Load(ctx, model)
@@ -69,7 +72,8 @@ func intentSource(model string, length int) source {
 				return err
 			}
 			table := [][]string{{"text", "category"}}
-			for _, class := range cycle(slices.Sorted(maps.Keys(questions)), records) { // so every test class is trained
+			// Cycle through the classes, so that every test class also occurs in training.
+			for _, class := range cycle(slices.Sorted(maps.Keys(questions)), records) {
 				q := questions[class]
 				if length == 0 {
 					table = append(table, []string{q[random.IntN(len(q))], class})
@@ -105,8 +109,8 @@ func readIntents(name string) (map[string][]string, error) {
 	return questions, nil
 }
 
-// textOfLength decodes the start of ids to a text of exactly length tokens, special ones included.
-// A text that was cut may be tokenized differently, so words of one token fill what is missing.
+// textOfLength decodes a prefix of ids into a text that encodes to exactly length tokens, including special tokens. A
+// truncated text may tokenize differently, so it is padded with one-token words if it comes out too short.
 func textOfLength(t *tokenizer.Tokenizer, ids []int32, length int) string {
 	for {
 		text := strings.TrimSpace(strings.ToValidUTF8(t.Decode(ids, false), ""))

@@ -16,11 +16,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// deviation compares a job in float32 and in a lower precision.
+// deviation holds the differences between training a job in float32 and in a lower precision.
 type deviation struct {
-	losses [2]float64 // on the test records
-	// gradient is the norm of the difference over that of the float32 gradient, for the first batch and the
-	// weights that float32 has trained.
+	losses [2]float64 // losses holds the test loss in float32 and in the lower precision.
+	// gradient is the relative L2 error of the lower-precision gradient. It is measured on the first batch, with the
+	// weights from the float32 training.
 	gradient float64
 }
 
@@ -29,7 +29,8 @@ func (d deviation) String() string {
 	return fmt.Sprintf("%.4f | %.4f | %+.2f %% | %.1f %%", d.losses[0], d.losses[1], 100*(d.losses[1]/d.losses[0]-1), 100*d.gradient)
 }
 
-// deviationOf trains a job of one lane in float32 and in a lower precision.
+// deviationOf trains a job in float32 and in the precision lower, and compares the results. text is the job file, which
+// must set lanes to 1.
 func deviationOf(ctx context.Context, lower, text, dir string, sets ...string) (d deviation, err error) {
 	eng, err := tensor.New(tensor.Config{})
 	if err != nil {
@@ -73,7 +74,7 @@ func squaredError(got, want []float32) (difference, squares float64) {
 	return difference, squares
 }
 
-// accuracyRun is a job with its data.
+// accuracyRun holds a job and its open datasets, for training in this process.
 type accuracyRun struct {
 	*prepare.Job
 	eng               *tensor.Engine
@@ -125,12 +126,13 @@ func (r *accuracyRun) testLoss(t *nn.Trainer) (float64, error) {
 			return 0, err
 		}
 	}
-	t.EvalStats() // there is one rank, so they are the sum
+	t.EvalStats() // With a single rank, the evaluation statistics need no all-reduce.
 	loss, _, err := t.EvalResult()
 	return loss, err
 }
 
-// variant returns a trainer for a changed job that starts from the tensors of a model.
+// variant returns a trainer that starts from the given weights, for a copy of the job that the function change has
+// modified.
 func (r *accuracyRun) variant(weights []nn.Tensor, change func(*nn.Spec)) (*nn.Trainer, error) {
 	spec := r.Spec.Network(r.StepsPerEpoch())
 	change(&spec)
@@ -149,7 +151,7 @@ func (r *accuracyRun) variant(weights []nn.Tensor, change func(*nn.Spec)) (*nn.T
 	return t, nil
 }
 
-// gradient returns the gradient of the first batch for some weights, as floats.
+// gradient returns the unquantized gradient of the first batch at the given weights.
 func (r *accuracyRun) gradient(weights []nn.Tensor) (all []float32, err error) {
 	t, err := r.variant(weights, func(s *nn.Spec) { s.Exact = false })
 	if err != nil {

@@ -17,8 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// compareDivided times mixed precision against float32 on a worker that has a part of the batch. Every worker
-// quantizes all trained weights, so the gain shrinks with its part.
+// compareDivided measures the speed-up of mixed precision over float32 on a worker that computes only part of the
+// batch. Every worker quantizes all trained weights, however small its part is, so the speed-up shrinks as workers are
+// added.
 func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	workers := flags.String("workers", "1,4", "numbers of workers, with commas")
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
@@ -86,7 +87,8 @@ func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, wor
 	return nil
 }
 
-// compareLanes writes the cost of lanes for one worker in mixed precision.
+// compareLanes measures how much slower a mixed-precision step gets on one worker if the batch is divided into several
+// lanes (slices) instead of one.
 func compareLanes(ctx context.Context, w io.Writer, chosen []network, batch, lanes, pairs int) error {
 	fmt.Fprint(w, "\n| network | batch | lanes | time of a step, over that with one lane |\n| --- | ---: | ---: | ---: |\n")
 	for _, n := range chosen {
@@ -119,19 +121,20 @@ func (t task) writeLanes(ctx context.Context, w io.Writer, lanes, pairs int) (er
 	return err
 }
 
-// turn is a step of a trainer on some lanes.
+// turn is one side of a timing comparison: a trainer, and the lanes (slices of the batch) that it computes.
 type turn struct {
 	*trainer
 	lanes []int
 }
 
-// stepRatios alternates two turns, and describes the CPU times of the first over those of the second: their median and range.
+// stepRatios times alternating steps of two trainers. It formats the median and the range of the first trainer's CPU
+// time divided by the second's.
 func stepRatios(both [2]turn, pairs int) (string, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
 	var ratios []float64
-	for range 1 + pairs { // the first maps memory
+	for range 1 + pairs { // The first pair is a warm-up, which maps memory.
 		var seconds [2]float64
 		for i, t := range both {
 			t.loop.Lanes = t.lanes

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// accuracyJob has the defaults of LoRA, and small steps.
+// accuracyJob is a LoRA fine-tuning job with default settings and very small batches.
 const accuracyJob = `name: accuracy
 data: {format: language, train: train.txt, test: test.txt, length: 48}
 model: {pretrained: "hf://HuggingFaceTB/SmolLM2-135M-Instruct", mode: lora}
@@ -21,7 +21,7 @@ global_batch: 2
 lanes: 1
 `
 
-// compareAccuracy trains LoRA in both precisions, for each seed.
+// compareAccuracy compares LoRA fine-tuning in int8 and in float32, for each seed.
 func compareAccuracy(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	text := flags.String("text", "", "a text file, whose end is held out; by default the documentation")
 	steps := flags.Int("steps", 300, "of each training")

@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// memoryJob has the defaults of LoRA: rank 16 on every dense layer, and AdamW.
+// memoryJob is a LoRA fine-tuning job with the default settings: rank 16 on every dense layer, and AdamW.
 const memoryJob = `name: memory
 data: {format: language, train: text.txt, length: 512}
 model: {pretrained: ./model, mode: lora}
@@ -31,7 +31,7 @@ steps: 2
 global_batch: 1
 `
 
-// qwen returns the shapes of Qwen2.5 by their size.
+// qwen returns the dimensions of the Qwen2.5 models, by model size.
 func qwen() map[string]randommodel.Llama {
 	return map[string]randommodel.Llama{
 		"1.5b": {Vocabulary: 151936, Width: 1536, Inner: 8960, Layers: 28, Heads: 12, KVHeads: 2, Tied: true, Qwen2: true},
@@ -39,7 +39,7 @@ func qwen() map[string]randommodel.Llama {
 	}
 }
 
-// measureMemory trains models with random weights for two steps.
+// measureMemory measures the peak memory and disk use of two LoRA steps on large models with random weights.
 func measureMemory(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	var r randomRuns
 	flags.StringVar(&r.lockstep, "lockstep", "dist/lockstep", "the program")
@@ -76,10 +76,11 @@ const (
 		"| size | layers | precision | base, GB | first job, GB | second job, GB |\n| --- | ---: | --- | ---: | ---: | ---: |\n"
 )
 
-// randomRuns runs memoryJob.
+// randomRuns runs memoryJob on models with random weights, using the given lockstep executable and precision.
 type randomRuns struct{ lockstep, precision string }
 
-// each writes a row for each size, with the cells that measure returns for a folder with the job and its model.
+// each writes a table row for each model size. It creates a temporary folder with the job and a random model, and calls
+// measure on that folder to get the row's cells.
 func (r randomRuns) each(ctx context.Context, w io.Writer, sizes []string, layers int, measure func(ctx context.Context, dir string) (string, error)) error {
 	for _, size := range sizes {
 		shape := qwen()[size]
@@ -102,7 +103,7 @@ func (r randomRuns) each(ctx context.Context, w io.Writer, sizes []string, layer
 	return nil
 }
 
-// command returns a command for the job in dir, which keeps all its files there.
+// command returns a lockstep command for the job in dir. The command keeps all of its files in that directory.
 func (r randomRuns) command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, r.lockstep, append([]string{name, filepath.Join(dir, "job.yaml"), "--set", "precision=" + r.precision}, args...)...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+dir)
@@ -133,7 +134,8 @@ func (r randomRuns) train(ctx context.Context, dir string) (cells string, err er
 func (r randomRuns) submitTwice(ctx context.Context, dir string) (cells string, err error) {
 	data := filepath.Join(dir, "cluster")
 	cluster, err := localcluster.Start(ctx, localcluster.Config{Program: r.lockstep, Coordinators: 1, Workers: 1, Dir: data, Ready: runner.Ready,
-		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}}) // a pause of a busy machine is not a failure
+		// Use a long timeout, so that a stall of a busy machine does not count as a worker failure.
+		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}})
 	if err != nil {
 		return "", err
 	}
@@ -148,7 +150,8 @@ func (r randomRuns) submitTwice(ctx context.Context, dir string) (cells string, 
 		if err := submit.Run(); err != nil {
 			return "", err
 		}
-		if err := ctxtime.Sleep(ctx, 5*time.Second); err != nil { // the checkpoints of a job that has succeeded are deleted
+		// Give the cluster time to delete the finished job's checkpoints.
+		if err := ctxtime.Sleep(ctx, 5*time.Second); err != nil {
 			return "", err
 		}
 		cells += fmt.Sprintf(" | %.3f", newFiles(data, known)/1e9)

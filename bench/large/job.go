@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// shortJob is the length of the jobs that time only steps.
+// shortJob is the target duration of the jobs that are used only to time their steps.
 const shortJob = 20 * time.Second
 
-// A step ratio rests on at least minSteadySteps. A job of minSteps has them besides its warm-up and
-// its last step, which several workers verify.
+// A throughput comparison needs at least minSteadySteps timed steps. minSteps adds the steps that cannot be timed: two
+// for the warm-up, and the last step, which a job with several workers recomputes for verification.
 const (
 	minSteadySteps = 10
 	minSteps       = minSteadySteps + 3
@@ -22,26 +22,27 @@ const (
 // setFloat32 keeps lockstep from choosing another precision.
 const setFloat32 = "precision=float32"
 
-// work is what both programs must have done.
+// work describes the amount of training in a job. lockstep and PyTorch must both report exactly this amount.
 type work struct {
 	Steps       int `json:"steps"`
-	Epochs      int `json:"epochs"` // each ends with an evaluation
+	Epochs      int `json:"epochs"` // Each epoch ends with an evaluation.
 	Records     int `json:"records"`
 	TestRecords int `json:"test_records"`
-	Trained     int `json:"trained"` // parameters
+	Trained     int `json:"trained"` // number of trained parameters
 }
 
-// task is a network with a length of training, and data of the size that this needs.
+// task is a benchmark job: a network, an amount of training, and a dataset of the matching size.
 type task struct {
 	network
 	work
-	root           string // of the data
-	mixedByDefault bool   // lockstep chooses precision: mixed for the job; set by validate
-	start          start  // only in comparisons with PyTorch
+	root           string // root is the dataset's directory.
+	mixedByDefault bool   // mixedByDefault is true if lockstep chooses mixed precision for the job. validate sets it.
+	start          start  // start is the initial state that PyTorch copies. It is set only for comparisons with PyTorch.
 }
 
-// plan returns a job that takes about this long on two cores, but has at least two steps. It has
-// three epochs: fewer if they would be shorter than six steps, and more if longer than 2,000.
+// plan sizes a job so that it takes about the given time on two cores, with at least two steps. The job normally has
+// three epochs. It has fewer if an epoch would be shorter than six steps, and more if an epoch would be longer than
+// 2,000 steps.
 func (n network) plan(length time.Duration) work {
 	const startAndEnd, evaluation = 6 * time.Second, 1.07
 	steps := max(2, int(float64(length-startAndEnd)/evaluation/float64(n.step)))
@@ -50,7 +51,8 @@ func (n network) plan(length time.Duration) work {
 	return work{Steps: steps / epochs * epochs, Epochs: epochs, Records: records, TestRecords: max(2, records/5)}
 }
 
-// steadyPlan is like plan, but has at least minSteps. That shortest job spends little time on evaluation.
+// steadyPlan is like plan, but ensures at least minSteps steps. If it has to lengthen the job for that, it keeps the
+// evaluation small.
 func (n network) steadyPlan(length time.Duration) work {
 	if w := n.plan(length); !w.short() {
 		return w
@@ -58,25 +60,26 @@ func (n network) steadyPlan(length time.Duration) work {
 	return work{Steps: minSteps, Epochs: 1, Records: minSteps * n.batch, TestRecords: max(2, n.batch/4)}
 }
 
-// short reports whether the job has too few steps for a step ratio.
+// short reports whether the job has too few steps for a reliable throughput comparison.
 func (w work) short() bool { return w.Steps < minSteps }
 
-// newTask writes the data of a planned job.
+// newTask generates the dataset for the planned amount of training, and returns the task.
 func newTask(ctx context.Context, n network, planned work) (t task, err error) {
 	t = task{network: n, work: planned}
 	t.root, err = n.data.prepare(ctx, t.Records, t.TestRecords)
 	return t, err
 }
 
-// warmUp returns the number of steps that the step rate leaves out: they map memory and settle exponents.
+// warmUp returns the number of initial steps that are excluded from the throughput. They are slower, because they map
+// memory and settle the gradients' quantization scales.
 func (w work) warmUp() int { return min(w.Steps-1, max(2, w.Steps/5)) }
 
-// overrides returns the changes to the job file.
+// overrides returns the --set values that adapt the job file to this task.
 func (t task) overrides() []string {
 	return slices.Concat(t.sets, []string{fmt.Sprint("steps=", t.Steps), "data.test=test/" + t.data.file})
 }
 
-// jobArgs returns the arguments of validate, train and submit.
+// jobArgs returns the arguments that select this job for lockstep validate, train or submit.
 func (t task) jobArgs(sets ...string) []string {
 	args := []string{t.path(), "--data-root", t.root}
 	for _, set := range append(t.overrides(), sets...) {
@@ -85,7 +88,7 @@ func (t task) jobArgs(sets ...string) []string {
 	return args
 }
 
-// peerArgs returns the arguments of Python.
+// peerArgs returns the Python arguments that run this job in PyTorch.
 func (t task) peerArgs(threads int, flags ...string) []string {
 	return append([]string{"bench/large/peer.py", t.name, t.root, t.start.dir,
 		fmt.Sprint("--threads=", threads), fmt.Sprint("--steps=", t.Steps), fmt.Sprint("--batch=", t.batch)}, flags...)

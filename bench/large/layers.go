@@ -22,7 +22,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// effort is the CPU time of some work, and the least that the CPU's peak and memory bandwidth allow, in seconds.
+// effort holds the measured CPU time of a computation, and the lower bound that the core's peak FLOP/s and memory
+// bandwidth imply. Both are in seconds.
 type effort struct{ took, least float64 }
 
 // roofline holds the peak FLOP/s and the memory bandwidth of one core.
@@ -30,7 +31,8 @@ type roofline struct{ flops, bytes float64 }
 
 func threadSeconds() float64 { return cpuTime(unix.CLOCK_THREAD_CPUTIME_ID).Seconds() }
 
-// measureRoofline times multiply-adds in registers, and a pass over 256 MiB that reads and writes.
+// measureRoofline measures the peak FLOP/s with multiply-adds on registers, and the memory bandwidth by scaling a 256
+// MiB array in place.
 func measureRoofline(eng *tensor.Engine) (r roofline) {
 	x := make([]float32, 64<<20)
 	for range 4 {
@@ -43,7 +45,8 @@ func measureRoofline(eng *tensor.Engine) (r roofline) {
 	return r
 }
 
-// timeLayers writes a table for each network: the time of a step on one thread by kind of layer, beside its roofline.
+// timeLayers writes a table for each network that breaks down a single-threaded step by layer type. It compares each
+// time with its roofline bound.
 func timeLayers(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	precision := flags.String("precision", "float32", "of the job")
@@ -75,8 +78,9 @@ func timeLayers(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	}
 }
 
-// timeStep times the second step, between the trainer's reports of progress. The loss counts for the last
-// layer, and a fused layer for the one that computes it.
+// timeStep measures the time that the second training step spends in each layer type. It uses the progress callbacks
+// that the trainer makes before each layer. The loss is attributed to the last layer, and a fused layer is attributed
+// to the layer that it is fused into.
 func (t *trainer) timeStep(limit roofline) (map[string]effort, error) {
 	if err := t.train(1, call); err != nil {
 		return nil, err
@@ -99,7 +103,7 @@ func (t *trainer) timeStep(limit roofline) (map[string]effort, error) {
 	t.loop.Measure(func(l trainloop.Learner, b *nn.Batch) error {
 		defer enter("optimizer")
 		batch = b
-		clear(kinds) // of an attempt that is repeated
+		clear(kinds) // If the step is being repeated, discard the times of the earlier attempt.
 		current = ""
 		return l.Gradient(b, nil)
 	})
@@ -116,8 +120,8 @@ func (t *trainer) timeStep(limit roofline) (map[string]effort, error) {
 	return kinds, nil
 }
 
-// reportedKinds returns the kinds of the layers before which a trainer reports its progress: forward those
-// that compute, and backward all.
+// reportedKinds returns the layer types in the order of the trainer's progress callbacks. The forward pass makes a
+// callback for each layer that computes something, and the backward pass makes one for every layer.
 func reportedKinds(nodes []nn.GraphNode) (kinds []string) {
 	for _, node := range nodes {
 		if node.Layer != nil {
@@ -130,13 +134,13 @@ func reportedKinds(nodes []nn.GraphNode) (kinds []string) {
 	return kinds
 }
 
-// work returns the operations of a layer's matrix products in both passes, and the bytes of its inputs, its
-// output and their gradients.
+// work returns the floating-point operations of a layer's matrix products, for the forward and backward pass together.
+// It also returns the total bytes of the layer's inputs, its output and their gradients.
 func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops, bytes float64) {
 	if node.Layer == nil {
 		return 0, 0
 	}
-	size := func(v nn.Value) float64 { // in the batch
+	size := func(v nn.Value) float64 { // size returns the number of elements that a value has in the whole batch.
 		if v.Variable {
 			return float64(int(b.Inputs[0].Offsets[b.Len()]) * shapes.Size(v.Shape[1:]))
 		}
@@ -150,7 +154,8 @@ func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops
 	if node.Kind == "conv2d" {
 		rows = size(out) / float64(out.Shape[0])
 	}
-	if strings.HasSuffix(node.Kind, "attention") { // two products of each position with the positions that it sees
+	// Attention multiplies each position twice with every position that it attends to.
+	if strings.HasSuffix(node.Kind, "attention") {
 		if flops = float64(12 * size(out) * rows / float64(b.Len())); node.Args.Bool("causal") {
 			flops /= 2
 		}
@@ -158,7 +163,8 @@ func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops
 	for _, p := range node.Params {
 		if len(p.Shape) > 1 && slices.Contains([]string{"dense", "conv2d", "attention"}, node.Kind) {
 			passes := 3
-			if t.job.Plan.Trained() < t.job.Plan.Parameters() && !strings.Contains(p.Name, "lora_") { // frozen
+			// Frozen weights need no gradient, which saves one of the three products.
+			if t.job.Plan.Trained() < t.job.Plan.Parameters() && !strings.Contains(p.Name, "lora_") {
 				passes = 2
 			}
 			flops += float64(rows * float64(2*passes*p.Size()))
@@ -167,7 +173,8 @@ func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops
 	return flops, bytes
 }
 
-// reportEfforts lists the kinds that take at least half a percent, those with the most to gain first.
+// reportEfforts writes a table of the layer types that take at least 0.5 % of the step. The types that exceed their
+// roofline bound the most come first.
 func reportEfforts(w io.Writer, kinds map[string]effort) {
 	var all effort
 	for _, e := range kinds {

@@ -1,14 +1,13 @@
 //go:build linux
 
-// Command large is the benchmark of networks of real size, whose job files are in jobs/. Run it
-// in the root of the repository:
+// Command large benchmarks full-size networks, whose job files are in jobs/. Run it in the root of the repository:
 //
-//	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
+//	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, throughput and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8 and 64 cores
-//	go run ./bench/large cpu                  the name of this CPU's files of results
+//	go run ./bench/large cpu                  the name of the result files for this CPU
 //	go run ./bench/large chart                the chart of the README, from the recorded results
-//	go run ./bench/large layers [NETWORK…]    the time of a step by kind of layer, beside its roofline
+//	go run ./bench/large layers [NETWORK…]    the time of a step by layer type, with its roofline bound
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
@@ -16,8 +15,8 @@
 //	go run ./bench/large outliers [MODEL:MODE…]  the error of their gradients, without and with outlier channels
 //	go run ./bench/large divided [NETWORK…]   the gain of mixed precision on one worker, and on one of several
 //
-// A NETWORK may also be a group of networks.go. Each command lists its flags with -h. peer.py runs
-// the same jobs in PyTorch, and README.md describes the method.
+// A NETWORK may also be the name of a group in networks.go. Each command lists its flags with -h. peer.py runs the same
+// jobs in PyTorch, and README.md describes the method.
 package main
 
 import (

@@ -14,20 +14,20 @@ const (
 	sentenceModel = "sentence-transformers/all-MiniLM-L6-v2"
 )
 
-// network is a row of the benchmark.
+// network describes one neural network of the benchmark, which gets one row in the result tables.
 type network struct {
 	name, title, group string
-	file               string   // in jobs/; by default the name
-	sets               []string // changes to the job file
+	file               string   // file is the base name of the job file in jobs/. It defaults to name.
+	sets               []string // sets holds overrides for the job file.
 	data               source
-	batch              int // as in the job file
+	batch              int // batch must match the job's global_batch.
 	dropout            bool
-	// step is about the time of a step on two cores. It turns the length of a job into a number of
-	// steps that is the same on all machines.
+	// step is the approximate time of one step on two cores. It converts a job's target duration into a number of steps
+	// that is the same on all machines.
 	step time.Duration
 }
 
-// The groups of networks. Each has its own geometric mean.
+// The networks are divided into these groups. The report gives a geometric mean for each group.
 const (
 	mainGroup    = "main"
 	secondGroup  = "second"
@@ -68,7 +68,8 @@ func networks() []network {
 	}
 }
 
-// withoutPeer returns the networks that peer.py lacks. They run only if they are named.
+// withoutPeer returns the networks that have no PyTorch version in peer.py. They run only if they are requested by
+// name.
 func withoutPeer() []network {
 	const ms = time.Millisecond
 	return []network{
@@ -80,7 +81,7 @@ func withoutPeer() []network {
 
 func (n network) path() string { return "bench/large/jobs/" + cmp.Or(n.file, n.name) + ".yaml" }
 
-// withBatch returns n with another global batch, unless that is 0.
+// withBatch returns a copy of the network with the given global batch size. If batch is 0, the network is unchanged.
 func (n network) withBatch(batch int) network {
 	if batch > 0 {
 		n.batch, n.sets = batch, slices.Concat(n.sets, []string{fmt.Sprint("global_batch=", batch), fmt.Sprint("lanes=", min(batch, 8))})
@@ -88,8 +89,8 @@ func (n network) withBatch(batch int) network {
 	return n
 }
 
-// choose returns the networks with these names, or in these groups; without names those of normal,
-// or else all.
+// choose returns the networks whose name or group is in names. If names is empty, it uses the default list normal. If
+// that is empty too, it returns all networks that have a PyTorch version.
 func choose(names []string, normal ...string) (chosen []network, err error) {
 	if len(names) == 0 {
 		names = normal

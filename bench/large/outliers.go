@@ -18,7 +18,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// compareOutliers measures the error of gradients in mixed precision, without and with outlier channels.
+// compareOutliers measures the error of mixed-precision gradients, with and without the special handling of outlier
+// channels.
 func compareOutliers(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	var o outlierStudy
 	flags.StringVar(&o.data, "data", ".", "the folder with text/ag-news, text/tinyshakespeare and images/clothing-96px")
@@ -52,7 +53,7 @@ type outlierStudy struct {
 	batches, steps int
 }
 
-// write writes the rows of one job.
+// write measures the gradient errors of one job, and writes them as table rows. text is the job file.
 func (o outlierStudy) write(ctx context.Context, w io.Writer, name, text string) (err error) {
 	sets := fmt.Sprintf("precision=mixed edition=10 arithmetic=fast steps=%d %s", max(o.steps, 1), o.sets)
 	r, err := newAccuracyRun(ctx, o.eng, text, o.data, strings.Fields(sets)...)
@@ -96,7 +97,7 @@ func (o outlierStudy) write(ctx context.Context, w io.Writer, name, text string)
 	return row(fmt.Sprintf("of step %d, %.0f %% the same", o.steps, 100*commonChannels(first, anew)), anew)
 }
 
-// gradients returns the gradients of the first batches, tensor by tensor.
+// gradients returns the gradient tensors for each of the first o.batches training batches.
 func (o outlierStudy) gradients(r *accuracyRun, t *nn.Trainer) (all [][]nn.Tensor, err error) {
 	batches := r.trainSet.BatchReader(r.Train.Dealer)
 	for step := range o.batches {
@@ -113,7 +114,8 @@ func (o outlierStudy) gradients(r *accuracyRun, t *nn.Trainer) (all [][]nn.Tenso
 	return all, nil
 }
 
-// gradientErrors returns two cells of a table: the relative error of each batch, and that of its median matrix.
+// gradientErrors formats two table cells, each with one relative error per batch. The first cell has the error of the
+// whole gradient. The second has the median error over the weight matrices.
 func gradientErrors(got, want [][]nn.Tensor) string {
 	var whole, median []string
 	for b := range want {
@@ -135,7 +137,7 @@ func gradientErrors(got, want [][]nn.Tensor) string {
 	return strings.Join(whole, ", ") + " | " + strings.Join(median, ", ")
 }
 
-// commonChannels returns the fraction of the outlier channels of one trainer that the other has too.
+// commonChannels returns the fraction of trainer a's outlier channels that trainer b has also chosen.
 func commonChannels(a, b *nn.Trainer) float64 {
 	at := slices.IndexFunc(a.ParamTensors(), isOutlierTensor)
 	ofA, ofB := a.ParamTensors()[at], b.ParamTensors()[at]

@@ -12,7 +12,7 @@ import (
 	"slices"
 )
 
-// The data and batches of the short fine-tunings. All other settings are the defaults.
+// These are the data, batch size and length of the short fine-tuning jobs. All other settings have their defaults.
 const (
 	publishedTexts = `data: {format: csv, train: text/ag-news/test.csv, test: {fraction: 0.02}, header: false, names: [topic, title, story],
   target: topic, columns: {topic: category, title: text, story: ignore}}
@@ -46,7 +46,8 @@ func (m publishedJob) text(seed int) string {
 	return fmt.Sprintf("name: published\nmodel: {pretrained: \"hf://%s\", mode: %s}\nlanes: 1\nseed: %d\n%s\n", m.model, m.mode, seed, m.settings)
 }
 
-// comparePublished fine-tunes published models, whose outlier features random weights lack, in both precisions.
+// comparePublished fine-tunes published models in float32 and in mixed precision, and compares the results. It uses
+// real weights, because random weights lack the outlier features of trained models.
 func comparePublished(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	data := flags.String("data", ".", "the folder with text/ag-news, text/tinyshakespeare and images/clothing-96px")
 	seed := flags.Int("seed", 1, "of the jobs")

@@ -67,18 +67,20 @@ func (r result) median(side string, of func(run) float64) float64 {
 	return bench.Median(r.values(side, of))
 }
 
-// ratios returns a / b for each pair.
+// ratios returns a metric of side a divided by the same metric of side b, for each pair of runs. A side is a program
+// with its settings, and the function of extracts the metric from a run.
 func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }
 
-// headline returns the ratios of lockstep with nothing set to PyTorch in float32: the speed of the whole job and of a step, and the memory.
+// headline compares lockstep in its default precision with PyTorch in float32. It returns the speed-up of the whole
+// job, the ratio of the training throughput, and the ratio of the peak memory.
 func (r result) headline() [3]float64 {
 	side := r.byDefault()
 	return [3]float64{bench.Median(r.ratios(theirs, side, seconds)), bench.Median(r.ratios(side, theirs, stepRate)), bench.Median(r.ratios(side, theirs, megabytes))}
 }
 
-// withRange formats the median of the ratios of the pairs, and their range.
+// withRange formats the median and the range of the ratios.
 func withRange(ratios []float64) string {
 	if len(ratios) == 1 {
 		return fmt.Sprintf("**%.2f** (one pair)", ratios[0])
@@ -86,7 +88,7 @@ func withRange(ratios []float64) string {
 	return fmt.Sprintf("**%.2f** (%.2f to %.2f)", bench.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
-// settingOf returns the setting of a side that is PyTorch.
+// settingOf returns the label of the PyTorch setting with which the given runs were made. side is their key in r.Runs.
 func (r result) settingOf(side string) string {
 	if side != theirs {
 		return side
@@ -98,7 +100,7 @@ func (r result) settingOf(side string) string {
 	return inFloat32.String()
 }
 
-// fastestPeer returns the side of PyTorch with the highest step rate.
+// fastestPeer returns the key in r.Runs of the PyTorch setting with the highest throughput.
 func (r result) fastestPeer() string {
 	best := theirs
 	for side := range r.Runs {
@@ -143,7 +145,8 @@ Ratios are medians over pairs of runs, with their range. [The method](../../larg
 }
 
 func reportMean(w io.Writer, title string, rows []row) {
-	if len(rows) < 2 || anyShort(rows) { // a mean of the others could hide the worst case
+	// Omit the mean if any job was too short, because a mean of only the others could hide the worst case.
+	if len(rows) < 2 || anyShort(rows) {
 		return
 	}
 	var columns [3][]float64
@@ -156,7 +159,8 @@ func reportMean(w io.Writer, title string, rows []row) {
 		stat.GeometricMean(columns[0], nil), stat.GeometricMean(columns[1], nil), stat.GeometricMean(columns[2], nil))
 }
 
-// reportMixed compares precision: mixed with float32, and with PyTorch at its fastest.
+// reportMixed writes the table that compares lockstep's mixed precision with its own float32, and with PyTorch's
+// fastest setting.
 func reportMixed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## Mixed precision

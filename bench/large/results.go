@@ -9,22 +9,22 @@ import (
 	"os"
 )
 
-// results holds the measurements of the command train, by the name of the network.
+// results holds the measurements of the subcommand train, by network name.
 type results map[string]result
 
 type result struct {
 	Conditions     conditions       `json:"conditions"`
 	Work           work             `json:"work"`
 	Batch          int              `json:"batch"`
-	Tokens         int              `json:"tokens,omitempty"` // of all training steps
+	Tokens         int              `json:"tokens,omitempty"` // total over all training steps
 	MixedByDefault bool             `json:"mixed_by_default,omitempty"`
-	OnlyDefault    bool             `json:"only_default,omitempty"` // the other precision was not run
-	FirstLoss      float64          `json:"first_loss,omitempty"`   // lockstep's, of the first training step
+	OnlyDefault    bool             `json:"only_default,omitempty"` // OnlyDefault is true if lockstep ran only in its default precision.
+	FirstLoss      float64          `json:"first_loss,omitempty"`   // FirstLoss is lockstep's loss in the first training step.
 	Trial          trial            `json:"trial"`
-	Runs           map[string][]run `json:"runs"` // by side; one for each pair
+	Runs           map[string][]run `json:"runs"` // Runs holds the repeated runs of each program and setting.
 }
 
-// byDefault returns the side of lockstep that a user gets with nothing set.
+// byDefault returns the key in r.Runs for lockstep in the precision that it chooses by default.
 func (r result) byDefault() string {
 	if r.MixedByDefault {
 		return mixed
@@ -32,7 +32,7 @@ func (r result) byDefault() string {
 	return ours
 }
 
-// precision returns the precision of the job with nothing set.
+// precision returns the precision that lockstep chooses for the job by default.
 func (r result) precision() string {
 	if r.MixedByDefault {
 		return "mixed"
@@ -47,8 +47,8 @@ type conditions struct {
 	Command string `json:"command"`
 }
 
-// readResults reads earlier measurements, if there are any. They must be of this CPU, because
-// the tables average over them.
+// readResults reads earlier measurements from path, if the file exists. They must come from the given CPU, because the
+// tables average over old and new results.
 func readResults(path, cpu string) (results, error) {
 	all := results{}
 	text, err := os.ReadFile(path)

@@ -20,11 +20,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setup is what the comparisons with PyTorch share.
+// setup holds the settings that all comparisons with PyTorch share.
 type setup struct {
 	lockstep, python string
 	pairs            int
-	threads          int // of both programs; 0 means all cores
+	threads          int // threads applies to both lockstep and PyTorch. 0 means all cores.
 }
 
 func newSetup(flags *flag.FlagSet) *setup {
@@ -46,32 +46,34 @@ func (s *setup) peerThreads() int { return cmp.Or(s.threads, runtime.NumCPU()) }
 
 // run is the measurement of one whole job.
 type run struct {
-	Seconds   float64 `json:"seconds"` // from the start of the process to the complete model file
+	Seconds   float64 `json:"seconds"` // Seconds is the time from process start until the model file is complete.
 	Exit      float64 `json:"seconds_to_exit"`
 	Rate      float64 `json:"records_per_second"`
 	Memory    float64 `json:"peak_bytes"`
 	Loss      float64 `json:"test_loss"`
-	FirstLoss float64 `json:"first_loss,omitempty"` // PyTorch's, of the first training step
+	FirstLoss float64 `json:"first_loss,omitempty"` // FirstLoss is the loss of the first step. It is set only for PyTorch.
 	Model     int64   `json:"model_bytes"`
-	Others    float64 `json:"other_load"`               // the mean number of cores that other programs used
-	Repeats   *int    `json:"repeated_steps,omitempty"` // if the program reports them
+	Others    float64 `json:"other_load"`               // Others is the mean number of cores that other programs used.
+	Repeats   *int    `json:"repeated_steps,omitempty"` // Repeats is nil if the program does not report repeated steps.
 
 	began       time.Time
 	cpu         time.Duration
-	timed       window    // of lockstep: the steps in its Rate
-	step        float64   // of lockstep: the median seconds of these steps,
-	update      float64   // and of the optimizer in them
-	stepSeconds []float64 // of PyTorch
+	timed       window    // timed is the range of steps that Rate covers. It is set only for lockstep.
+	step        float64   // step is lockstep's median time per step, in seconds.
+	update      float64   // update is lockstep's median time in the optimizer per step, in seconds.
+	stepSeconds []float64 // stepSeconds holds the time of each step. It is set only for PyTorch.
 }
 
-// validate has lockstep check the unchanged job, count its parameters and choose its precision. That also
-// downloads a pretrained model, and reads all files into the page cache for both programs.
+// validate runs `lockstep validate` on the job, and records its number of trained parameters and its default precision
+// in t. As a side effect, this downloads any pretrained model and loads all files into the page cache, for both
+// lockstep and PyTorch.
 func (s *setup) validate(ctx context.Context, t *task) error {
 	cmd := exec.CommandContext(ctx, s.lockstep, append([]string{"validate", "--json"}, t.jobArgs()...)...)
 	cmd.Env = append(cmd.Environ(), "LOCKSTEP_DATA_CACHE=")
 	var planned struct {
 		work
-		Mixed, Int8 int // parameters; with LoRA, precision: mixed has only the latter
+		// These count the parameters in each low precision. A mixed-precision LoRA job has only Int8 parameters.
+		Mixed, Int8 int
 	}
 	if _, err := measure(cmd, &planned); err != nil {
 		return err
@@ -107,7 +109,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 		work
 		Loss    float64
 		Repeats *int `json:"repeated_steps"`
-	}{work: t.work} // the result has steps and epochs; validate has checked the rest
+	}{work: t.work} // The output overwrites only the steps and epochs. validate has already checked the other fields.
 	result.Steps, result.Epochs = 0, 0
 	r, err := measure(cmd, &result)
 	if err != nil {
@@ -127,7 +129,8 @@ type peerReport struct {
 	StepSeconds []float64 `json:"step_seconds"`
 }
 
-// runPeer runs the job in PyTorch. It leaves Rate to the caller, who knows which steps lockstep timed.
+// runPeer runs the job in PyTorch. It does not set the run's Rate, because the caller must compute that over the same
+// steps that were timed for lockstep.
 func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, error) {
 	dir, err := tempDir()
 	if err != nil {
@@ -146,7 +149,7 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 	return r, errors.Join(t.check("PyTorch", report.Work), t.checkTokens(report.Tokens), r.findModel(model, t.Trained))
 }
 
-// measure runs cmd for its time and memory, and decodes the JSON that it prints.
+// measure runs cmd, records its time and peak memory, and decodes the JSON that it prints into output.
 func measure(cmd *exec.Cmd, output any) (r run, err error) {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -165,8 +168,8 @@ func measure(cmd *exec.Cmd, output any) (r run, err error) {
 	return r, nil
 }
 
-// findModel notes when the model file was last written or renamed, and its size, which must
-// suffice for the trained parameters.
+// findModel records the size of the model file, and the time at which it was last written or renamed. It returns an
+// error if the file is too small to hold the trained parameters.
 func (r *run) findModel(path string, trained int) error {
 	var info unix.Stat_t
 	if err := unix.Stat(path, &info); err != nil {

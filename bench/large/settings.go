@@ -12,14 +12,14 @@ import (
 	"slices"
 )
 
-// setting is a way in which PyTorch computes. peer_settings.py defines them.
+// setting selects PyTorch's precision and math library. peer_settings.py defines the settings.
 type setting string
 
 const bfloat16 setting = "bfloat16"
 
 func (s setting) flag() string { return "--setting=" + string(s) }
 
-// String returns the name of s in the results.
+// String returns the setting's label in the result tables.
 func (s setting) String() string {
 	switch s {
 	case "oneDNN":
@@ -30,10 +30,10 @@ func (s setting) String() string {
 	return "float32, default BLAS"
 }
 
-// trial holds the seconds of a forward and backward pass of PyTorch, for each setting that this CPU supports.
+// trial maps each PyTorch setting that this CPU supports to its time for one forward and backward pass, in seconds.
 type trial map[setting]float64
 
-// runTrial tries the settings on a few batches of t. Its time is not part of any result.
+// runTrial times each PyTorch setting on a few batches of the task. The trial does not count toward any reported time.
 func (s *setup) runTrial(ctx context.Context, t task, threads int) (seconds trial, err error) {
 	cmd := exec.CommandContext(ctx, s.python, t.peerArgs(threads, "--trial")...)
 	cmd.Env = append(peerEnviron(cmd), "HF_HUB_OFFLINE=1")
@@ -47,7 +47,7 @@ func (s *setup) runTrial(ctx context.Context, t task, threads int) (seconds tria
 // fastest returns the fastest setting that computes in float32, and the fastest of all.
 func (t trial) fastest() (inFloat32, overall setting) {
 	order := slices.SortedFunc(maps.Keys(t), func(a, b setting) int { return cmp.Compare(t[a], t[b]) })
-	if len(order) == 0 { // results that were measured without a trial
+	if len(order) == 0 { // The results were measured without trying out PyTorch's settings.
 		return "default", "default"
 	}
 	if order[0] == bfloat16 {

@@ -20,20 +20,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// start describes the initial state of a job, which PyTorch copies: see peer_start.py.
+// start describes the initial state of a lockstep job. PyTorch loads it in peer_start.py, so that both programs do the
+// same computation.
 type start struct {
-	dir    string  // has the initial weights, the order of the records, and the first images
-	loss   float64 // of the first step, in float32
+	dir    string  // dir holds the initial weights, the order of the records, and the first batch of images.
+	loss   float64 // loss is lockstep's float32 loss in the first step.
 	tokens tokens
 }
 
-// tokens identifies the input tokens of all training steps, in their order. It is zero unless the data is text.
+// tokens is a fingerprint of the input tokens of all training steps, in order. It is zero unless the data is text.
 type tokens struct {
 	Count int
 	CRC   uint32 // CRC-32 of the ids as little-endian int32
 }
 
-// newStart writes the start of a job into dir, and takes the first step in this process.
+// newStart writes the initial state of a job into dir. It also runs the first step in this process, to get its loss.
 func newStart(ctx context.Context, t task, dir string) (s start, err error) {
 	defer debug.FreeOSMemory()
 	trainer, err := newTrainer(ctx, t, 0, setFloat32)
@@ -63,7 +64,8 @@ func writeFile(path string, write func(*bufio.Writer) error) error {
 	return errors.Join(write(w), w.Flush(), file.Close())
 }
 
-// writeWeights writes the parameters in the order of the model. Of a pretrained model it writes only the new ones.
+// writeWeights writes the initial parameters as safetensors, in the order of the model. For a pretrained model, it
+// writes only the newly initialized parameters.
 func (t *trainer) writeWeights(w *bufio.Writer) error {
 	var tensors []safetensors.Tensor
 	for _, p := range t.learner.ParamTensors() {
@@ -81,7 +83,7 @@ func isRandom(p nn.Tensor, pretrained bool) bool {
 	return !strings.Contains(p.Name, "running_")
 }
 
-// writeOrder writes the numbers of the records of some steps, as little-endian int32.
+// writeOrder writes the indexes of the records that the first steps train on, in order, as little-endian int32.
 func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
 	var records []int64
 	for step := range steps {
@@ -97,7 +99,7 @@ func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
 	return nil
 }
 
-// readTokens reads the batches of some steps.
+// readTokens returns the count and checksum of the input tokens in the given number of steps.
 func (t *trainer) readTokens(steps int) (tokens, error) {
 	count, crc := 0, crc32.NewIEEE()
 	for step := range steps {
@@ -121,8 +123,8 @@ func (t task) checkTokens(peer tokens) error {
 	return nil
 }
 
-// writePixels writes the images of the first step. JPEG decoders differ slightly, which deep networks with
-// batch normalization amplify to several percent of their first loss.
+// writePixels writes the decoded images of the first step, so that PyTorch can use the same pixels. JPEG decoders
+// differ slightly, and in deep networks with batch normalization that can change the first loss by several percent.
 func (t *trainer) writePixels(w *bufio.Writer) error {
 	b, err := t.batches.Read(t.loop.Lanes, 0, 0)
 	if err != nil {
@@ -131,8 +133,8 @@ func (t *trainer) writePixels(w *bufio.Writer) error {
 	return binary.Write(w, binary.LittleEndian, b.Inputs[0].F32)
 }
 
-// The fractions by which the losses of the two programs may differ. They round differently, and dropout draws
-// other numbers.
+// These are the relative tolerances for comparing the losses of lockstep and PyTorch. The programs round differently,
+// and their dropout layers use different random numbers.
 const (
 	firstLossTolerance = 0.001
 	dropoutTolerance   = 0.05
@@ -141,7 +143,7 @@ const (
 
 func agree(a, b, tolerance float64) bool { return math.Abs(a-b) <= tolerance*max(a, b) }
 
-// checkFirstLoss returns an error unless PyTorch's first step has the loss of lockstep's.
+// checkFirstLoss returns an error unless PyTorch's loss in the first step, peer, is close to lockstep's.
 func (t task) checkFirstLoss(peer float64) error {
 	tolerance := firstLossTolerance
 	if t.dropout {

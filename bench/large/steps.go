@@ -14,12 +14,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
-// window is the steps that give the step rate, counted from 1.
+// window is the inclusive range of steps over which throughput is measured. Steps are numbered from 1.
 type window struct{ first, last int }
 
 func (w window) steps() int { return w.last - w.first + 1 }
 
-// rate returns the records per second, from the seconds of all steps of a job.
+// rate returns the throughput within the window, in records per second. seconds holds the duration of every step of the
+// job.
 func (w window) rate(batch int, seconds []float64) float64 {
 	return float64(w.steps()*batch) / floats.Sum(seconds[w.first-1:w.last])
 }
@@ -32,7 +33,8 @@ type span struct {
 	Args     struct{ Step int }
 }
 
-// readTrace sets the records per second, the steps that they rest on, and the times of a step and of its update.
+// readTrace reads lockstep's trace file. It sets the run's throughput, the range of steps that was timed, and the
+// median times of a step and of its optimizer update.
 func (r *run) readTrace(path string, t task) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -53,8 +55,8 @@ func (r *run) readTrace(path string, t task) error {
 	return nil
 }
 
-// medianSeconds returns the time that the first worker spends in some phases of a typical step of w. Unlike the
-// step rate, it is not affected by what only some steps do, such as hashing the model.
+// medianSeconds returns the median time per step that the first worker spends in the given phases, over the steps in w.
+// Unlike the throughput, it is not affected by occasional work such as hashing the model.
 func medianSeconds(spans []span, w window, phases ...string) float64 {
 	seconds := make([]float64, w.steps())
 	for _, s := range spans {
@@ -65,9 +67,11 @@ func medianSeconds(spans []span, w window, phases ...string) float64 {
 	return bench.Median(seconds)
 }
 
-// steadySteps returns the time of the first worker for the steps of w: repeated steps and
-// checkpoints count, evaluations do not. It narrows w to the steps that the trace still has, and
-// leaves out the last step of several workers, who always verify it.
+// steadySteps returns the time that the first worker took for the steps in w. The time includes repeated steps and
+// checkpoints, but not evaluations.
+//
+// It also returns the range of steps that it actually timed. That range excludes old steps that have been dropped from
+// the trace. With several workers, it also excludes the last step, which they always recompute for verification.
 func steadySteps(spans []span, w window) (seconds float64, timed window) {
 	starts, oldest, several := map[int]float64{}, math.MaxInt, false
 	var evaluations []span
@@ -86,7 +90,7 @@ func steadySteps(spans []span, w window) (seconds float64, timed window) {
 	if len(starts) == 0 || len(evaluations) == 0 {
 		return 0, w
 	}
-	w.first = max(w.first, oldest+1) // the oldest step may be incomplete
+	w.first = max(w.first, oldest+1) // The oldest step in the trace may be incomplete.
 	end := evaluations[len(evaluations)-1].Ts
 	if several && w.last > w.first {
 		end, w.last = starts[w.last], w.last-1

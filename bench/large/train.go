@@ -19,21 +19,21 @@ import (
 	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
-// side is a program with its settings.
+// side is one contestant in the comparison: lockstep or PyTorch, with particular settings.
 type side struct {
 	name string
 	peer bool
-	args []string // flags of peer.py, or changes to the job file
+	args []string // args holds flags for peer.py, or overrides for lockstep's job file.
 }
 
-// The usual sides. Further sides are PyTorch in other settings, and have their names.
+// These are the names of the main contestants. Additional PyTorch runs are named after their settings.
 const (
-	ours   = "lockstep" // in float32
+	ours   = "lockstep" // lockstep in float32
 	mixed  = "lockstep, mixed"
-	theirs = "PyTorch" // in its fastest float32 setting
+	theirs = "PyTorch" // PyTorch in its fastest float32 setting
 )
 
-// comparison holds the flags of the command train.
+// comparison holds the flags of the subcommand train.
 type comparison struct {
 	*setup
 	length                              time.Duration
@@ -73,7 +73,7 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 		}
 		fmt.Fprintln(w, "**Both programs are restricted to AVX2**, with AVX-VNNI where the CPU has it.")
 	}
-	var failures []error // one network that fails should not waste the others' time
+	var failures []error // Collect errors and continue, so that one failing network does not waste the whole run.
 	for _, n := range chosen {
 		r, err := c.compare(ctx, n.withBatch(c.batch), all[n.name].Trial)
 		if ctx.Err() != nil {
@@ -123,7 +123,8 @@ func (c comparison) conditions(names []string) conditions {
 	}
 }
 
-// sides returns what runs a job. The first two are lockstep in its default precision, and PyTorch in float32.
+// sides returns the programs and settings with which to run a job. The first is lockstep in its default precision, and
+// the second is PyTorch in float32.
 func (c comparison) sides(t task, trial trial) []side {
 	inFloat32, overall := trial.fastest()
 	byDefault, other := side{ours, false, []string{setFloat32}}, side{mixed, false, []string{"precision=mixed"}}
@@ -134,7 +135,8 @@ func (c comparison) sides(t task, trial trial) []side {
 	if !c.onlyDefault {
 		sides = append(sides, other)
 	} else if !t.mixedByDefault {
-		return sides // the further sides are opponents of mixed precision
+		// The remaining PyTorch settings are only compared with lockstep's mixed precision, which does not run here.
+		return sides
 	}
 	if overall != inFloat32 {
 		sides = append(sides, side{overall.String(), true, []string{overall.flag()}})
@@ -145,10 +147,10 @@ func (c comparison) sides(t task, trial trial) []side {
 	return sides
 }
 
-// compiles reports whether torch.compile supports n. It does not support sparse gradients.
+// compiles reports whether torch.compile supports the network. It does not support sparse gradients.
 func (n network) compiles() bool { return n.name != "recommender-lazy" }
 
-// compare prepares the job of n for both programs, and runs it.
+// compare prepares the network's job for both lockstep and PyTorch, and then measures both.
 func (c comparison) compare(ctx context.Context, n network, recorded trial) (r result, err error) {
 	t, err := newTask(ctx, n, n.steadyPlan(c.length))
 	if err != nil {
@@ -172,10 +174,11 @@ func (c comparison) compare(ctx context.Context, n network, recorded trial) (r r
 	return c.alternate(ctx, t, trial)
 }
 
-// chooseTrial runs a trial of PyTorch's settings, unless the flags make it needless.
+// chooseTrial returns the timings by which PyTorch's setting is chosen. It measures them, unless -avx2 leaves no choice
+// or -no-trial selects the recorded timings.
 func (c comparison) chooseTrial(ctx context.Context, t task, recorded trial) (trial, error) {
 	switch {
-	case c.avx2: // the other settings need AVX-512
+	case c.avx2: // PyTorch's other settings need AVX-512.
 		return trial{"default": 0}, nil
 	case c.noTrial:
 		return recorded, nil
@@ -183,15 +186,16 @@ func (c comparison) chooseTrial(ctx context.Context, t task, recorded trial) (tr
 	return c.runTrial(ctx, t, c.peerThreads())
 }
 
-// alternate runs the sides in turn, and in the opposite order in every other pair. If a side fails
-// that is not one of the first two, the others continue.
+// alternate runs the job with each program and setting in turn, and reverses their order after every round. A failure
+// of lockstep's default precision or of PyTorch's float32 ends the comparison. If another variant fails, the remaining
+// ones continue.
 func (c comparison) alternate(ctx context.Context, t task, trial trial) (r result, failed error) {
 	r = result{Work: t.work, Batch: t.batch, Tokens: t.start.tokens.Count, FirstLoss: t.start.loss,
 		MixedByDefault: t.mixedByDefault, OnlyDefault: c.onlyDefault, Trial: trial, Runs: map[string][]run{}}
 	sides := c.sides(t, trial)
 	for pair := range c.pairs {
 		for _, s := range sides {
-			if len(r.Runs[s.name]) < pair { // it failed
+			if len(r.Runs[s.name]) < pair { // Skip a variant that has failed in an earlier round.
 				continue
 			}
 			measured, err := c.runSide(ctx, t, s)
@@ -231,8 +235,8 @@ func (s *setup) runSide(ctx context.Context, t task, side side) (run, error) {
 	return r, err
 }
 
-// cpuName returns a name for the results of this CPU, such as amd-epyc-avx2. Virtual machines give
-// several generations one model name, so it ends with the instruction sets.
+// cpuName returns the name under which this CPU's results are stored, such as amd-epyc-avx2. The name ends with the
+// instruction sets, because virtual machines report the same model name for several CPU generations.
 func cpuName(model, flags string) string {
 	model = regexp.MustCompile(`\((r|tm)\)|\b(cpu|processor)\b`).ReplaceAllString(strings.ToLower(model), "")
 	words := regexp.MustCompile(`[a-z0-9.]+`).FindAllString(model, -1)

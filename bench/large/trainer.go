@@ -30,7 +30,7 @@ type trainer struct {
 	cache   string
 
 	step, stepsPerEpoch, localSteps int
-	loss                            float64 // of the last update
+	loss                            float64 // loss is the training loss of the latest update.
 }
 
 // prepare reads the job and its data.
@@ -62,7 +62,7 @@ func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (
 		return nil, errors.Join(err, os.RemoveAll(t.cache))
 	}
 	t.batches = t.set.BatchReader(j.Train.Dealer)
-	debug.FreeOSMemory() // a worker does not keep the garbage of reading the data either
+	debug.FreeOSMemory() // Release the garbage from preparing the data, which a real worker would not have either.
 	if t.learner, err = nn.NewTrainer(t.engine, j.Plan, j.Rows(j.Spec.Lanes), j.Spec.Lanes); err != nil {
 		return nil, errors.Join(err, t.close())
 	}
@@ -79,8 +79,8 @@ func (t *trainer) close() error {
 	return errors.Join(t.set.Close(), os.RemoveAll(t.cache))
 }
 
-// train takes updates. It calls reading around the reading of each batch, which a worker does ahead
-// on another goroutine.
+// train runs the given number of optimizer updates. Each batch is read inside the wrapper function reading. This lets
+// the caller treat that time separately, since a real worker prefetches batches on another goroutine.
 func (t *trainer) train(updates int, reading func(read func())) error {
 	t.loop.Read = func(lanes []int, step int) (b *nn.Batch, err error) {
 		reading(func() { b, err = t.batches.Read(lanes, t.step/t.stepsPerEpoch, t.step%t.stepsPerEpoch+step) })
@@ -99,7 +99,7 @@ func (t *trainer) train(updates int, reading func(read func())) error {
 
 func call(f func()) { f() }
 
-// cpuTime reads a clock of CPU time, which other programs do not advance.
+// cpuTime reads a process or thread CPU-time clock, which is not affected by other programs.
 func cpuTime(clock int32) time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {

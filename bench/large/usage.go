@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// runWatched runs cmd and returns its peak resident memory in bytes, with that of its children.
+// runWatched runs cmd, and returns the peak resident memory of the process and its descendants, in bytes.
 func runWatched(cmd *exec.Cmd) (peak float64, err error) {
 	if err := cmd.Start(); err != nil {
 		return 0, err
@@ -23,9 +23,10 @@ func runWatched(cmd *exec.Cmd) (peak float64, err error) {
 		select {
 		case err := <-done:
 			return peak, err
-		case <-time.After(200 * time.Millisecond): // sampling takes CPU time from the job
+		case <-time.After(200 * time.Millisecond): // Sample infrequently, because sampling takes CPU time from the job.
 		}
-		now, above := 0.0, 0.0 // a short peak of one process may lie between two samples
+		// Also read each process's own high-water mark, which catches short peaks between two samples.
+		now, above := 0.0, 0.0
 		for _, pid := range family(fmt.Sprint(cmd.Process.Pid)) {
 			resident := status(pid, "VmRSS")
 			now, above = now+resident, max(above, status(pid, "VmHWM"))
@@ -34,12 +35,12 @@ func runWatched(cmd *exec.Cmd) (peak float64, err error) {
 	}
 }
 
-// family returns a process and its descendants.
+// family returns the ids of a process and all of its descendants.
 func family(pid string) []string {
 	all := []string{pid}
 	lists, _ := filepath.Glob("/proc/" + pid + "/task/*/children")
 	for _, list := range lists {
-		children, _ := os.ReadFile(list) // a thread may have ended
+		children, _ := os.ReadFile(list) // Ignore the error: the thread may have exited.
 		for _, child := range strings.Fields(string(children)) {
 			all = append(all, family(child)...)
 		}
@@ -47,7 +48,7 @@ func family(pid string) []string {
 	return all
 }
 
-// status returns a size in /proc/PID/status in bytes, or 0 if the process has ended.
+// status returns a memory field of /proc/PID/status in bytes, or 0 if the process has exited.
 func status(pid, field string) (bytes float64) {
 	text, _ := os.ReadFile("/proc/" + pid + "/status")
 	if _, rest, ok := strings.Cut(string(text), field+":"); ok {
@@ -56,7 +57,7 @@ func status(pid, field string) (bytes float64) {
 	return bytes * 1024
 }
 
-// busySeconds returns the CPU time of the whole machine since its start, with what its host has stolen.
+// busySeconds returns the CPU time that the whole machine has used since boot, including time stolen by the hypervisor.
 func busySeconds() float64 {
 	text, _ := os.ReadFile("/proc/stat")
 	var user, nice, system, idle, waiting, irq, softIRQ, stolen float64 // in hundredths of a second
@@ -64,14 +65,15 @@ func busySeconds() float64 {
 	return (user + nice + system + irq + softIRQ + stolen) / 100
 }
 
-// diskUse returns the bytes that the files at or below a path take. Hard links count once.
+// diskUse returns the disk space used by the files at or below path, in bytes. Hard links count once.
 func diskUse(path string) float64 { return newFiles(path, map[string]bool{}) }
 
-// newFiles is diskUse for the files that are not known. It adds their paths to known.
+// newFiles is like diskUse, but counts only the files whose paths are not yet in the set known. It adds their paths to
+// that set.
 func newFiles(top string, known map[string]bool) (bytes float64) {
 	inodes := map[uint64]bool{}
 	_ = filepath.Walk(top, func(path string, info os.FileInfo, err error) error {
-		if err != nil { // it was deleted meanwhile
+		if err != nil { // The file was deleted during the walk.
 			return nil
 		}
 		s := info.Sys().(*syscall.Stat_t)

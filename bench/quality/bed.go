@@ -13,22 +13,25 @@ import (
 )
 
 const (
-	linkRate = 1e9   // bits per second of the machines that the test bed stands for
-	slowRate = 100e6 // and of those between sites
-	// maxLoad is the fraction of the host's cores that the workers get together. The kernel and the coordinator need the rest.
+	linkRate = 1e9   // linkRate is the bandwidth of the emulated local network, in bits per second.
+	slowRate = 100e6 // slowRate is the bandwidth of the emulated links between sites, in bits per second.
+	// maxLoad is the fraction of the host's cores that all workers together may use. The kernel and the coordinator
+	// need the rest.
 	maxLoad = 0.7
 )
 
-// bed is the test bed: machines with a fraction of a core each, on links that are slower by the same factor. README.md has the method.
+// bed is a test bed that emulates a cluster on one host, in slow motion. Each emulated machine gets a fraction of a
+// core, and the network is slowed down by the same factor. README.md explains the method.
 type bed struct {
-	net    *netns.Network // the hosts of the workers, of the coordinator, and of the users
-	groups []netns.Group  // by host
+	net    *netns.Network // net has one host for each worker, then one for the coordinator, then one for each user.
+	groups []netns.Group  // groups holds the control group of each host.
 	users  int
 	dir    string
-	quota  float64 // cores of each machine
+	quota  float64 // quota is the fraction of a core that each emulated machine gets.
 }
 
-// newBed returns a test bed for some workers, not yet slowed. users are further machines. The caller must close it.
+// newBed returns a test bed with a machine for each worker, for the coordinator, and for each user. The machines and
+// links are not slowed down yet. The caller must close the test bed.
 func newBed(workers, users int) (b *bed, err error) {
 	b = &bed{users: users, quota: min(1, maxLoad*float64(runtime.NumCPU())/float64(workers))}
 	if b.net, err = netns.New(workers + 1 + users); err != nil {
@@ -55,13 +58,14 @@ func (b *bed) address(host int) string { return b.net.Hosts[host].Address }
 
 func (b *bed) path(name string) string { return filepath.Join(b.dir, name) }
 
-// dilation returns how many times longer everything takes than on machines with some cores.
+// dilation returns how many times slower the test bed is than real machines with the given number of cores.
 func (b *bed) dilation(cores int) float64 { return float64(cores) / b.quota }
 
-// slowLinks sets the links to the dilation of machines with some cores.
+// slowLinks slows the links by as much as the test bed's machines are slower than real machines with the given number
+// of cores.
 func (b *bed) slowLinks(cores int) error { return b.net.Limit(linkRate / b.dilation(cores)) }
 
-// throttle gives every machine its quota.
+// throttle limits every emulated machine to its CPU quota.
 func (b *bed) throttle() (err error) {
 	for _, g := range b.groups {
 		err = errors.Join(err, g.Throttle(b.quota))

@@ -15,16 +15,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// daemons are a coordinator and the workers on a test bed, with TLS. Only the coordinator's machine has the pretrained models.
+// daemons holds the coordinator and worker processes on a test bed. They use TLS, and only the coordinator's machine
+// has the pretrained models.
 type daemons struct {
 	*bed
 	program string
-	pids    []int // by host
+	pids    []int // pids holds the process id on each host.
 }
 
 const port = ":7400"
 
-// startDaemons returns once all workers have registered. They end with ctx.
+// startDaemons starts the coordinator and the workers, and waits until all workers have registered. The processes are
+// killed when ctx is canceled.
 func startDaemons(ctx context.Context, b *bed, program string) (*daemons, error) {
 	d, head := &daemons{bed: b, program: program, pids: make([]int, len(b.groups))}, b.workers()
 	names := []string{"certs", "--dir", b.dir, "me"}
@@ -39,7 +41,8 @@ func startDaemons(ctx context.Context, b *bed, program string) (*daemons, error)
 	}
 	for i := range head {
 		err := d.start(ctx, i, "worker", "--threads=1", "--step-timeout=1h", "--audit", d.audit(i), "--coordinators", b.address(head)+port)
-		// One after the other, because each measures its core, and lanes follow those speeds.
+		// Stagger the starts. Each worker measures its own speed at startup, and the batch is divided according to
+		// those speeds.
 		if err = errors.Join(err, ctxtime.Sleep(ctx, 150*time.Millisecond)); err != nil {
 			return nil, err
 		}
@@ -63,7 +66,8 @@ func id(host int) string { return fmt.Sprint("m", host) }
 
 func (d *daemons) audit(worker int) string { return d.path(id(worker) + ".audit") }
 
-// command returns a command of lockstep on a host, with an empty home and the certificate of a name.
+// command returns a lockstep command that runs on the given host with an empty home directory. name selects its TLS
+// certificate.
 func (d *daemons) command(ctx context.Context, host int, name string, args ...string) *exec.Cmd {
 	tls := []string{"--tls-ca", d.path("ca.pem"), "--tls-cert", d.path(name + ".pem"), "--tls-key", d.path(name + "-key.pem")}
 	cmd, home := d.net.Hosts[host].Command(ctx, d.program, slices.Concat(args, tls)...), d.path("home-"+id(host))
@@ -88,12 +92,12 @@ func (d *daemons) start(ctx context.Context, host int, args ...string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // it ends by being killed
+	go func() { _ = cmd.Wait() }() // Ignore the error, because the process always ends by being killed.
 	d.pids[host] = cmd.Process.Pid
 	return d.groups[host].Add(cmd.Process.Pid)
 }
 
-// client returns the command of a user on the coordinator's machine.
+// client returns a lockstep client command that runs on the coordinator's machine, with the user's certificate.
 func (d *daemons) client(ctx context.Context, args ...string) *exec.Cmd {
 	return d.command(ctx, d.workers(), "me", append(args, "--coordinators", d.address(d.workers())+port)...)
 }

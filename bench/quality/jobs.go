@@ -18,34 +18,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// task is a one-machine job.
+// task is a benchmark job, with settings for training on a single machine.
 type task struct {
 	name, title string
-	data        string // its folder below -data
-	file, set   string // the job file, and its overrides, separated by spaces
-	heldOut     bool   // the rules of scale were not chosen on it
+	data        string // data is the dataset's folder, relative to the -data flag.
+	file, set   string // file is the job file, and set holds its overrides, separated by spaces.
+	heldOut     bool   // heldOut is true if the task was not used to tune the rules that scale jobs to clusters.
 }
 
-// size is a set of tasks, and the machines that they are planned for.
+// size is a suite of benchmark jobs of similar size, together with the machines that they are planned for.
 type size struct {
 	name  string
 	cores int
-	lanes int // the least that the plan for 8 machines gets, so that more workers can run it
-	// slowLatency is the one-way delay of slow links.
+	lanes int // lanes is the minimum number of batch slices in the 8-machine plan, so that more workers can run it too.
+	// slowLatency is the one-way latency of the emulated links between sites.
 	slowLatency time.Duration
-	workers     []int // on which the plan is timed, in this order
-	// set has the overrides with which the jobs have the text of their recorded results.
+	workers     []int // workers lists the numbers of workers on which the plan is timed, in order.
+	// set holds overrides for all tasks. They keep the resolved jobs identical to those of the recorded results.
 	set   string
 	tasks []task
 }
 
-// tunedAdam gives a one-machine job the settings that a plan would add, which also help it.
+// tunedAdam holds optimizer settings that lockstep would add when it scales a job to a cluster. They also help on a
+// single machine, so the baseline job gets them too.
 const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule.cosine.hold=0.6"
 
-// recorded selects the rules of the recorded trainings.
+// recorded selects the numerics and the defaults with which the recorded results were trained.
 const recorded = "edition=9 version=0.8"
 
-// largeSize has jobs that are not trained here. They are planned by the rules of a version, for machines with some cores.
+// largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned with
+// the defaults of the given lockstep version, for machines with the given number of cores.
 func largeSize(version string, cores int) size {
 	return size{name: "large", cores: cores, workers: []int{planned}, set: "version=" + version, tasks: []task{
 		{"distilbert", "DistilBERT", "splits/wordnet", "bench/quality/distilbert.yaml", "", true},
@@ -78,16 +80,17 @@ func sizes() []size {
 	}
 }
 
-// target describes the cluster for a plan, and whether the plan may choose Muon.
+// target describes the cluster for which a job is planned.
 type target struct {
-	machines int // 0 for the job without a plan
-	// muon lets the plan change the optimizer. It may always adjust all else that the job names.
+	machines int // machines is 0 if the job is not to be scaled at all.
+	// muon allows the planner to switch the optimizer to Muon. It may always adjust the job's other settings.
 	muon bool
-	// slow stands for the links between sites, instead of those of a local network.
+	// slow selects the slow links between sites, instead of a local network.
 	slow bool
 }
 
-// link returns the links of a target, for a size.
+// link returns the bandwidth and latency of the target cluster's network. The latency of slow links depends on the
+// suite s.
 func (t target) link(s size) cost.Link {
 	if t.slow {
 		return cost.Link{BitsPerSecond: slowRate, Latency: s.slowLatency}
@@ -95,7 +98,8 @@ func (t target) link(s size) cost.Link {
 	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
 }
 
-// plan resolves a task of a size. Only long and large jobs have their default precision.
+// plan resolves the task into a job for the target cluster. Jobs in the small and full suites are forced to float32,
+// and the others keep their default precision.
 func (t task) plan(ctx context.Context, data string, s size, to target, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
@@ -125,13 +129,15 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 		return nil, err
 	}
 	j, err := prepare.Outline(ctx, spec, root)
-	if err == nil && float32Only { // a resolved job is in float32 without the field, and results are kept by the hash of that text
+	// Remove the precision field again, since a resolved job defaults to float32. Results are looked up by the hash of
+	// the job's text, so the field would change their keys.
+	if err == nil && float32Only {
 		j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
 	}
 	return j, err
 }
 
-// settings describes how a job trains.
+// settings returns a short description of a job's hyperparameters, for the result tables.
 func settings(j *prepare.Job) string {
 	steps, _ := j.Length()
 	s := fmt.Sprintf("batch %d, %d steps, lr %v", j.Spec.GlobalBatch, steps, j.Spec.Net.Optimizer.Fields["lr"])
@@ -150,7 +156,8 @@ func settings(j *prepare.Job) string {
 	return s
 }
 
-// cluster describes the machines that a plan uses, and their links if those are slow.
+// cluster returns the number of machines that a planned job uses, for the result tables. For slow links, it adds their
+// bandwidth and latency.
 func cluster(j *prepare.Job) string {
 	if s := j.Spec.Scale; s != nil && s.BitsPerSecond < linkRate {
 		return fmt.Sprintf("%d of %d at %s, %s", s.Planned, s.Machines, bitrate.Rate(s.BitsPerSecond), s.Latency)

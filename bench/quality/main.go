@@ -1,13 +1,14 @@
 //go:build linux
 
-// Command quality measures how much sooner a cluster reaches the quality of the one-machine job, for jobs with
-// the field scale. README.md has the method. Run it in the root of the repository:
+// Command quality measures how much sooner a cluster reaches the same model quality as a single machine. The job field
+// scale makes lockstep adapt a job's hyperparameters to a cluster, and the adapted job is called a plan. README.md
+// explains the method. Run the command in the root of the repository:
 //
-//	quality train     trains the plans whose quality is not known yet, and prints it
+//	quality train     trains the plans whose quality is not known yet, and prints their quality
 //	quality simulate  simulates the jobs and their plans
 //	quality check     compares the simulation with two real workers; needs root
-//	quality ends      times the start and the delivery on the test bed; needs root
-//	quality compare   times steps on the test bed, beside DistributedDataParallel; needs root
+//	quality ends      times job startup and model delivery on an emulated cluster; needs root
+//	quality compare   times steps on an emulated cluster, against DistributedDataParallel; needs root
 //	quality report    prints the table of the simulated jobs
 package main
 
@@ -27,7 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 )
 
-// options are the flags.
+// options holds the command-line flags.
 type options struct {
 	data, program, python string
 	kept, timings         string
@@ -87,7 +88,7 @@ func main() {
 
 const maxSeeds = 3
 
-// selected reports whether a list of a flag has a name. An empty list has all.
+// selected reports whether a comma-separated list contains name. An empty list selects every name.
 func selected(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
 }
@@ -101,7 +102,8 @@ func (o options) chosenSize() (size, error) {
 	return size{}, fmt.Errorf("-size %s: expected small, full, long or large", o.size)
 }
 
-// train trains one seed of all plans before the next, so that it can be interrupted at any time.
+// train trains all plans that have no recorded result yet, and prints their quality. It finishes each seed for all
+// plans before it starts the next seed, so the results are comparable whenever it is interrupted.
 func (o options) train(ctx context.Context) error {
 	s, err := o.chosenSize()
 	kept, other := readResults(o.kept)

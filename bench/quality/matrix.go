@@ -20,18 +20,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// planned is the number of machines whose plan runs on all numbers of workers. The hooks are compared on as many.
+// planned is the cluster size for which jobs are planned. The same plan is then timed on all numbers of workers.
+// PyTorch's communication hooks are also compared at this size.
 const planned = 8
 
-// plans holds the one-machine job of a task, and its plan for 8 machines.
+// plans holds the variants of one benchmark task: the single-machine job, and its adaptations to a cluster of 8
+// machines.
 type plans struct {
 	task
 	size
 	one, eight *prepare.Job
-	// If that plan switches to Muon, muon is the plan for one machine, and own that for 8 with the job's optimizer.
-	// Only small jobs have own, and large ones have neither.
+	// These variants exist only if the 8-machine plan switches the optimizer to Muon. muon is the single-machine job
+	// with Muon, which large tasks lack. own is the 8-machine plan with the job's original optimizer, which only small
+	// tasks have.
 	muon, own *prepare.Job
-	// slow is the plan for 8 machines on slow links. Small jobs have one if it has local steps.
+	// slow is the plan for 8 machines on slow links. It is set only for small tasks, and only if that plan uses local
+	// steps.
 	slow *prepare.Job
 }
 
@@ -39,7 +43,7 @@ func (p plans) all() []*prepare.Job {
 	return slices.DeleteFunc([]*prepare.Job{p.one, p.own, p.muon, p.eight, p.slow}, func(j *prepare.Job) bool { return j == nil })
 }
 
-// plansOf resolves the tasks of a size that -jobs selects.
+// plansOf resolves the variants of each task in the suite s that the -jobs flag selects.
 func (o options) plansOf(ctx context.Context, s size) (all []plans, err error) {
 	for _, t := range s.tasks {
 		if selected(o.jobs, t.name) {
@@ -61,7 +65,9 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 		return j
 	}
 	alone := target{machines: 1}
-	if p.size.name == "large" { // these jobs name no optimizer, so a plan would choose one
+	// Large jobs specify no optimizer, so even a plan for one machine would choose its own. Use the unplanned job as
+	// the baseline.
+	if p.size.name == "large" {
 		alone = target{}
 	}
 	if p.one, p.eight = plan(alone), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
@@ -86,7 +92,8 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	return err
 }
 
-// withLanes returns a plan with more lanes, and the same batch.
+// withLanes returns a copy of the job whose batch is divided into the given number of lanes (slices). The batch size
+// stays the same.
 func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, error) {
 	spec, err := j.Spec.With(job.Setting{Path: "lanes", Value: lanes})
 	if err != nil {
@@ -95,7 +102,7 @@ func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, er
 	return prepare.Outline(ctx, spec, j.Root)
 }
 
-// matrix measures the cells of the benchmark.
+// matrix runs the benchmark's measurements, and collects their timings and errors.
 type matrix struct {
 	options
 	kept   *timings
@@ -103,7 +110,8 @@ type matrix struct {
 	errs   []error
 }
 
-// measureAll calls measure for the tasks that the flags select. It goes on after a cell has failed.
+// measureAll calls measure for each task that the flags select. It continues after a failed measurement, and returns
+// all errors at the end.
 func (o options) measureAll(ctx context.Context, measure func(*matrix, context.Context, plans)) error {
 	s, err := o.chosenSize()
 	kept, other := readTimings(o.timings)
@@ -121,7 +129,8 @@ func (o options) measureAll(ctx context.Context, measure func(*matrix, context.C
 	return errors.Join(append(m.errs, ctx.Err())...)
 }
 
-// compare times the steps of a plan beside those of DistributedDataParallel.
+// compare times the steps of the 8-machine plan in lockstep and in PyTorch's DistributedDataParallel, for each number
+// of workers.
 func (m *matrix) compare(ctx context.Context, p plans) {
 	s, err := newSample(ctx, p.eight, p.cores, sampleSteps(p.eight, m.seconds))
 	if err != nil {
@@ -136,7 +145,8 @@ func (m *matrix) compare(ctx context.Context, p plans) {
 	}
 }
 
-// ends times the start and the delivery of the job on one machine, and of its plan on eight. One step of a small batch lies between them.
+// ends times the job's startup and the delivery of its model, on one machine and on eight. In between, the job trains
+// only a single step on a small batch.
 func (m *matrix) ends(ctx context.Context, p plans) {
 	for i, j := range []*prepare.Job{p.one, p.eight} {
 		workers := []int{1, planned}[i]
@@ -151,7 +161,7 @@ func (m *matrix) ends(ctx context.Context, p plans) {
 	}
 }
 
-// key names a task among those of all sizes.
+// key returns a name for the task that is unique across all suites.
 func (p plans) key() string { return p.size.name + " " + p.task.name }
 
 func (m *matrix) hooksFor(p plans, ranks int) []string {
@@ -165,7 +175,8 @@ func (m *matrix) hooksFor(p plans, ranks int) []string {
 	}
 }
 
-// measure adds the timing of a cell to the file, or its failure to errs.
+// measure takes one measurement and appends it to the timings file, or records its failure in m.errs. It skips
+// measurements that the flags exclude, and those that already exist unless -again is set.
 func (m *matrix) measure(ctx context.Context, p plans, s *sample, c cell) {
 	done := !m.again && slices.ContainsFunc(m.kept.all, func(t timing) bool { return t.cell == c })
 	if done || ctx.Err() != nil || !selected(m.programs, c.Program) || !selected(m.workers, fmt.Sprint(c.Workers)) {
@@ -178,7 +189,7 @@ func (m *matrix) measure(ctx context.Context, p plans, s *sample, c cell) {
 	m.errs = append(m.errs, err)
 }
 
-// run measures a cell on the test bed.
+// run takes one measurement on a newly created emulated cluster.
 func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, error) {
 	t := timing{cell: c, About: p.title + ", " + settings(s.short), Steps: len(s.work), CPU: cpuName(), Commit: m.commit}
 	name, began := fmt.Sprintf("%s: %s on %d", t.About, strings.TrimSpace(c.Program+" "+c.Hook), c.Workers), time.Now()
@@ -200,10 +211,10 @@ func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, e
 	return t, nil
 }
 
-// cpuName describes the host.
+// cpuName returns the host's CPU model and number of cores.
 func cpuName() string {
 	name := runtime.GOARCH
-	info, _ := os.ReadFile("/proc/cpuinfo") // the architecture will do
+	info, _ := os.ReadFile("/proc/cpuinfo") // If the file cannot be read, fall back to the name of the architecture.
 	if found := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); found != nil {
 		name = string(found[1])
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// hooks lists the settings of DistributedDataParallel's communication, as peer.py names them.
-// It leaves out none if sending float32 takes longer than the machines compute, because half the bytes are then faster.
+// hooks returns the DistributedDataParallel communication hooks to try, under their names in peer.py. It omits "none"
+// if sending float32 gradients would take longer than computing them, because fp16 is then certain to be faster.
 func hooks(j *prepare.Job, cores int) []string {
 	all := []string{"fp16", "fp16, 2 MB buckets", "none"}
 	if sending := 2 * 32 * float64(j.Plan.Trained()) / linkRate; sending > j.Cost().Step([]cost.Worker{{Threads: cores}}, cost.Link{}).Compute/planned {
@@ -35,21 +35,25 @@ func hooks(j *prepare.Job, cores int) []string {
 // peerJob is the input of peer.py.
 type peerJob struct {
 	Ranks []peerRank
-	// Store is the file of the rendezvous. Rank 0 creates the file Warm after the steps that warm up, and waits until it is removed.
+	// Store is the path of PyTorch's rendezvous file. Warm is the path of a file that rank 0 creates after the warm-up
+	// steps. The rank then waits until that file is removed.
 	Store, Warm, Hook     string
 	Steps, Batch, Trained int
 	Optimizer             nn.Node
-	// Shape gives the dimensions of a record, with the mean length for texts. Tokens is the size of their vocabulary, or 0 for numbers.
+	// Shape is the shape of one record, using the mean length for texts. Tokens is the vocabulary size, or 0 if the
+	// input is numeric.
 	Shape           []int
 	Tokens, Classes int
-	// The model is either Layers, or Pretrained with LoRA of some rank or else a classifier.
+	// The model is either built from Layers, or loaded from the Hub repository Pretrained. A pretrained model gets LoRA
+	// adapters if the rank LoRA is not 0, and a classifier head otherwise.
 	Layers     []nn.Node
 	Pretrained string
 	LoRA       int
 	Dropout    bool
 }
 
-// peerRank is the machine of a rank: its network namespace, and the file that adds a process to its control group.
+// peerRank identifies the emulated machine of a PyTorch rank: its network namespace, and the cgroup.procs file of its
+// control group.
 type peerRank struct{ Namespace, Procs string }
 
 func (s *sample) peerJob() (p peerJob, err error) {
@@ -57,7 +61,7 @@ func (s *sample) peerJob() (p peerJob, err error) {
 	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
 	p = peerJob{Steps: len(s.work) - s.warmUp, Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
 		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
-	if p.Optimizer.Kind == "muon" { // which costs less
+	if p.Optimizer.Kind == "muon" { // PyTorch uses AdamW in place of Muon, which makes its steps cheaper.
 		p.Optimizer = nn.Node{Kind: "adamw", Fields: p.Optimizer.Fields}
 	}
 	if in.Variable {
@@ -74,7 +78,8 @@ func (s *sample) peerJob() (p peerJob, err error) {
 	return p, err
 }
 
-// timeDDP trains the network of a sample with DistributedDataParallel, one rank on each worker's machine.
+// timeDDP times the shortened job with PyTorch's DistributedDataParallel, using one rank on each emulated worker
+// machine.
 func (s *sample) timeDDP(ctx context.Context, b *bed, python string, t *timing) error {
 	p, err := s.peerJob()
 	p.Store, p.Warm, p.Hook = b.path("store"), b.path("warm"), t.Hook
@@ -88,7 +93,8 @@ func (s *sample) timeDDP(ctx context.Context, b *bed, python string, t *timing) 
 	cmd := exec.CommandContext(ctx, python, "-Wignore", "bench/quality/peer.py")
 	cmd.Stdin = bytes.NewReader(text)
 	cmd.Env = append(os.Environ(), "GLOO_SOCKET_IFNAME="+netns.Interface, "OMP_NUM_THREADS=1", "HF_HUB_OFFLINE=1", "HF_HUB_DISABLE_PROGRESS_BARS=1",
-		"TRANSFORMERS_VERBOSITY=error", "LD_PRELOAD=libtcmalloc_minimal.so.4", "PYTHONDONTWRITEBYTECODE=") // without bytecode, each cell imports for 20 s
+		// Allow Python's bytecode cache. Without it, the imports take 20 s in every measurement.
+		"TRANSFORMERS_VERBOSITY=error", "LD_PRELOAD=libtcmalloc_minimal.so.4", "PYTHONDONTWRITEBYTECODE=")
 	running, ended := context.WithCancel(ctx)
 	slowed := make(chan error)
 	go func() { slowed <- b.slowAfter(running, p.Warm, s.cores) }()
@@ -99,14 +105,15 @@ func (s *sample) timeDDP(ctx context.Context, b *bed, python string, t *timing) 
 	}
 	var report struct {
 		Version string
-		Seconds []float64 // of the steady steps
+		Seconds []float64 // Seconds holds the duration of each step after the warm-up.
 	}
 	err = json.Unmarshal(out, &report)
 	t.Step, t.Version = bench.Median(report.Seconds)/b.dilation(s.cores), report.Version
 	return err
 }
 
-// slowAfter waits for a file, slows the machines and the links, and then removes the file.
+// slowAfter waits until PyTorch creates the given file at the end of its warm-up. It then slows the machines and links,
+// and removes the file to let PyTorch continue.
 func (b *bed) slowAfter(ctx context.Context, file string, cores int) error {
 	for ctxtime.Sleep(ctx, 50*time.Millisecond) == nil {
 		if _, err := os.Stat(file); err == nil {

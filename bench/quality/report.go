@@ -13,10 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// missed ends the quality of a plan that is worse than the one-machine job.
+// missed is appended to the reported quality of a plan that is clearly worse than the single-machine job.
 const missed = " **missed**"
 
-// quality compares the means of a plan and the one-machine job, over the seeds that both have.
+// quality formats the mean test accuracy or loss of the job j, and its difference from the single-machine job one. It
+// averages over the seeds with which both jobs were trained, and returns their number.
 func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	var got, want result
 	for seed := 1; seed <= maxSeeds; seed++ {
@@ -42,7 +43,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	return text, seeds
 }
 
-// printQuality prints the quality of some plans.
+// printQuality prints a table with the model quality of each task's variants.
 func (r *results) printQuality(all []plans) {
 	fmt.Print("| job | machines | plan | records | quality | seeds |\n|---|---|---|---:|---|---:|\n")
 	for _, p := range all {
@@ -60,7 +61,7 @@ const heading = `| job | cores | version | machines | plan | step, s | waiting |
 |---|---:|---|---:|---|---:|---:|---:|---:|---:|---:|---:|
 `
 
-// report prints the last simulation of each task, number of cores and version.
+// report prints the latest simulation for each combination of task, number of cores and version.
 func (o options) report(context.Context) error {
 	all, err := readLines[comparison](o.simulations)
 	kept, other := readTimings(o.timings)
@@ -73,7 +74,8 @@ func (o options) report(context.Context) error {
 	return errors.Join(err, other)
 }
 
-// write writes the rows of a comparison. A plan for fewer than eight machines gets the start and the delivery of eight.
+// write writes the table rows of a comparison. All multi-machine plans use the startup and delivery times that were
+// measured on eight machines.
 func (c comparison) write(w io.Writer, kept *timings) error {
 	var first, firstEnds float64
 	for i, r := range c.Rows {

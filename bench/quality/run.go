@@ -15,20 +15,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 )
 
-// A run has three dilations, so that no serial code outside the steps passes for parallel:
+// The test bed runs in slow motion, and its links are slowed to match. Only the training steps use all cores of a real
+// machine. A run therefore changes the slowdown between its phases, so that serial code is not treated as if it were
+// parallel:
 //
 //	| submit | start, as on one core | steps, as on all cores | delivery, as on one core |
 //	  none    ^ queued                ^ every worker computes  ^ every worker has committed the last step
 
-// run holds the times and counters of a short job on the test bed.
+// run holds the timestamps and counters of one short job on the emulated cluster.
 type run struct {
 	submitted, queued, computing, committed, succeeded time.Time
 
-	sent   [][]float64 // by worker and step: the bytes sent until it was committed, or 0 if polling missed that
+	// sent[w][n] is the number of bytes that worker w had sent when it committed step n, or 0 if polling missed that
+	// step.
+	sent   [][]float64
 	sha256 string
 }
 
-// timeLockstep trains a sample on the workers of a test bed.
+// timeLockstep runs the shortened job with lockstep on the emulated cluster, and stores the measurements in t.
 func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *timing) error {
 	d, err := startDaemons(ctx, b, program)
 	if err == nil {
@@ -63,7 +67,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	return r.measure(tr, s, b.dilation(1), t)
 }
 
-// watch follows a job to its end.
+// watch waits until the job ends, and meanwhile records the times of its phases.
 func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) error {
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
@@ -85,7 +89,8 @@ func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) erro
 	return err
 }
 
-// poll reads the workers' audit files until all have committed some steps, and changes the links for those steps.
+// poll follows the workers' audit logs until every worker has committed the given number of steps. It sets the link
+// speed for the training phase when the steps begin, and changes it back when they end.
 func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error) {
 	sizes, done := make([]int64, d.workers()), make([]int, d.workers())
 	for range sizes {
@@ -96,7 +101,7 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 		computing, committed := true, true
 		for w := range sizes {
 			if info, missing := os.Stat(d.audit(w)); missing == nil && info.Size() > sizes[w] {
-				text, _ := os.ReadFile(d.audit(w)) // it exists
+				text, _ := os.ReadFile(d.audit(w)) // Ignore the error: Stat has just found the file.
 				if n := min(bytes.Count(text, []byte(`"committed"`)), steps); n > done[w] {
 					done[w] = n
 					r.sent[w][n], err = netns.Sent(d.pids[w])
@@ -116,7 +121,8 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 	return errors.Join(err, fmt.Errorf("the workers have committed %v of %d steps", done, steps))
 }
 
-// measure fills in the times of t, as on the real machines. oneCore is the dilation of the start and the delivery.
+// measure converts the run's times to those of the real machines, and stores them in t. oneCore is the test bed's
+// slowdown relative to one real core, which applies to the job's startup and the delivery of its model.
 func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	allCores := oneCore * float64(s.cores)
 	var steps, waiting, sent []float64

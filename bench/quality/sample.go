@@ -11,31 +11,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// A sample of steady steps has between minSteps and maxSteps.
+// minSteps and maxSteps bound the length of a job that is shortened for timing.
 const minSteps, maxSteps = 5, 25
 
-// sample is a plan, cut to its first steps and a short evaluation.
+// sample is a job that has been shortened for timing, to its first steps and a small evaluation.
 type sample struct {
 	short *prepare.Job
 	cores int
-	// work has the tokens of each step over those of a mean step, or 1 if records do not differ in length.
+	// work holds each step's number of tokens relative to an average step. It is all ones if the records have a fixed
+	// length.
 	work []float64
-	// length is the mean number of tokens of such records.
+	// length is the mean number of tokens per record, if the records vary in length.
 	length float64
-	// warmUp is the number of steps before the steady ones. In them the width of quantized gradients settles, and the ring tries its algorithms.
+	// warmUp is the number of initial steps that are not timed. During them, the bit width of the quantized gradients
+	// settles, and the all-reduce tries out its algorithms.
 	warmUp int
 }
 
-// sampleSteps returns the steps of a sample that takes about some CPU seconds. It does not depend on the machine.
+// sampleSteps returns the number of steps that take roughly the given CPU time. It uses the cost model, so the result
+// is the same on every machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
 	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
 
-// newSample cuts a plan, and gives it some settings. It verifies no step.
+// newSample shortens the job to the given number of steps, and applies the extra settings in set. It turns off the
+// verification of steps.
 func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job.Setting) (*sample, error) {
 	set = append(set, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
-		job.Setting{Path: "checkpoint.every", Value: 1000}) // not by time, which is not dilated
+		// Checkpoint by step count instead of by time, because timers do not slow down with the test bed.
+		job.Setting{Path: "checkpoint.every", Value: 1000})
 	set = append(set, shortened("data.test", j.Spec.Data.Test, j.Test)...)
 	set = append(set, shortened("data.validation", j.Spec.Data.Validation, j.Validation)...)
 	spec, err := j.Spec.With(set...)
@@ -49,7 +54,8 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job
 	return s, s.countTokens(ctx, steps)
 }
 
-// shortened returns the setting that leaves a split, which may be nil, only a few records.
+// shortened returns the job setting that reduces a test or validation split to 64 records. It returns nil if the split
+// is missing or already that small.
 func shortened(path string, files dataset.Files, split *prepare.Split) []job.Setting {
 	const records = 64
 	switch {
@@ -61,12 +67,12 @@ func shortened(path string, files dataset.Files, split *prepare.Split) []job.Set
 	return []job.Setting{{Path: path + ".take", Value: records}}
 }
 
-// open returns the training records. The caller must close them.
+// open opens the training dataset. The caller must close it.
 func (s *sample) open(ctx context.Context) (*dataset.Set, error) {
 	return dataset.Open(ctx, s.short.Spec.Data, s.short.Root, s.short.Train.Manifest, "")
 }
 
-// countTokens sets work and length.
+// countTokens reads the first epoch's batches, to compute s.work and s.length for records of variable length.
 func (s *sample) countTokens(ctx context.Context, steps int) error {
 	m := s.short.Train.Manifest
 	for range steps {

@@ -17,15 +17,17 @@ import (
 )
 
 const (
-	// simulatedSteps follow the first one.
+	// simulatedSteps is the number of steps that a simulation measures after the first one.
 	simulatedSteps = 6
-	// checkedSteps of real workers follow their trials of groupings.
+	// checkedSteps is the number of steps that are timed on real workers, after the workers have finished tuning their
+	// all-reduce.
 	checkedSteps = 11
-	// tolerance is the fraction by which a simulated step may differ from that of real workers.
+	// tolerance is the largest acceptable relative difference between a simulated step time and a real one.
 	tolerance = 0.1
 )
 
-// comparison holds simulations that took turns: of a job, of its plan for one machine if that has Muon, and of its plan for eight.
+// comparison holds the simulations of one task, which were measured in alternation. They cover the original job, its
+// single-machine variant with Muon if there is one, and its plan for eight machines.
 type comparison struct {
 	subject
 	Title  string      `json:"title"`
@@ -46,7 +48,7 @@ type simulated struct {
 	bench.Simulation
 }
 
-// simulate adds the comparison of a task to the file.
+// simulate simulates all variants of a task, and appends the results to the file of simulations.
 func (m *matrix) simulate(ctx context.Context, p plans) {
 	c := comparison{subject: subject{p.key(), p.cores, defaults.Of(p.eight.Spec).Version.Release()}, Title: p.title, CPU: cpuName(), Commit: m.commit}
 	var setups []bench.Setup
@@ -64,8 +66,9 @@ func (m *matrix) simulate(ctx context.Context, p plans) {
 	m.errs = append(m.errs, err)
 }
 
-// check trains a plan with a small batch on two real workers. Each has a whole core, and a link so slow that it limits them.
-// The simulation must predict their step.
+// check validates the simulation against two real workers, which train the job with a small batch. Each worker has a
+// whole core, and their link is slow enough to be the bottleneck. The check fails if the simulated step time is too far
+// from the real one.
 func (m *matrix) check(ctx context.Context, p plans) {
 	if err := m.predictTwo(ctx, p); err != nil {
 		m.errs = append(m.errs, fmt.Errorf("%s: %w", p.title, err))
@@ -73,7 +76,7 @@ func (m *matrix) check(ctx context.Context, p plans) {
 }
 
 func (m *matrix) predictTwo(ctx context.Context, p plans) error {
-	const workers, payload = 2, 0.95 // the fraction of the bytes on a link
+	const workers, payload = 2, 0.95 // payload is the fraction of a link's bytes that is not protocol overhead.
 	lanes := workers * p.eight.Spec.Lanes / machinesOf(p.eight)
 	spec, err := p.eight.Spec.With(job.Setting{Path: "global_batch", Value: m.batch}, job.Setting{Path: "lanes", Value: lanes})
 	if err != nil {
@@ -97,7 +100,7 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 		return err
 	}
 
-	slower := float64(m.slower) // the test bed takes that for its dilation
+	slower := float64(m.slower) // The test bed has divided its times by this factor, so multiply it back in.
 	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / slower}}}, simulatedSteps)
 	if err != nil {
 		return err

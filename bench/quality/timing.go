@@ -15,43 +15,47 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// The programs that are timed.
+// These are the kinds of measurements, as stored in cell.Program.
 const (
 	lockstep = "lockstep"
 	ddp      = "ddp"
 	whole    = "lockstep on whole cores"
-	ends     = "start and delivery" // of lockstep; its job is the name of a task
+	// ends measures lockstep's overhead before and after training. Its cell.Job is a task name instead of a hash.
+	ends = "start and delivery"
 )
 
-// cell names a measurement.
+// cell identifies one measurement of the benchmark.
 type cell struct {
-	Job     string `json:"job"` // as in result
+	Job     string `json:"job"` // Job is the hash of the resolved job, as in result.Job.
 	Program string `json:"program"`
 	Workers int    `json:"workers"`
-	Hook    string `json:"hook,omitempty"` // of ddp
+	Hook    string `json:"hook,omitempty"` // Hook is the communication hook of DistributedDataParallel.
 }
 
-// timing is a measurement on the test bed. Its times are seconds of the machines that the test bed stands for.
+// timing is one measurement on the emulated cluster. Its times have been converted to seconds on the real machines that
+// are being emulated.
 type timing struct {
 	cell
 	About string `json:"about"`
-	Steps int    `json:"steps"` // of the sample
-	// Step is the median steady step. It is the only time of ddp.
+	Steps int    `json:"steps"` // Steps is the length of the shortened job.
+	// Step is the median time of a step after the warm-up. It is the only time that is measured for
+	// DistributedDataParallel.
 	Step float64 `json:"step"`
-	// In that step, a worker waits for the ring and sends bytes.
+	// These are the time that a worker waits for the all-reduce, and the bytes that it sends, in a median step.
 	Waiting float64 `json:"waiting,omitempty"`
 	Bytes   float64 `json:"bytes,omitempty"`
-	// Start is from submitting to the first step, and Delivery from the last evaluation to the job's success.
+	// Start is the time from the submission to the first step. Delivery is the time from the last evaluation until the
+	// job has succeeded.
 	Start    float64 `json:"start,omitempty"`
 	Delivery float64 `json:"delivery,omitempty"`
 
-	SHA256  string  `json:"weights_sha256,omitempty"` // of the sample
+	SHA256  string  `json:"weights_sha256,omitempty"` // SHA256 is the hash of the shortened job's model.
 	Quota   float64 `json:"quota"`
-	Version string  `json:"version,omitempty"` // of PyTorch
+	Version string  `json:"version,omitempty"` // Version is PyTorch's version.
 	CPU     string  `json:"cpu"`
 	Commit  string  `json:"commit"`
 
-	runs int // of which it has the medians
+	runs int // runs is the number of runs over which the medians were taken.
 }
 
 // measurements returns the fields that differ between runs.
@@ -59,8 +63,9 @@ func (t *timing) measurements() []*float64 {
 	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery}
 }
 
-// timings are those in a file of JSON lines. Of several for one cell, those count that have the commit, CPU and steps of the last.
-// Of uncommitted code, only the last counts.
+// timings holds the measurements from a JSON Lines file. If a measurement was repeated, only the runs with the same
+// commit, CPU and number of steps as the latest run are kept. If the latest run used uncommitted code, only that run is
+// kept.
 type timings struct {
 	file string
 	all  []timing
@@ -107,7 +112,7 @@ func (k *timings) put(t timing) {
 	k.all = append(slices.DeleteFunc(k.all, outdated), t)
 }
 
-// median returns t with the median of each measurement over the runs of its cell.
+// median returns a copy of t in which each value is the median over all runs of the same measurement.
 func (k *timings) median(t timing) timing {
 	runs := slices.DeleteFunc(slices.Clone(k.all), func(other timing) bool { return other.cell != t.cell })
 	for i, field := range t.measurements() {
@@ -121,7 +126,8 @@ func (k *timings) median(t timing) timing {
 	return t
 }
 
-// add keeps a timing. It reports an error, afterwards, if another number of workers has trained another model.
+// add stores a timing and appends it to the file. It then returns an error if the same job produced a different model
+// in another run, such as one with a different number of workers.
 func (k *timings) add(t timing) error {
 	k.put(t)
 	return errors.Join(appendLine(k.file, t), k.checkHash(t))
@@ -136,7 +142,8 @@ func (k *timings) checkHash(t timing) error {
 	return nil
 }
 
-// best returns the median timing of a job on some workers, with the fastest hook.
+// best returns the median timing of a job for the given program and number of workers. If several communication hooks
+// were measured, it returns the fastest.
 func (k *timings) best(job, program string, workers int) (best timing, found bool) {
 	for _, t := range k.all {
 		if t.Job != job || t.Program != program || t.Workers != workers {
@@ -150,6 +157,6 @@ func (k *timings) best(job, program string, workers int) (best timing, found boo
 }
 
 func jobKey(j *prepare.Job) string {
-	_, key, _ := seeded(j, 1) // newSample reports what is wrong
+	_, key, _ := seeded(j, 1) // Ignore the error: newSample reports an invalid job.
 	return key
 }

@@ -8,25 +8,27 @@ import (
 	"math"
 )
 
-// trace is the summary of a file of `lockstep trace`, in seconds. They are means over the workers.
+// trace summarizes the output of `lockstep trace`. All times are in seconds, averaged over the workers.
 type trace struct {
 	workers int
-	steps   map[int]stepTime // by their number, from 1
-	// oldest is the number of the last step that may be incomplete, because workers keep only their last spans.
+	steps   map[int]stepTime // steps is indexed by step number, starting at 1.
+	// oldest is the last step whose data may be incomplete, because workers keep only their most recent spans.
 	oldest int
-	// The evaluations before the first step, if there is one, and after the last.
+	// These are the durations of the evaluation before the first step, if there is one, and of the evaluation after the
+	// last step.
 	firstEvaluation, lastEvaluation float64
 }
 
-// stepTime is a step, and the part of it that waits for the ring. They are those of its last attempt; discarded is the
-// time of the others, which are probes or have overflowed.
+// stepTime holds the timing of one step. all is the duration of its final attempt, and waiting is the part of that
+// spent waiting for the all-reduce. discarded is the time of earlier attempts, which estimated the gradient scale or
+// overflowed.
 type stepTime struct{ all, waiting, discarded float64 }
 
 // span is an event of a trace.
 type span struct {
 	Name, Ph string
 	Ts, Dur  float64 // microseconds
-	Pid      int     // the worker, from 1
+	Pid      int     // Pid is the worker's number, starting at 1.
 	Args     struct{ Step int }
 }
 
@@ -48,14 +50,14 @@ func readTrace(text []byte) (trace, error) {
 	return t, nil
 }
 
-// add adds the spans of one worker. Those of each track are in order.
+// add adds one worker's spans to the summary. The spans of each track must be in chronological order.
 func (t *trace) add(spans []span) {
-	begin, end := math.Inf(1), 0.0 // of all steps
+	begin, end := math.Inf(1), 0.0 // begin and end delimit the training steps.
 	for _, s := range spans {
 		switch s.Name {
 		case "forward":
 			begin = min(begin, s.Ts)
-		case "evaluation": // what follows the last one is the delivery
+		case "evaluation": // Training ends with the last evaluation. What follows is the delivery of the model.
 			end = s.Ts
 		}
 	}
@@ -71,7 +73,8 @@ func (t *trace) add(spans []span) {
 		case s.Ts < begin || s.Ts >= end || s.Name == "ring":
 		case s.Ts < last[s.Args.Step]:
 			step.discarded += s.Dur / unit
-		case s.Name == "waiting" || s.Name == "checkpoint": // between steps, the latter is the ranks' poll
+		// Between steps, a checkpoint span is the ranks polling each other, which counts as waiting.
+		case s.Name == "waiting" || s.Name == "checkpoint":
 			step.waiting += s.Dur / unit
 			fallthrough
 		default:
@@ -81,7 +84,8 @@ func (t *trace) add(spans []span) {
 	}
 }
 
-// lastAttempts returns when the last attempt began, for the steps that have several. Only there does a forward pass follow an update.
+// lastAttempts returns the start time of the final attempt, for each step that was attempted more than once. It detects
+// a new attempt by a forward pass that follows an update of the same step.
 func lastAttempts(spans []span) map[int]float64 {
 	began := map[int]float64{}
 	var before span

@@ -19,9 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// result is the quality of one training, on the test data.
+// result holds the test metrics of one training run.
 type result struct {
-	// Job is the start of the SHA-256 of the resolved job, so a result counts only while the plan stays the same.
+	// Job is a prefix of the SHA-256 of the resolved job. A result is therefore ignored once the job's settings change.
 	Job      string  `json:"job"`
 	About    string  `json:"about"`
 	Loss     float64 `json:"loss"`
@@ -33,7 +33,7 @@ type result struct {
 	Commit     string `json:"commit"`
 }
 
-// results are those in a file of JSON lines.
+// results holds the training results from a JSON Lines file.
 type results struct {
 	file string
 	all  []result
@@ -44,7 +44,8 @@ func readResults(file string) (*results, error) {
 	return &results{file, all}, err
 }
 
-// seeded returns the job file of a plan with a seed, and its key. It has no field scale, which changes no bit of it.
+// seeded returns the job file of a resolved job with the given seed, and the key under which its result is stored. It
+// removes the field scale, which no longer affects the model once the job is resolved.
 func seeded(j *prepare.Job, seed int) (text []byte, key string, err error) {
 	spec, err := j.Spec.With(job.Setting{Path: "scale"}, job.Setting{Path: "seed", Value: seed})
 	if err != nil {
@@ -53,16 +54,17 @@ func seeded(j *prepare.Job, seed int) (text []byte, key string, err error) {
 	return spec.Canonical(), fmt.Sprintf("%.8x", sha256.Sum256(spec.Canonical())), nil
 }
 
-// find returns the result of a plan with a seed.
+// find returns the recorded result of a job with the given seed, if there is one.
 func (r *results) find(j *prepare.Job, seed int) (result, bool) {
-	_, key, _ := seeded(j, seed) // train reports an error
+	_, key, _ := seeded(j, seed) // Ignore the error: train reports an invalid job.
 	if i := slices.IndexFunc(r.all, func(r result) bool { return r.Job == key }); i >= 0 {
 		return r.all[i], true
 	}
 	return result{}, false
 }
 
-// train trains a plan on one worker, which gives the model of any cluster, unless the file has its result.
+// train trains a job with the given seed and records the result, unless a result already exists. It uses a single
+// worker, which produces the same model as any cluster.
 func (r *results) train(ctx context.Context, program string, threads int, j *prepare.Job, title string, seed int) error {
 	text, key, err := seeded(j, seed)
 	if _, done := r.find(j, seed); done || err != nil {
@@ -72,7 +74,8 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(cache, "lockstep-bench", "quality-"+key) // the same command continues an interrupted training
+	// Use a fixed path, so that rerunning the same command resumes an interrupted training.
+	dir := filepath.Join(cache, "lockstep-bench", "quality-"+key)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -84,7 +87,8 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), about)
 	cmd := exec.CommandContext(ctx, program, "train", file, "--data-root", j.Root, "--workers", "1", "--threads", fmt.Sprint(threads),
 		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors"))
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it saves a checkpoint
+	// Interrupt the process instead of killing it, so that it saves a checkpoint.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := output(cmd)
 	var trained struct {
 		result
@@ -105,7 +109,7 @@ func (r *results) add(one result) error {
 	return appendLine(r.file, one)
 }
 
-// output is cmd.Output with the command's messages in its error.
+// output is like cmd.Output, but includes the command's standard error in the returned error.
 func output(cmd *exec.Cmd) ([]byte, error) {
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -15,19 +15,20 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// overloadConnections is four times the default queue of the server.
+// overloadConnections is the number of connections in the overload test. It is four times the server's default queue
+// length.
 const overloadConnections = 1024
 
-// result describes one phase.
+// result holds the measurements of one phase of the load test.
 type result struct {
-	latencies []time.Duration // of the requests with status 200, sorted
-	refused   int             // with status 429
+	latencies []time.Duration // latencies holds the sorted latencies of the successful requests.
+	refused   int             // refused counts the responses with status 429.
 	elapsed   time.Duration
 }
 
 func (r result) rate() float64 { return float64(len(r.latencies)) / r.elapsed.Seconds() }
 
-// millis returns a quantile of the latency.
+// millis returns the q-quantile of the latency, in milliseconds.
 func (r result) millis(q float64) float64 {
 	if len(r.latencies) == 0 {
 		return math.NaN()
@@ -35,7 +36,7 @@ func (r result) millis(q float64) float64 {
 	return r.latencies[int(q*float64(len(r.latencies)))].Seconds() * 1000
 }
 
-// connection is an HTTP client that takes less CPU time than that of net/http.
+// connection is a minimal HTTP client, which takes less CPU time than http.Client.
 type connection struct {
 	net.Conn
 	reader *bufio.Reader
@@ -68,7 +69,8 @@ func (c *connection) post(body []byte, out io.Writer) (status int, err error) {
 	return response.StatusCode, err
 }
 
-// load sends the bodies in turn on n connections, each as long as next returns true.
+// load sends requests on n concurrent connections, cycling through the bodies. Each connection calls next before every
+// request, and stops when it returns false.
 func load(address string, bodies [][]byte, n int, next func() bool) (r result, err error) {
 	var mu sync.Mutex // guards r
 	var group errgroup.Group
@@ -103,7 +105,8 @@ func load(address string, bodies [][]byte, n int, next func() bool) (r result, e
 	return r, err
 }
 
-// closedLoop lets each of n clients send a request as soon as its last one is answered.
+// closedLoop runs n clients for the duration d. Each client sends its next request as soon as the previous one is
+// answered.
 func closedLoop(ctx context.Context, address string, bodies [][]byte, n int, d time.Duration) (result, error) {
 	phase, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -114,7 +117,8 @@ func closedLoop(ctx context.Context, address string, bodies [][]byte, n int, d t
 	return r, err
 }
 
-// openLoop sends requests at a rate per second. It falls behind only while all connections are busy.
+// openLoop sends the given number of requests per second for the duration d, regardless of the responses. It falls
+// behind that rate only while all connections are busy.
 func openLoop(ctx context.Context, address string, bodies [][]byte, rate float64, d time.Duration) (result, error) {
 	phase, cancel := context.WithTimeout(ctx, d)
 	defer cancel()

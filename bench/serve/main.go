@@ -1,6 +1,6 @@
-// Command serve compares `lockstep serve` with FastAPI and onnxruntime (peer.py) for a table model,
-// MiniLM and ResNet-18, and then overloads it. It needs Linux, the Python packages of
-// requirements.txt, and the two models from huggingface.co. Run it in the root of the repository.
+// Command serve compares `lockstep serve` with a FastAPI and onnxruntime server (peer.py), for a tabular model, MiniLM
+// and ResNet-18. It then tests lockstep under overload. It needs Linux, the Python packages in requirements.txt, and
+// the two pretrained models from huggingface.co. Run it in the root of the repository.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
-// cpuName returns the model of this machine's CPU, or its architecture if Linux does not name one.
+// cpuName returns the model of this machine's CPU, or its architecture if /proc/cpuinfo has no model name.
 func cpuName() string {
 	text, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(text)) {
@@ -30,7 +30,7 @@ func cpuName() string {
 	return runtime.GOARCH
 }
 
-// clients is the number of connections that saturate a server.
+// clients is the number of concurrent connections that are used to saturate a server.
 const clients = 32
 
 // bench holds the flags and the rows of the report.
@@ -79,7 +79,7 @@ func (b *bench) run(ctx context.Context, only []string, out string) error {
 	return nil
 }
 
-// compare measures both servers, one after the other.
+// compare measures the Python server and then lockstep on one workload, and checks that their predictions agree.
 func (b *bench) compare(ctx context.Context, w workload) error {
 	peer, err := b.startPeer(ctx, w)
 	if err != nil {
@@ -103,15 +103,15 @@ func (b *bench) compare(ctx context.Context, w workload) error {
 	return b.flood(ctx, s, w)
 }
 
-// measurement describes one server with one model.
+// measurement holds the performance of one server with one model.
 type measurement struct {
 	alone, loaded result
-	cpu           time.Duration // per request under load
+	cpu           time.Duration // cpu is the server's CPU time per request under load.
 	memory        int
 }
 
 func (b *bench) measure(ctx context.Context, s *server, w workload) (m measurement, err error) {
-	if _, err = closedLoop(ctx, s.address, w.bodies, clients, b.phase/4); err != nil { // warm-up
+	if _, err = closedLoop(ctx, s.address, w.bodies, clients, b.phase/4); err != nil { // Warm up the server first.
 		return m, err
 	}
 	if m.alone, err = closedLoop(ctx, s.address, w.bodies, 1, b.phase/2); err != nil {
@@ -130,7 +130,8 @@ func (m measurement) cells(peer measurement) string {
 		m.loaded.millis(0.5), m.loaded.millis(0.99), m.alone.millis(0.5), m.cpu.Seconds()*1000, m.memory)
 }
 
-// flood offers a server ten times its capacity, and then measures it again.
+// flood sends a server ten times as many requests as it can handle. It measures the server before, during and after the
+// overload.
 func (b *bench) flood(ctx context.Context, s *server, w workload) error {
 	before, err := closedLoop(ctx, s.address, w.heavy, clients, b.phase/2)
 	if err != nil {

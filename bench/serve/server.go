@@ -24,7 +24,7 @@ type server struct {
 	cmd     *exec.Cmd
 	ended   chan struct{}
 	address string
-	first   []byte // its answer to the first body
+	first   []byte // first is the server's response to the workload's first request.
 }
 
 func (b *bench) startLockstep(ctx context.Context, w workload) (*server, error) {
@@ -42,7 +42,7 @@ func (b *bench) startPeer(ctx context.Context, w workload) (*server, error) {
 		return cmd
 	})
 	if err == nil {
-		time.Sleep(b.phase / 4) // the other workers start too
+		time.Sleep(b.phase / 4) // Give uvicorn's other worker processes time to start.
 	}
 	return s, err
 }
@@ -58,7 +58,7 @@ func start(ctx context.Context, w workload, command func(port string) *exec.Cmd)
 	if err := errors.Join(l.Close(), s.cmd.Start()); err != nil {
 		return nil, err
 	}
-	go func() { _ = s.cmd.Wait(); close(s.ended) }() // it prints its errors
+	go func() { _ = s.cmd.Wait(); close(s.ended) }() // Ignore the error, because the server prints its own errors.
 	for timeout := time.After(10 * time.Minute); ; {
 		select {
 		case <-s.ended:
@@ -84,14 +84,15 @@ func start(ctx context.Context, w workload, command func(port string) *exec.Cmd)
 }
 
 func (s *server) stop() {
-	_ = s.cmd.Process.Signal(os.Interrupt) // it may have ended
+	_ = s.cmd.Process.Signal(os.Interrupt) // Ignore the error: the process may already have exited.
 	<-s.ended
 }
 
 // usage returns the CPU time of the server with its children, and their proportional set size in MiB.
 func (s *server) usage() (cpu time.Duration, memory int) {
 	proc := func(pid, name string) string {
-		text, _ := os.ReadFile(filepath.Join("/proc", pid, name)) // a process that has ended counts as 0
+		// Ignore the error, so that a process that has exited counts as 0.
+		text, _ := os.ReadFile(filepath.Join("/proc", pid, name))
 		return string(text)
 	}
 	field := func(text, after string, i int) (n int) {
@@ -109,7 +110,8 @@ func (s *server) usage() (cpu time.Duration, memory int) {
 	return cpu, memory >> 10
 }
 
-// watchMemory samples the memory during n periods. The function that it returns waits for their peaks.
+// watchMemory starts to sample the server's memory for n consecutive periods. The returned function waits until they
+// are over, and returns the peak of each period in MiB.
 func (s *server) watchMemory(period time.Duration, n int) func() []int {
 	peaks, began := make([]int, n), time.Now()
 	var sampling sync.WaitGroup
@@ -125,7 +127,7 @@ func (s *server) watchMemory(period time.Duration, n int) func() []int {
 	return func() []int { sampling.Wait(); return peaks }
 }
 
-// agree checks that two servers compute the same.
+// agree returns an error unless the responses of the two servers hold nearly the same prediction.
 func agree(ours, theirs []byte) error {
 	var a, b struct {
 		Predictions [1]struct {
@@ -138,7 +140,7 @@ func agree(ours, theirs []byte) error {
 	}
 	x, y := a.Predictions[0], b.Predictions[0]
 	near := func(x, y float64) bool { return math.Abs(x-y) < 1e-3 }
-	// Probabilities get more room, because two JPEG decoders do not give the same pixels.
+	// Probabilities get a larger tolerance, because the two JPEG decoders produce slightly different pixels.
 	if !slices.EqualFunc(x.Values, y.Values, near) || math.Abs(x.Probability-y.Probability) > 5e-3 {
 		return fmt.Errorf("the answers differ: %.300s and %.300s", ours, theirs)
 	}

@@ -20,7 +20,7 @@ import (
 type workload struct {
 	id, title, model string
 	bodies           [][]byte
-	heavy            [][]byte // for the overload
+	heavy            [][]byte // heavy holds the request bodies for the overload test.
 }
 
 //go:embed table.yaml
@@ -33,7 +33,7 @@ func (b *bench) prepare(ctx context.Context) ([]workload, error) {
 	if err := errors.Join(os.MkdirAll(b.dir, 0o777), os.WriteFile(in("table.csv"), table, 0o666), os.WriteFile(in("table.yaml"), tableJob, 0o666)); err != nil {
 		return nil, err
 	}
-	for _, step := range [][]string{ // the file, then the command that writes it
+	for _, step := range [][]string{ // Each entry is an output file, followed by the command that creates it.
 		{"table.safetensors", b.lockstep, "train", in("table.yaml"), "--workers", "1", "--runs", in("runs"), "--out", in("table.safetensors")},
 		{"table.onnx", b.lockstep, "export", in("table.safetensors"), "--onnx", in("table.onnx")},
 		{"resnet.onnx", b.python, "-B", "bench/serve/export.py", b.dir},
@@ -64,7 +64,8 @@ func (b *bench) prepare(ctx context.Context) ([]workload, error) {
 	}, err
 }
 
-// tableData returns a table with 6 numbers and 8 categories, like Adult, and its rows as JSON objects.
+// tableData returns a random CSV table with 6 numeric and 8 categorical columns, like the Adult dataset. It also
+// returns the rows as JSON objects.
 func tableData(random *rand.Rand) (table []byte, records []string) {
 	table = []byte("n0,n1,n2,n3,n4,n5,c0,c1,c2,c3,c4,c5,c6,c7,label\n")
 	for range 2048 {

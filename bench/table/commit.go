@@ -6,12 +6,13 @@ import (
 	"strings"
 )
 
-// commitScript is shared with the benchmarks in Python and shell.
+// commitScript prints the current git commit. The Python and shell benchmarks use the same script.
 //
 //go:embed commit.sh
 var commitScript string
 
-// Revision returns the commit of the clone around the working directory, or "unknown". Every page of results names it.
+// Revision returns the commit of the git repository that contains the working directory, or "unknown". Every page of
+// benchmark results includes it.
 func Revision() string {
 	out, err := exec.Command("sh", "-c", commitScript).Output()
 	if err != nil {

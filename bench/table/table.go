@@ -1,6 +1,6 @@
-// Package table has what the comparisons with other libraries share: the flags, the file
-// for the table, and its heading, which names the commit, the machine, its load and the versions. A
-// comparison adds its own flags and writes the rows as they are measured.
+// Package table is the common main function of the benchmarks that write a table of results. It handles the shared
+// flags, opens the output file, and writes a heading with the commit, the machine, its load and the versions. Each
+// benchmark adds its own flags, and writes its rows as they are measured.
 package table
 
 import (
@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// Main runs a comparison and ends the program if it fails. prepare adds flags and returns
-// what writes the table below the title.
+// Main runs a benchmark, and exits the program if it fails. prepare registers the benchmark's flags, and returns the
+// function that writes the table below the heading.
 func Main(title string, prepare func(*flag.FlagSet) func(context.Context, io.Writer) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := run(ctx, title, prepare)
@@ -54,8 +54,8 @@ func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(con
 	return write(ctx, w)
 }
 
-// load says how busy the machine is: other programs disturb all sides, and a reader should
-// know of them.
+// load returns the machine's load average as text for the heading, or "" if it is not available. Other programs disturb
+// the measurements, so readers should know about them.
 func load() string {
 	averages, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -64,7 +64,7 @@ func load() string {
 	return fmt.Sprintf(", load average %s before the measurement", strings.Fields(string(averages))[0])
 }
 
-// Command returns a function that makes the command of each rank.
+// Command returns a function that creates the same command for every rank of a benchmark.
 func Command(name string, args ...string) func(context.Context, int) *exec.Cmd {
 	return func(ctx context.Context, _ int) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, name, args...)

@@ -1,11 +1,11 @@
-// Tune compares random and Bayesian search, with and without successive halving, by their best
-// result against the training budget:
+// Tune compares random and Bayesian hyperparameter search, with and without successive halving. It reports the best
+// result that each method finds for a given training budget:
 //
 //	go run ./bench/tune --lockstep PROGRAM --data DIR > bench/results/tune.md
 //
-// It is a tabular benchmark: it trains every combination of the grids in the folder jobs once, and
-// replays the searches of package tune against the recorded learning curves. DIR holds
-// wine-quality/winequality-white.csv and california-housing/housing.csv.
+// It is a tabular benchmark. It trains every combination in the grids of the folder jobs once, and replays the searches
+// of package tune against the recorded learning curves. DIR must contain wine-quality/winequality-white.csv and
+// california-housing/housing.csv.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 	page "github.com/lockstep-ml/lockstep/bench/table"
 )
 
-// budgets are the points of comparison, in full trainings.
+// budgets lists the training budgets at which the methods are compared, in multiples of one full training.
 var budgets = []int{2, 4, 8, 16}
 
 // methods are the searches that are compared.
@@ -87,7 +87,7 @@ A cell is the mean ± standard error, over the seeds, of the best result when th
 count, with their last epoch. Stopped trials cost the epochs that they ran; the baseline and the start of a job are not counted.
 `
 
-// compare prints the results of all methods on one table.
+// compare replays every search method on the recorded learning curves in t, and prints a table of the results.
 func compare(ctx context.Context, name string, t *table, seeds int) error {
 	finals := t.finals()
 	fmt.Printf("\n## %s\n\n%d combinations of %d epochs. Validation RMSE of the best: %s, of the median: %s.\n\n| method |",
@@ -119,7 +119,7 @@ func compare(ctx context.Context, name string, t *table, seeds int) error {
 	return nil
 }
 
-// digits formats v with as many decimals as give scale four significant digits.
+// digits formats v with the number of decimals that would show four significant digits of scale.
 func digits(v, scale float64) string {
 	return fmt.Sprintf("%.*f", max(0, 3-int(math.Floor(math.Log10(scale)))), v)
 }

@@ -19,14 +19,16 @@ import (
 //go:embed jobs
 var jobs embed.FS
 
-// table holds the learning curve of every combination of a grid.
+// table holds the learning curve of every combination in a hyperparameter grid.
 type table struct {
-	fields []tune.Field // the grid's, as ranges of indexes
+	fields []tune.Field // fields describes each hyperparameter as a range of indexes into its grid values.
 	epochs int
-	curves map[string][]jobjson.Number // by the places of a trial, as text
+	// curves maps a combination's indexes, formatted as text, to its result after each epoch.
+	curves map[string][]jobjson.Number
 }
 
-// record trains the grid of a job, or resumes the study in dir that did.
+// record trains every combination in the named job's grid, and returns the learning curves. If dir holds an earlier
+// search over that grid, it resumes that search.
 func record(ctx context.Context, program, data, dir, name string) (*table, error) {
 	text, err := jobs.ReadFile("jobs/" + name + ".yaml")
 	if err != nil {
@@ -69,8 +71,8 @@ func (t *table) finals() (results []float64) {
 	return results
 }
 
-// replay runs a search on the table. best[n] is the best result of the trials that were complete
-// after n epochs of training, up to budget.
+// replay runs a hyperparameter search against the recorded curves, until it has spent the budget of epochs. best[n] is
+// the best result among the trials that had finished after n epochs of training in total.
 func (t *table) replay(ctx context.Context, m method, seed, budget int) (best []float64, err error) {
 	spent := errors.New("the budget is spent")
 	ctx, stop := context.WithCancelCause(ctx)

@@ -1,7 +1,6 @@
-// Package bench measures parts of lockstep on this machine and returns records that can
-// be kept and compared. A result is the median of several runs. Some are compared with a
-// simpler equivalent, such as bare TCP, which is measured in alternation, so that other
-// load on the machine affects both alike.
+// Package bench measures parts of lockstep on this machine, and returns results that can be saved and compared. A
+// result is the median of several runs. Some benchmarks also measure a simpler baseline, such as bare TCP. Their runs
+// alternate with those of the baseline, so that other load on the machine affects both alike.
 package bench
 
 import (
@@ -16,25 +15,24 @@ import (
 
 // AllReduceOptions configures AllReduce.
 type AllReduceOptions struct {
-	World int // ranks, each a separate process; at least 2
-	// Bytes is the size of the vector, a multiple of 4; 0 means all of AllReduceSizes.
+	World int // World is the number of ranks, at least 2. Each rank is a separate process.
+	// Bytes is the size of the vector, a multiple of 4. 0 means every size in AllReduceSizes.
 	Bytes int64
-	Runs  int  // measured runs, after some to warm up; 0 means 9
-	Float bool // sum float32 instead of int32
-	// SegmentBytes is allreduce.Options.SegmentBytes.
+	Runs  int  // Runs is the number of measured runs, which follow a warm-up. 0 means 9.
+	Float bool // Float selects float32 vectors instead of int32.
+	// SegmentBytes is the size of the ring's messages; see [allreduce.Options].
 	SegmentBytes int
-	// TCP makes the ranks use TCP instead of shared memory, as between machines. Link implies it.
+	// TCP makes the ranks use TCP instead of shared memory, as they would between machines. Setting Link implies TCP.
 	TCP bool
-	// Hosts has the IP address of each rank, if Rank and Peer start them in network namespaces
-	// of their own. Empty means loopback.
+	// Hosts holds the IP address of each rank, for ranks that are started in separate network namespaces. If it is
+	// empty, all ranks use the loopback address.
 	Hosts []string
-	// Link slows the links between the ranks, but not those of Peer.
+	// Link limits the bandwidth and adds latency between lockstep's ranks. It cannot be combined with Peer.
 	Link netem.Link
-	// Rank returns a command that runs AllReduceRank on its standard input and output, in
-	// a separate process.
+	// Rank returns the command for one rank's process, which must run AllReduceRank on its standard input and output.
 	Rank func(ctx context.Context, rank int) *exec.Cmd
-	// Peer returns a command that does the same with another library, to compare with. It
-	// can be nil.
+	// Peer optionally returns the command for one rank of another all-reduce library, to compare with. The process must
+	// speak the same protocol as AllReduceRank.
 	Peer func(ctx context.Context, rank int) *exec.Cmd
 }
 
@@ -69,25 +67,25 @@ func (o AllReduceOptions) Validate() error {
 	return errors.Join(append(errs, o.Link.Validate())...)
 }
 
-// AllReduceResult is the record of one vector size in AllReduce.
+// AllReduceResult is the result of the AllReduce benchmark for one vector size.
 type AllReduceResult struct {
 	Bench      string  `json:"bench"`      // "allreduce"
-	World      int     `json:"world"`      // ranks
+	World      int     `json:"world"`      // number of ranks
 	Bytes      int64   `json:"bytes"`      // size of the vector
-	Arithmetic string  `json:"arithmetic"` // of the sum: int32 or float32
+	Arithmetic string  `json:"arithmetic"` // element type: int32 or float32
 	Codec      string  `json:"codec"`      // encoding on the wire: raw
 	Runs       int     `json:"runs"`
-	Seconds    float64 `json:"seconds"`  // median
-	BusGBps    float64 `json:"bus_gbps"` // 2(n-1)/n * bytes / seconds, in 1e9 bytes
-	// CPUSeconds is the median CPU time of one sum, for all ranks together.
+	Seconds    float64 `json:"seconds"`  // median time of one all-reduce
+	BusGBps    float64 `json:"bus_gbps"` // BusGBps is the bus bandwidth in GB/s: 2(World-1)/World * Bytes / Seconds.
+	// CPUSeconds is the median CPU time of one all-reduce, summed over all ranks.
 	CPUSeconds float64 `json:"cpu_seconds"`
-	// TCPSeconds is the median time in which the ranks pass the same bytes around the same
-	// ring over bare TCP, without adding them. TCPRatio is BusGBps divided by that rate.
+	// TCPSeconds is the baseline: the median time to pass the same bytes around the ring over bare TCP, without adding
+	// them. TCPGBps is the baseline's bus bandwidth, and TCPRatio is BusGBps divided by TCPGBps.
 	TCPSeconds float64 `json:"tcp_seconds"`
 	TCPGBps    float64 `json:"tcp_gbps"`
 	TCPRatio   float64 `json:"tcp_ratio"`
-	// The same for the other library, if there is one. PeerRatio is above 1 where lockstep
-	// is faster.
+	// These are the results of the library that lockstep is compared with, if there is one. PeerRatio is above 1 if
+	// lockstep is faster.
 	PeerSeconds    float64 `json:"peer_seconds,omitempty"`
 	PeerGBps       float64 `json:"peer_gbps,omitempty"`
 	PeerCPUSeconds float64 `json:"peer_cpu_seconds,omitempty"`
@@ -97,16 +95,16 @@ type AllReduceResult struct {
 	Go   string `json:"go"`
 }
 
-// LinkResult describes the links that a record was measured on. It is empty for those of
-// this machine.
+// LinkResult describes the emulated network links that a result was measured on. It is empty if the links were not
+// slowed down.
 type LinkResult struct {
 	LinkBits  int64   `json:"link_bits_per_second,omitempty"`
 	LatencyMS float64 `json:"link_latency_ms,omitempty"` // one way
-	// LinkUsed is the fraction of the rate that the sum used, of its own bytes.
+	// LinkUsed is the fraction of the link's bandwidth that the all-reduce's payload used.
 	LinkUsed float64 `json:"link_used,omitempty"`
 }
 
-// linkResult describes links over which each rank sent some bytes per second.
+// linkResult returns the LinkResult for ranks that each sent bytesPerSecond over the link l.
 func linkResult(l netem.Link, bytesPerSecond float64) LinkResult {
 	r := LinkResult{LinkBits: int64(l.Rate), LatencyMS: l.Latency.Seconds() * 1e3}
 	if l.Rate > 0 {
@@ -115,8 +113,8 @@ func linkResult(l netem.Link, bytesPerSecond float64) LinkResult {
 	return r
 }
 
-// AllReduce sums vectors over a ring of processes on this machine, checks the sums, and
-// emits one AllReduceResult for each size.
+// AllReduce times all-reduces over a ring of processes on this machine, and checks their results. It emits one
+// AllReduceResult for each vector size.
 func AllReduce(ctx context.Context, o AllReduceOptions, emit func(any)) (err error) {
 	if err := o.Validate(); err != nil {
 		return fmt.Errorf("bench allreduce: %w", err)
@@ -150,7 +148,8 @@ func AllReduce(ctx context.Context, o AllReduceOptions, emit func(any)) (err err
 	return nil
 }
 
-// measure measures vectors of n bytes.
+// measure times all-reduces of n bytes. The runs alternate between lockstep's ring, bare TCP, and the other library if
+// peer is not nil.
 func (o AllReduceOptions) measure(ours, peer ranks, n int64) (AllReduceResult, error) {
 	var ring, bare, other samples
 	turns := []turn{{ours, "sum", &ring}, {ours, "tcp", &bare}}
@@ -174,7 +173,7 @@ func (o AllReduceOptions) measure(ours, peer ranks, n int64) (AllReduceResult, e
 	return o.result(n, ring, bare, other), nil
 }
 
-// kind returns the type of the numbers.
+// kind returns the name of the vector's element type.
 func (o AllReduceOptions) kind() string {
 	if o.Float {
 		return "float32"
@@ -182,7 +181,7 @@ func (o AllReduceOptions) kind() string {
 	return "int32"
 }
 
-// hello returns the first line of AllReduceRank's input.
+// hello returns the line of arguments that a rank's process reads first.
 func (o AllReduceOptions) hello(rank int) string {
 	host := loopback
 	if len(o.Hosts) > 0 {
@@ -191,17 +190,18 @@ func (o AllReduceOptions) hello(rank int) string {
 	return fmt.Sprintln(rank, o.World, o.kind(), o.SegmentBytes, int64(o.Link.Rate), int64(o.Link.Latency), o.TCP, host)
 }
 
-// turn is one of the things that are measured in alternation.
+// turn is one of the all-reduce variants whose runs alternate: the processes, the command that they execute, and the
+// destination of their timings.
 type turn struct {
 	ranks ranks
 	order string
 	into  *samples
 }
 
-// warmUpSums is the number of sums in which a ring chooses how to sum vectors of a new length.
+// warmUpSums is the number of all-reduces that a ring needs to choose its algorithm for a new vector length.
 const warmUpSums = 8
 
-// warmUp runs the order before it is measured. The results of sums are checked.
+// warmUp runs the variant's command on n bytes without timing it. For all-reduces, it also checks the results.
 func (t turn) warmUp(n int64) error {
 	order, times := t.order, 1
 	if order == "sum" {
@@ -215,7 +215,7 @@ func (t turn) warmUp(n int64) error {
 	return nil
 }
 
-// samples holds the measurements of one thing, by run.
+// samples holds the wall time and the CPU time of each run of one variant.
 type samples struct{ seconds, cpu []float64 }
 
 func (s *samples) add(one sample) {

@@ -13,11 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// certificates is a temporary authority with the certificates of a measured cluster.
+// certificates is a temporary certificate authority that issues the TLS certificates of a benchmark cluster.
 type certificates struct {
 	dir       string
 	authority *secure.Authority
-	machine   secure.Config // of the coordinators, and of the benchmark as their client
+	machine   secure.Config // machine is the certificate of the coordinators, which the benchmark's client also uses.
 }
 
 func newCertificates(dir string) (c *certificates, err error) {
@@ -29,7 +29,8 @@ func newCertificates(dir string) (c *certificates, err error) {
 	return c, err
 }
 
-// worker issues the certificate that a worker gets when it joins with a token. It does not wait for the disk.
+// worker issues the kind of certificate that a worker gets when it joins with a token. It does not sync the files to
+// disk.
 func (c *certificates) worker(name string) (secure.Config, error) {
 	files := secure.Files(c.dir, name)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -4,5 +4,5 @@ package bench
 
 import "time"
 
-// preciseNow returns the time to a microsecond.
+// preciseNow returns the current time with microsecond precision.
 func preciseNow() time.Time { return time.Now() }

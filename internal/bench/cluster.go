@@ -19,44 +19,47 @@ import (
 
 // ClusterOptions configures Cluster.
 type ClusterOptions struct {
-	// Workers and Jobs are the numbers to simulate. Every job takes its share of the workers.
+	// Workers and Jobs are the numbers of simulated workers and jobs. The workers are divided evenly among the jobs.
 	Workers, Jobs int
 	// Measure is how long to measure the coordinators while nothing fails.
 	Measure time.Duration
 	// Kills is how many leaders to kill, one after another.
 	Kills int
-	// Cluster describes the coordinators; it has no workers.
+	// Cluster configures the coordinators. It must not include workers, because the benchmark simulates them.
 	Cluster localcluster.Config
 }
 
-// ClusterResult is the record of Cluster. Times are in seconds, memory and logs in bytes.
+// ClusterResult is the result of the Cluster benchmark. Times are in seconds, and memory and log sizes are in bytes.
 type ClusterResult struct {
 	Bench        string `json:"bench"` // "cluster"
 	Workers      int    `json:"workers"`
 	Jobs         int    `json:"jobs"`
 	Coordinators int    `json:"coordinators"`
-	// Connected is the time until all workers have a session, and the leader has reached their addresses.
+	// Connected is the time until all workers are connected and the leader has verified that it can reach each of them.
 	Connected float64 `json:"connected"`
-	// Started is the time from the first submission until all jobs run on all workers.
+	// Started is the time from the first submission until all jobs are running and every worker has a job.
 	Started float64 `json:"started"`
-	// Leader and Follower say what a coordinator uses while all jobs run; Follower is a mean.
+	// Leader and Follower hold the resource use of a coordinator while all jobs are running. Follower is the mean over
+	// all followers.
 	Leader   Usage `json:"leader"`
 	Follower Usage `json:"follower"`
 	// List is the time that `lockstep jobs` takes.
 	List Times `json:"list"`
-	// The times from the death of the leader until the coordinators answer, all workers have
-	// sessions, progress of every job has arrived, and the new leader has reached the addresses of all workers.
+	// These are the recovery times after the leader is killed. ToAnswer is the time until the coordinators answer
+	// again, and ToSessions until all workers have reconnected. ToProgress is the time until every job has reported
+	// progress, and ToChecked until the new leader has verified that it can reach every worker.
 	ToAnswer   Times `json:"to_answer"`
 	ToSessions Times `json:"to_sessions"`
 	ToProgress Times `json:"to_progress"`
 	ToChecked  Times `json:"to_checked"`
-	// AdmissionCPU is the CPU time of the new leader until then, per worker.
+	// AdmissionCPU is the CPU time per worker that the new leader uses, until it has verified that it can reach every
+	// worker.
 	AdmissionCPU Times `json:"admission_cpu"`
-	// Elections has the number of elections (terms of Raft) that followed each death until then. OtherElections
-	// is the number of those at any other time since the workers started.
+	// Elections holds, for each killed leader, the number of elections (Raft terms) during the recovery. OtherElections
+	// counts the elections at all other times since the workers started.
 	Elections      []int `json:"elections"`
 	OtherElections int   `json:"other_elections"`
-	// Interrupted is the number of jobs whose ring the new leaders replaced.
+	// Interrupted counts the jobs whose set of workers was restarted as a new generation after a leader was killed.
 	Interrupted int    `json:"interrupted"`
 	CPUs        int    `json:"cpus"`
 	Go          string `json:"go"`
@@ -77,9 +80,9 @@ func (o ClusterOptions) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Cluster runs coordinators on this machine with many workers that only pretend to train, with mutual TLS, and
-// measures what the coordinators need and how long the workers are without a leader after its
-// death.
+// Cluster measures how the coordinators cope with many workers. It runs real coordinators on this machine, with mutual
+// TLS, and simulated workers that only pretend to train. It reports the coordinators' resource use, and how long the
+// cluster takes to recover when the leader is killed.
 func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return err
@@ -141,7 +144,7 @@ func (t *crowd) measure(ctx context.Context) (r ClusterResult, err error) {
 	return r, nil
 }
 
-// onCluster starts a cluster of processes for the time of do.
+// onCluster starts a cluster of local processes, calls do with the cluster and a client, and then stops the cluster.
 func onCluster(ctx context.Context, conf localcluster.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
 	cluster, err := localcluster.Start(ctx, conf)
 	if err != nil {
@@ -156,17 +159,17 @@ func onCluster(ctx context.Context, conf localcluster.Config, do func(*localclus
 	return do(cluster, c)
 }
 
-// crowd is a cluster with many workers and jobs.
+// crowd holds the state of the Cluster benchmark: real coordinators with many simulated workers and jobs.
 type crowd struct {
 	options   ClusterOptions
 	cluster   *localcluster.Cluster
 	client    *client.Client
 	certs     *certificates
 	fleet     *fleet
-	firstTerm int // of Raft, before any worker
+	firstTerm int // firstTerm is the Raft term before the first worker was started.
 }
 
-// until calls ready until it returns nil.
+// until polls the function ready until it returns nil, or until the wait times out.
 func until(ctx context.Context, ready func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -177,7 +180,8 @@ func until(ctx context.Context, ready func() error) error {
 			return nil
 		}
 		select {
-		case <-time.After(max(20*time.Millisecond, time.Since(began))): // a costly question must not saturate the leader
+		// Pause at least as long as the check took, so that expensive checks do not saturate the leader.
+		case <-time.After(max(20*time.Millisecond, time.Since(began))):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
@@ -194,7 +198,7 @@ func (t *crowd) sessions(ctx context.Context) error {
 	})
 }
 
-// checked waits until the leader has reached the address of every worker.
+// checked waits until the leader has verified that it can connect to every worker.
 func (t *crowd) checked(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.unchecked(); n > 0 {
@@ -255,7 +259,7 @@ func (t *crowd) start(ctx context.Context, r *ClusterResult) error {
 	return err
 }
 
-// list measures `lockstep jobs`.
+// list times the command `lockstep jobs`.
 func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 	var seconds []float64
 	for range 5 {
@@ -271,7 +275,7 @@ func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 	return nil
 }
 
-// leader waits until all coordinators are alive, and returns the leading one.
+// leader waits until all coordinators are alive, and returns the leader's id.
 func (t *crowd) leader(ctx context.Context) (leader string, err error) {
 	err = until(ctx, func() error {
 		nodes, err := t.client.Nodes(ctx)

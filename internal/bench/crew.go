@@ -8,28 +8,30 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
-// team holds the crews of one number of workers. Those that are not measured are nil.
+// team holds the two groups of worker processes that Scale measures for one cluster size. A group that is not measured
+// is nil.
 type team [2]*crew
 
-// The crews of a team, in the order in which they are measured.
+// These constants index the groups of a team, in the order in which they are measured.
 const (
-	together = iota // workers of lockstep
-	apart           // the same without gradients
+	together = iota // These workers train normally and all-reduce their gradients.
+	apart           // These workers wait for each other after each step, but exchange no gradients.
 )
 
-// crew is a number of workers that train at the same time.
+// crew is a group of worker processes that train at the same time.
 type crew struct {
 	ranks
-	records int // of each worker in a step, or in a round of local steps
-	steps   int // of a run
+	records int // records is the number of records per worker in one step, or in one round of local steps.
+	steps   int // steps is the number of steps in one measured run.
 	runs    []scaleSample
 }
 
-// scaleSample is the mean of the ranks in one run. CPU time, ring and waiting are shares
-// of the seconds.
+// scaleSample holds the measurements of one run, averaged over the ranks. cpu, ring and waiting are fractions of the
+// wall time, and sent is in bytes.
 type scaleSample struct{ seconds, cpu, ring, waiting, sent float64 }
 
-// startCrew starts a crew of a team. It returns nil if the options do not ask for it.
+// startCrew starts a group of worker processes, where kind is together or apart. It returns nil if the options do not
+// require that group.
 func (o ScaleOptions) startCrew(ctx context.Context, n network, workers, kind int) (_ *crew, err error) {
 	gradients, link := o.Gradients, o.Link
 	if kind == apart {
@@ -48,8 +50,8 @@ func (o ScaleOptions) startCrew(ctx context.Context, n network, workers, kind in
 	return c, err
 }
 
-// warmUp trains a little, and sets how many steps fill a run. The first steps do not count,
-// since they take several times as long.
+// warmUp runs a few steps, and calculates how many steps fill runTime. It ignores the very first steps, which take
+// several times as long as later ones.
 func (c *crew) warmUp(runTime time.Duration) error {
 	if _, err := c.train(); err != nil {
 		return err
@@ -61,14 +63,14 @@ func (c *crew) warmUp(runTime time.Duration) error {
 	return err
 }
 
-// run adds a run to those of the crew.
+// run measures one more run and appends it to c.runs.
 func (c *crew) run() error {
 	s, err := c.train()
 	c.runs = append(c.runs, s)
 	return err
 }
 
-// train lets all ranks train for the steps of a run.
+// train makes all ranks run c.steps steps, and returns the mean of their measurements.
 func (c *crew) train() (scaleSample, error) {
 	answers, err := c.ask(func(int) string { return fmt.Sprintln("steps", c.steps) })
 	var mean scaleSample
@@ -87,7 +89,7 @@ func (c *crew) train() (scaleSample, error) {
 	return mean, err
 }
 
-// values returns a value of each run.
+// values applies the function of to each measured run, and returns the results.
 func (c *crew) values(of func(scaleSample) float64) []float64 {
 	all := make([]float64, len(c.runs))
 	for i, s := range c.runs {
@@ -96,12 +98,12 @@ func (c *crew) values(of func(scaleSample) float64) []float64 {
 	return all
 }
 
-// rates returns the records per second and worker in each run.
+// rates returns the throughput of each run, in records per second per worker.
 func (c *crew) rates() []float64 {
 	return c.values(func(s scaleSample) float64 { return float64(c.steps*c.records) / s.seconds })
 }
 
-// cpuRates does the same per second of CPU time.
+// cpuRates returns the throughput of each run, in records per second of CPU time.
 func (c *crew) cpuRates() []float64 {
 	return c.values(func(s scaleSample) float64 { return float64(c.steps*c.records) / (s.cpu * s.seconds) })
 }

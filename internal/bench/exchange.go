@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// gradientBits holds the values of gradients in a job file.
+// gradientBits maps each value of the job field gradients to its number of bits. 0 stands for the full 32 bits.
 var gradientBits = map[string]int{"int32": 0, "int16": 16, "int8": 8, "int4": 4}
 
-// checkExchange reports invalid values of gradients and local_steps.
+// checkExchange validates the options that correspond to the job fields gradients and local_steps.
 func checkExchange(gradients string, localSteps int) error {
 	var errs []error
 	if _, ok := gradientBits[gradients]; !ok && gradients != "" {
@@ -23,7 +23,7 @@ func checkExchange(gradients string, localSteps int) error {
 	return errors.Join(errs...)
 }
 
-// exchanging returns the network as a job with these settings trains it.
+// exchanging returns a copy of the network that is configured with the given gradient type and number of local steps.
 func (n network) exchanging(gradients string, localSteps int) network {
 	n.spec.GradientBits = gradientBits[gradients]
 	if localSteps > 0 {
@@ -34,7 +34,8 @@ func (n network) exchanging(gradients string, localSteps int) network {
 
 // newLoop returns a loop that trains on the same batch in every step.
 func newLoop(t *nn.Trainer, b *nn.Batch) *trainloop.Loop {
-	alone := map[int]*nn.Batch{} // by lane
+	// With local steps, each lane (slice of the batch) is read separately, so split the batch by lane.
+	alone := map[int]*nn.Batch{}
 	for i, lane := range b.Lanes {
 		from, to, all := b.Rows[i], b.Rows[i+1], b.Len()
 		cut := func(c nn.Column) []nn.Column {

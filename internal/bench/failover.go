@@ -9,14 +9,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// death records the recovery from the death of one leader. Times are in seconds since then.
+// death records how the cluster recovered after one leader was killed. Times are in seconds since the kill.
 type death struct {
 	answer, sessions, progress, checked float64
-	cpu                                 float64 // of the new leader, until all workers are checked
+	cpu                                 float64 // cpu is the CPU time that the new leader used until it had checked all workers.
 	elections, interrupted              int
 }
 
-// failover kills leaders.
+// failover kills the leader repeatedly, and summarizes the recovery times in r.
 func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
 	var answer, sessions, progress, checked, cpu []float64
 	for range t.options.Kills {
@@ -34,7 +34,7 @@ func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
 	return nil
 }
 
-// kill kills the leader, waits until the cluster has recovered, and starts it again.
+// kill kills the leader and measures the cluster's recovery. It then restarts the killed coordinator.
 func (t *crowd) kill(ctx context.Context) (d death, err error) {
 	leader, err := t.leader(ctx)
 	if err != nil {
@@ -70,7 +70,7 @@ func (t *crowd) kill(ctx context.Context) (d death, err error) {
 	return d, t.cluster.Restart(leader)
 }
 
-// recover kills a coordinator, and notes in d how long each stage of the recovery takes.
+// recover kills the given leader, and records in d when each stage of the recovery is complete.
 func (t *crowd) recover(ctx context.Context, leader, job string, d *death) error {
 	killed := time.Now()
 	if err := t.cluster.Process(leader).Kill(); err != nil {
@@ -92,7 +92,7 @@ func (t *crowd) recover(ctx context.Context, leader, job string, d *death) error
 	return nil
 }
 
-// progress waits until the leader has heard from every job.
+// progress waits until every job has reported its throughput to the leader.
 func (t *crowd) progress(ctx context.Context) error {
 	return until(ctx, func() error {
 		jobs, err := t.client.Jobs(ctx)

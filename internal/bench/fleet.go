@@ -18,20 +18,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// How the workers of a fleet pretend to train.
+// These constants set the timing of the simulated workers' training.
 const (
 	fleetSteps        = 10                     // steps per second
 	fleetEpoch        = 300                    // steps per epoch, after which every worker saves a checkpoint
-	fleetStart        = 200 * time.Millisecond // from an assignment to the first step
+	fleetStart        = 200 * time.Millisecond // time from a job's assignment to its first step
 	throughputSeconds = 5                      // seconds between two reports of a worker's throughput, as in pkg/worker
 )
 
-// maxStarting is the number of workers that start at once. They share one process, in which the first messages
-// of thousands of handshakes would take longer than a worker waits for the answer.
+// maxStarting limits the number of simulated workers that connect at once. They all share one process, in which
+// thousands of simultaneous TLS handshakes would take so long that the workers time out.
 const maxStarting = 64
 
-// fleet is many workers in one process. They keep sessions with the code of real workers, each with its own
-// certificate and port, and report what real workers would, but compute nothing.
+// fleet simulates many workers in one process. Each has its own certificate and port, and uses the real worker code for
+// its session with the coordinators. The workers send realistic reports, but compute nothing.
 type fleet struct {
 	coordinators []string
 	all          []*fakeWorker
@@ -41,11 +41,11 @@ type fleet struct {
 	jobs map[string]*fakeProgress
 }
 
-// fakeProgress is the progress of a job, which depends only on the time.
+// fakeProgress describes the progress of a simulated job, which is a function of time alone.
 type fakeProgress struct {
 	generation uint64
-	began      time.Time // when the generation does its first step
-	done       int64     // steps done before that
+	began      time.Time // began is the time of the first step on the job's current set of workers.
+	done       int64     // done is the number of steps completed before began.
 }
 
 func (p fakeProgress) steps(now time.Time) int64 {
@@ -59,7 +59,7 @@ func cursorAt(steps int64) *pb.Cursor {
 	return &pb.Cursor{Epoch: int32(steps / fleetEpoch), Step: steps % fleetEpoch}
 }
 
-// startFleet starts n workers, which end with ctx. issue returns the certificate of each.
+// startFleet starts n simulated workers, which stop when ctx is canceled. issue returns each worker's certificate.
 func startFleet(ctx context.Context, coordinators []string, n int, issue func(name string) (secure.Config, error)) (*fleet, error) {
 	f := &fleet{coordinators: coordinators, jobs: map[string]*fakeProgress{}}
 	for i := range n {
@@ -77,7 +77,7 @@ func startFleet(ctx context.Context, coordinators []string, n int, issue func(na
 			for i >= maxStarting && f.all[i-maxStarting].verdict.Load() == nil && ctx.Err() == nil {
 				time.Sleep(time.Millisecond)
 			}
-			f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // until work stops it
+			f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // Serve returns when work stops the server.
 			f.workers.Go(func() { f.work(ctx, w, i) })
 		}
 	})
@@ -89,7 +89,7 @@ func (f *fleet) absent() int {
 	return f.count(func(w *fakeWorker) bool { return !w.connected.Load() })
 }
 
-// unchecked returns the number of workers whose address the leader has not reached in their present session.
+// unchecked returns the number of workers that the leader has not yet verified as reachable in their current session.
 func (f *fleet) unchecked() int {
 	return f.count(func(w *fakeWorker) bool { return !w.connected.Load() || !w.reached.Load() })
 }
@@ -103,7 +103,8 @@ func (f *fleet) count(match func(*fakeWorker) bool) (n int) {
 	return n
 }
 
-// join returns the progress of a job from the moment in which the first worker joins the generation.
+// join returns the progress of a job for a worker that has been assigned to it. The first worker to join a new
+// generation (set of workers) restarts the job's clock.
 func (f *fleet) join(job string, generation uint64, now time.Time) fakeProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -118,7 +119,7 @@ func (f *fleet) join(job string, generation uint64, now time.Time) fakeProgress 
 	return *p
 }
 
-// fakeWorker is one worker of a fleet.
+// fakeWorker is one simulated worker of a fleet.
 type fakeWorker struct {
 	id       string
 	outbox   *session.Outbox
@@ -132,11 +133,11 @@ type fakeWorker struct {
 	mu   sync.Mutex // guards what follows
 	job  *pb.Assignment
 	plan fakeProgress
-	told int64 // steps that were reported
-	kept int64 // epochs whose checkpoint was reported
+	told int64 // told is the number of steps reported so far.
+	kept int64 // kept is the number of epochs whose checkpoint has been reported.
 }
 
-// listen opens the port at which the worker answers the leader's check of its address.
+// listen opens the port that the leader connects to when it checks that the worker is reachable.
 func (w *fakeWorker) listen(issue func(name string) (secure.Config, error)) error {
 	security, err := issue(w.id)
 	if err != nil {
@@ -155,7 +156,7 @@ func (w *fakeWorker) listen(issue func(name string) (secure.Config, error)) erro
 	return err
 }
 
-// work runs worker number i until ctx ends.
+// work runs simulated worker number i until ctx is canceled.
 func (f *fleet) work(ctx context.Context, w *fakeWorker, i int) {
 	defer w.server.Stop()
 	orders := make(chan session.Order)
@@ -169,7 +170,7 @@ func (f *fleet) work(ctx context.Context, w *fakeWorker, i int) {
 		},
 	}
 	var talk sync.WaitGroup
-	talk.Go(func() { _ = s.Run(ctx) }) // it ends with ctx
+	talk.Go(func() { _ = s.Run(ctx) }) // Run returns when ctx is canceled.
 	defer talk.Wait()
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
@@ -204,7 +205,7 @@ func (w *fakeWorker) heartbeat() *pb.Heartbeat {
 	}}
 }
 
-// obey carries out an order.
+// obey applies an order from the leader, which releases the worker from a job or assigns it to one.
 func (w *fakeWorker) obey(o session.Order, join func(*pb.Assignment) fakeProgress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -218,7 +219,8 @@ func (w *fakeWorker) obey(o session.Order, join func(*pb.Assignment) fakeProgres
 	}
 }
 
-// progress returns what rank 0 reports twice per second.
+// progress returns the progress report that rank 0 sends twice per second. It returns nil on other ranks. If all is
+// set, the report includes every past epoch and is sent even if there is no new step.
 func (w *fakeWorker) progress(all bool) *pb.Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -246,7 +248,8 @@ func (w *fakeWorker) progress(all bool) *pb.Progress {
 	return p
 }
 
-// report sends what every rank reports: new checkpoints, and its throughput if that is due.
+// report sends the messages that come from every rank: a notice for each new checkpoint and, if throughput is set, the
+// worker's throughput.
 func (w *fakeWorker) report(now time.Time, throughput bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 
 // GemmOptions configures Gemm.
 type GemmOptions struct {
-	// Threads lists the numbers of threads to measure; {1, 2} if empty. Only products of
-	// at least 1024 x 1024 are measured with more than one.
+	// Threads lists the thread counts to measure, by default 1 and 2. With more than one thread, only products of at
+	// least 1024×1024 matrices are measured.
 	Threads []int
 	// ISA is the instruction set; "" means the best.
 	ISA string
@@ -22,22 +22,24 @@ type GemmOptions struct {
 	RunTime time.Duration
 }
 
-// GemmResult is the record of one product in Gemm.
+// GemmResult is the result of the Gemm benchmark for one matrix product or convolution.
 type GemmResult struct {
-	Bench   string `json:"bench"` // "gemm"
-	Op      string `json:"op"`    // gemm; lanes: exact weight gradient of 8 lanes; conv, conv_input, conv_weight
+	Bench string `json:"bench"` // "gemm"
+	// Op is "gemm", "conv", "conv_input", "conv_weight" or "lanes". The last is an exact weight gradient, computed for
+	// 8 slices of the batch.
+	Op      string `json:"op"`
 	M       int    `json:"m"`     // rows of the result
-	N       int    `json:"n"`     // columns
-	K       int    `json:"k"`     // depth: products per sum
+	N       int    `json:"n"`     // columns of the result
+	K       int    `json:"k"`     // inner dimension
 	Trans   string `json:"trans"` // NN, NT, TN: which operand is stored transposed
 	Threads int    `json:"threads"`
 	ISA     string `json:"isa"`
-	// GFlops and PeakGFlops are medians over the runs, in 1e9 operations per second. The
-	// peak is that of one core, with multiply-adds in registers.
+	// GFlops and PeakGFlops are medians over the runs, in GFLOP/s. PeakGFlops is the peak throughput of one core,
+	// measured with multiply-adds on registers.
 	GFlops     float64 `json:"gflops"`
 	PeakGFlops float64 `json:"peak_gflops"`
-	// Ratio is the median over the runs of GFlops divided by the peak measured just
-	// before.
+	// Ratio is the median fraction of the peak throughput. Each run is compared with the peak that was measured just
+	// before it.
 	Ratio float64 `json:"ratio"`
 	Runs  int     `json:"runs"`
 }
@@ -66,7 +68,8 @@ type product struct {
 	run     func()
 }
 
-// gemmShapes returns square products, those of layers in known networks, and narrow ones.
+// gemmShapes returns the matrix products to measure: square ones, shapes from the layers of common networks, and shapes
+// with few rows or columns.
 func gemmShapes() []tensor.Gemm {
 	var shapes []tensor.Gemm
 	for _, n := range []int{256, 512, 1024, 2048} {
@@ -96,8 +99,8 @@ func convShapes() []tensor.Conv {
 	return shapes
 }
 
-// Gemm measures matrix products and convolutions in alternation with the peak of a core,
-// and emits a GemmResult for each.
+// Gemm measures the throughput of matrix products and convolutions, and emits a GemmResult for each. It measures the
+// core's peak throughput between the runs, for comparison.
 func Gemm(ctx context.Context, o GemmOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return fmt.Errorf("bench gemm: %w", err)
@@ -153,22 +156,23 @@ func (r *GemmResult) measure(ctx context.Context, eng *tensor.Engine, p product,
 	return nil
 }
 
-// rate runs f for at least the given time and returns its rate in 1e9 operations per
-// second.
+// rate calls f repeatedly for at least the given time, and returns its throughput in GFLOP/s. f returns the number of
+// operations that it has done.
 func rate(least time.Duration, f func() (flops float64)) float64 {
 	start, flops := time.Now(), 0.0
 	for {
 		flops += f()
-		if d := time.Since(start); d > least { // never 0, although the clock of Windows is coarse
+		// The strict comparison ensures that d is not 0, even with the coarse clock of Windows.
+		if d := time.Since(start); d > least {
 			return flops / float64(d.Nanoseconds())
 		}
 	}
 }
 
-// products lists everything to measure, on operands of small numbers.
+// products returns all matrix products and convolutions to measure, with their operands filled in.
 func products(eng *tensor.Engine) []product {
 	var all []product
-	mem := new(tensor.Arena) // as networks have it
+	mem := new(tensor.Arena) // Allocate from an arena, as real networks do.
 	for _, g := range gemmShapes() {
 		a, b, c := numbers(mem, g.M*g.K), numbers(mem, g.K*g.N), mem.Float32(g.M*g.N)
 		trans := map[bool]string{false: "N", true: "T"}
@@ -204,7 +208,7 @@ func convProducts(eng *tensor.Engine, mem *tensor.Arena, c tensor.Conv) []produc
 	}
 }
 
-// evenly divides n rows among lanes.
+// evenly divides n rows evenly among the lanes (slices of the batch), and returns the lanes+1 boundaries.
 func evenly(n, lanes int) []int {
 	rows := make([]int, lanes+1)
 	for i := range rows {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Median returns 0 for no values.
+// Median returns the median of x, or 0 if x is empty.
 func Median(x []float64) float64 {
 	if len(x) == 0 {
 		return 0
@@ -14,11 +14,12 @@ func Median(x []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// medianInterval returns an interval that holds the true median of independent samples with a
-// probability of at least 95 %. For fewer than 6 samples there is none, and it returns zeros.
+// medianInterval returns a 95 % confidence interval for the median of independent samples. With fewer than 6 samples
+// there is no such interval, and it returns zeros.
 func medianInterval(x []float64) (low, high float64) {
 	s, n := slices.Sorted(slices.Values(x)), len(x)
-	// Exactly k samples lie below the median with the probability exp(logChance), at most k with tail.
+	// The number of samples below the true median is binomially distributed. exp(logChance) is the probability that it
+	// is exactly k, and tail is the probability that it is at most k.
 	logChance, tail := float64(-float64(n)*math.Ln2), 0.0
 	for k := range n {
 		if tail += math.Exp(logChance); tail > 0.025 {
@@ -39,5 +40,5 @@ func Ratios(a, b []float64) []float64 {
 	return all
 }
 
-// ratio returns the median of a/b.
+// ratio returns the median of the elementwise ratios a[i]/b[i].
 func ratio(a, b []float64) float64 { return Median(Ratios(a, b)) }

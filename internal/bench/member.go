@@ -19,13 +19,13 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// member is the server of one process of a ring, as a worker has it.
+// member is the gRPC server through which a benchmark rank accepts ring connections, as a real worker does.
 type member struct {
 	lockstepv1.UnimplementedPeerServer
 	hub *allreduce.Hub
 }
 
-// Ring hands the left neighbour's stream to the hub.
+// Ring passes the incoming stream from the previous rank to the all-reduce hub.
 func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Frame]) error {
 	return m.hub.ServeRing(s)
 }
@@ -33,8 +33,8 @@ func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fr
 // transport describes the links between ranks.
 type transport struct {
 	netem.Link
-	tcp  bool   // no shared memory, even if Link slows nothing
-	host string // the address that the rank listens on; empty means loopback
+	tcp  bool   // tcp disables shared memory, even if Link sets no limits.
+	host string // host is the address that the rank listens on. Empty means loopback.
 }
 
 // loopback is the address of ranks that share a network namespace.
@@ -49,11 +49,12 @@ func (t transport) listen() (net.Listener, error) {
 	return t.Listen(l), nil
 }
 
-// network reports whether the links stand for a network, although the ranks are on one machine.
+// network reports whether the ranks should communicate as if they were on different machines.
 func (t transport) network() bool { return t.tcp || t.Link != netem.Link{} }
 
-// inRing listens, writes its address to out, joins the ring that the next line describes,
-// and runs do in it. Every rank writes extra after its address, and do gets those of all.
+// inRing connects this process to a benchmark ring, and calls do with the connection. It writes this rank's address to
+// out, and then reads the addresses of all ranks from the next input line. The string extra is sent along with the
+// address, and do receives the extra strings of all ranks.
 func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines *bufio.Scanner, extra string, do func(conn *allreduce.Conn, extras []string) error) error {
 	l, err := link.listen()
 	if err != nil {
@@ -87,7 +88,7 @@ func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines 
 	return errors.Join(do(conn, extras), conn.Close())
 }
 
-// ringOptions returns the options of a ring over such links.
+// ringOptions returns the all-reduce options that suit the given links.
 func ringOptions(link transport, segmentBytes int) allreduce.Options {
 	o := allreduce.Options{SegmentBytes: segmentBytes}
 	if link.network() {

@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// network is a network that Train measures. All are trained by SGD with momentum on
-// cross-entropy.
+// network is a neural network for the training benchmarks. All of these networks are trained with SGD with momentum and
+// a cross-entropy loss.
 type network struct {
 	name  string
 	spec  nn.Spec
@@ -25,7 +25,7 @@ func (m *model) add(kind string, f fields) {
 	m.addNamed("", kind, f)
 }
 
-// addNamed adds a layer with a name and its inputs.
+// addNamed appends a layer with the given name. from lists the names of its input layers.
 func (m *model) addNamed(name, kind string, f fields, from ...string) {
 	*m = append(*m, nn.Node{Kind: kind, Name: name, From: from, Fields: f, Path: fmt.Sprintf("model[%d]", len(*m))})
 }
@@ -40,7 +40,7 @@ func newNetwork(name string, m model, in nn.Input, batch int) network {
 		Optimizer: nn.Node{Kind: "sgd", Path: "optimizer", Fields: fields{"lr": 0.01, "momentum": 0.9}}}}
 }
 
-// classified describes records with one feature, and a target of n classes.
+// classified describes the records of a classification task with one input feature and n classes.
 func classified(in nn.Value, n int, shape ...int) nn.Input {
 	return nn.Input{Features: []nn.Feature{{Name: "input", Value: in}}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: n, Shape: shape}}}
 }
@@ -71,8 +71,7 @@ func cnn() network {
 	return newNetwork("cnn", m, classified(nn.Value{Shape: []int{1, 28, 28}}, 10), 64)
 }
 
-// resnet20 returns the residual network for images of 32 x 32 pixels, with projections where
-// the size changes.
+// resnet20 returns ResNet-20 for images of 32 x 32 pixels, with projection shortcuts where the resolution changes.
 func resnet20() network {
 	var m model
 	conv := func(width, stride int) {
@@ -109,8 +108,8 @@ func resnet20() network {
 	return newNetwork("resnet20", m, classified(nn.Value{Shape: []int{3, 32, 32}}, 10), 64)
 }
 
-// recurrent has one layer of the given kind. It reads 64 tokens and predicts the next one
-// at every position.
+// recurrent returns a language model with one recurrent layer of the given kind. It reads 64 tokens and predicts the
+// next token at every position.
 func recurrent(kind string) network {
 	var m model
 	m.add("embedding", fields{"dim": 64})

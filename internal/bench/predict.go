@@ -17,17 +17,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// PredictOptions configures Predict. The job is that of one of the networks of Train.
+// PredictOptions configures Predict, which uses the same built-in networks as Train.
 type PredictOptions struct {
 	// Models selects networks from TrainModels; all if empty.
 	Models []string
-	// Workers lists the numbers of workers to predict; 1, 2, 4 … 4096 if empty.
+	// Workers lists the cluster sizes to predict. The default is 1, 2, 4, … 4096.
 	Workers []int
-	// GlobalBatch is the number of records per step; 0 means as many per worker as in Train.
+	// GlobalBatch is the number of records per step. If it is 0, each worker gets the batch size that Train uses.
 	GlobalBatch int
-	// Lanes is the number of lanes of the job; 0 means one per worker, but at least 8.
+	// Lanes is the number of fixed slices into which the job divides each batch. 0 means one per worker, but at least
+	// 8.
 	Lanes int
-	// Gradients and LocalSteps are those of a job file: int32, int16, int8 or int4, and 0 for none.
+	// Gradients and LocalSteps correspond to the job file fields gradients and local_steps. Gradients is int32, int16,
+	// int8 or int4. A LocalSteps of 0 turns local steps off.
 	Gradients  string
 	LocalSteps int
 	// Threads is the number of threads of each worker; 0 means 1.
@@ -36,17 +38,17 @@ type PredictOptions struct {
 	Arithmetic string
 	// Link describes the links between the workers.
 	Link netem.Link
-	// Computing is how long the busiest worker computes per step; 0 means that it is measured
-	// here. It stands for other machines, and for busy ones.
+	// Computing is the compute time per step of the busiest worker. If it is 0, it is measured on this machine. Set it
+	// to predict for other machines, or when this machine is busy.
 	Computing time.Duration
-	// Runs is the number of steps that are measured, of which the fastest counts; 0 means 7.
+	// Runs is the number of measured steps, of which the fastest is used. 0 means 7.
 	Runs int
 	// Rank returns a command that runs AllReduceRank, as in AllReduceOptions.
 	Rank func(ctx context.Context, rank int) *exec.Cmd
 }
 
-// PredictResult is the record of one network and number of workers in Predict. Names that
-// ScaleResult has too mean the same.
+// PredictResult is the prediction for one network and one number of workers. Fields that also exist in ScaleResult have
+// the same meaning.
 type PredictResult struct {
 	Bench            string  `json:"bench"` // "predict"
 	Model            string  `json:"model"`
@@ -55,14 +57,14 @@ type PredictResult struct {
 	Arithmetic       string  `json:"arithmetic"`
 	Gradients        string  `json:"gradients"`
 	LocalSteps       int     `json:"local_steps,omitempty"`
-	Batch            int     `json:"batch"`        // records of the busiest worker per step
-	StepSeconds      float64 `json:"step_seconds"` // with local steps, the mean of a round
+	Batch            int     `json:"batch"`        // records per step on the busiest worker
+	StepSeconds      float64 `json:"step_seconds"` // With local steps, StepSeconds is the mean over a round.
 	RecordsPerSecond float64 `json:"records_per_second"`
 	Efficiency       float64 `json:"efficiency"`
 	Computing        float64 `json:"computing"`
 	Ring             float64 `json:"ring"`
 	Waiting          float64 `json:"waiting"`
-	SentBytes        float64 `json:"sent_bytes"` // by each worker per step, without headers
+	SentBytes        float64 `json:"sent_bytes"` // payload bytes per worker and step
 	LinkResult
 	CPUs int    `json:"cpus"`
 	Go   string `json:"go"`
@@ -104,9 +106,9 @@ func (o PredictOptions) defaults() PredictOptions {
 	return o
 }
 
-// Predict measures one worker and the ring on this machine, and predicts from them how fast
-// clusters of such workers train. It emits a PredictResult for each network and number of
-// workers. ringmodel.go explains the method.
+// Predict predicts the training throughput of clusters whose workers are like this machine. It measures one worker's
+// computation and the overhead of the all-reduce locally, and feeds them into the model in ringmodel.go. It emits a
+// PredictResult for each network and number of workers.
 func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return fmt.Errorf("bench predict: %w", err)
@@ -149,11 +151,12 @@ func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 	return nil
 }
 
-// measureRing measures what the ring costs a worker, apart from the links: two ranks sum over
-// connections of this machine.
+// measureRing measures a worker's own costs of an all-reduce, per message and per byte. It times two local ranks that
+// are connected over TCP.
 func (o PredictOptions) measureRing(ctx context.Context) (net ringModel, err error) {
 	const bytes = 4 << 20
-	two := AllReduceOptions{World: 2, Link: netem.Link{Rate: 1e15}} // which shares no memory
+	// A practically unlimited link rate only serves to disable shared memory.
+	two := AllReduceOptions{World: 2, Link: netem.Link{Rate: 1e15}}
 	rs, err := startRanks(ctx, 2, o.Rank, two.hello)
 	if err != nil {
 		return net, err
@@ -178,12 +181,13 @@ func (o PredictOptions) measureRing(ctx context.Context) (net ringModel, err err
 	}
 	return ringModel{
 		BytesPerSecond: float64(o.Link.Rate) / 8, Latency: o.Link.Latency,
-		Message:  time.Duration(slices.Min(short) / 2 * float64(time.Second)), // there are two rounds; others delay some
-		Handling: Median(long) / (2 * bytes),                                  // each of two ranks sends as many bytes
+		// An all-reduce of two ranks has two rounds. Use the fastest run, because other programs delay some runs.
+		Message:  time.Duration(slices.Min(short) / 2 * float64(time.Second)),
+		Handling: Median(long) / (2 * bytes), // Each of the two ranks sends one vector's worth of bytes.
 	}, nil
 }
 
-// predict measures the busiest of some workers and predicts their step.
+// predict predicts a training step on the given number of workers, from a measurement of the busiest worker.
 func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, workers int) (PredictResult, error) {
 	work, err := o.newWork(eng, n, workers)
 	if err != nil {
@@ -217,9 +221,9 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 	}, nil
 }
 
-// newWork makes the trainer of the busiest worker, rank 0, with the records of its lanes.
+// newWork sets up the measurement of rank 0, which is the busiest worker, with a trainer and its part of the batch.
 func (o PredictOptions) newWork(eng *tensor.Engine, n network, workers int) (*work, error) {
-	clock := machine.CPUTime // of one thread: other programs do not count
+	clock := machine.CPUTime // With one thread, measure CPU time, which other programs do not affect.
 	if o.Threads > 1 {
 		begin := time.Now()
 		clock = func() time.Duration { return time.Since(begin) }
@@ -228,7 +232,7 @@ func (o PredictOptions) newWork(eng *tensor.Engine, n network, workers int) (*wo
 	lanes := cmp.Or(o.Lanes, min(max(workers, 8), records))
 	own := len(shard.AssignLanes(lanes, workers, nil)[0])
 	n.batch = 0
-	for lane := range own { // record p of a step belongs to lane p mod lanes
+	for lane := range own { // Count the records of rank 0. Record p of a step belongs to lane p mod lanes.
 		n.batch += (records - lane + lanes - 1) / lanes
 	}
 	t, _, err := newTrainer(eng, n.exchanging(o.Gradients, o.LocalSteps), o.Arithmetic == "exact", lanes, own)

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// AllReduceRank runs one rank of AllReduce. It reads orders from in, one per line,
-// answers each on out, and returns at the end of in.
+// AllReduceRank runs one rank of the AllReduce benchmark. It reads one command per line from in, and writes each reply
+// to out. It returns at the end of the input.
 func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
@@ -35,7 +35,7 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 // benchRank is one process of the ring.
 type benchRank struct {
 	rank, world, segment int
-	kind                 string // of the numbers: int32 or float32
+	kind                 string // kind is the element type: int32 or float32.
 	link                 transport
 	out                  io.Writer
 	ring                 *allreduce.Ring
@@ -44,7 +44,7 @@ type benchRank struct {
 	floats               []float32
 }
 
-// serve joins the ring that the next line describes, and executes orders.
+// serve joins the ring whose addresses are on the next input line, and then executes commands.
 func (r *benchRank) serve(ctx context.Context, lines *bufio.Scanner) error {
 	l, err := r.link.listen()
 	if err != nil {
@@ -60,7 +60,7 @@ func (r *benchRank) serve(ctx context.Context, lines *bufio.Scanner) error {
 	})
 }
 
-// obey executes one order per line, and answers with the time that it took.
+// obey executes one command per input line, and replies with the wall time and CPU time that it took.
 func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) (err error) {
 	if r.ring, err = conn.Ring(ringOptions(r.link, r.segment)); err != nil {
 		return err
@@ -74,7 +74,8 @@ func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 			return fmt.Errorf("order %q: %w", lines.Text(), err)
 		}
 		r.prepare(order, int(n/4))
-		if err := r.ring.SumInt32(ctx, together); err != nil { // wait for all ranks
+		// This small all-reduce is a barrier, so that all ranks start together.
+		if err := r.ring.SumInt32(ctx, together); err != nil {
 			return err
 		}
 		begin, cpu := preciseNow(), machine.CPUTime()
@@ -103,7 +104,7 @@ func (r *benchRank) sum(ctx context.Context) error {
 	return r.ring.SumInt32(ctx, r.ints)
 }
 
-// prepare makes vectors of n numbers. If the sum is to be checked, they are known ones.
+// prepare sizes the vector to n elements. For the command "check", it fills the vector with a test pattern.
 func (r *benchRank) prepare(order string, n int) {
 	if r.kind == "float32" {
 		r.floats = vector(r.floats, n)
@@ -116,12 +117,12 @@ func (r *benchRank) prepare(order string, n int) {
 	}
 }
 
-// check returns an error if the vector is not the sum of the known numbers.
+// check returns an error unless the vector holds the sum of all ranks' test patterns.
 func (r *benchRank) check() error {
 	return errors.Join(summed(r.floats, r.world), summed(r.ints, r.world))
 }
 
-// vector returns n numbers. It reuses the memory of old if that is large enough.
+// vector returns a slice of length n. It reuses the memory of old if that is large enough.
 func vector[T byte | int32 | float32](old []T, n int) []T {
 	if cap(old) < n {
 		return make([]T, n)
@@ -129,18 +130,17 @@ func vector[T byte | int32 | float32](old []T, n int) []T {
 	return old[:n]
 }
 
-// period is the number of elements after which the known numbers repeat.
+// period is the number of elements after which the test pattern repeats.
 const period = 1009
 
-// known fills v with the known numbers of a rank. They are small, so that sums are exact
-// in float32.
+// known fills v with the test pattern of a rank. The values are small integers, so their sums are exact in float32.
 func known[T int32 | float32](v []T, rank int) {
 	for i := range v {
 		v[i] = T((i + 7*rank) % period)
 	}
 }
 
-// summed returns an error if v is not the sum of the known numbers of all ranks.
+// summed returns an error unless v holds the sum of all ranks' test patterns.
 func summed[T int32 | float32](v []T, world int) error {
 	var want [period]T
 	for i := range want {

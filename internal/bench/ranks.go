@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// ranks holds the processes of a ring. Each is controlled by lines on its standard input
-// and answers on its standard output:
+// ranks holds the processes of a benchmark ring. Each process reads commands from its standard input (>) and replies on
+// its standard output (<):
 //
 //	> rank world arithmetic segmentBytes rate latency tcp host   < address
 //	> address0 address1 …                                       < ok
 //	> check|sum|tcp bytes                                       < seconds and CPU seconds     (repeated)
 //	end of input
 //
-// "check" sums known numbers and compares the result. "tcp" passes the bytes around over
-// bare TCP.
+// "sum" runs an all-reduce. "check" does so on a test pattern and verifies the result. "tcp" passes the same number of
+// bytes around the ring over bare TCP.
 type ranks []*rankProcess
 
 type rankProcess struct {
@@ -28,8 +28,8 @@ type rankProcess struct {
 	out *bufio.Scanner
 }
 
-// startRanks starts the processes and connects the ring. hello returns the first line for a
-// rank.
+// startRanks starts the processes and connects them into a ring. hello returns the line of arguments to send to a rank
+// first.
 func startRanks(ctx context.Context, world int, command func(ctx context.Context, rank int) *exec.Cmd, hello func(rank int) string) (_ ranks, err error) {
 	var rs ranks
 	defer func() {
@@ -77,10 +77,10 @@ func (rs ranks) ask(line func(rank int) string) ([]string, error) {
 	return answers, nil
 }
 
-// sample is the time of the slowest rank and the CPU time of all ranks together.
+// sample is one measurement: the wall time of the slowest rank, and the total CPU time of all ranks, in seconds.
 type sample struct{ seconds, cpu float64 }
 
-// do makes all ranks execute an order on n bytes at the same time.
+// do makes all ranks execute a command on a vector of n bytes, and returns their combined timing.
 func (rs ranks) do(order string, n int64) (sample, error) {
 	answers, err := rs.ask(func(int) string { return fmt.Sprintln(order, n) })
 	var all sample
@@ -94,7 +94,7 @@ func (rs ranks) do(order string, n int64) (sample, error) {
 	return all, err
 }
 
-// stop ends all processes and waits for them. It can be called again.
+// stop makes all processes exit by closing their input, and waits for them. It may be called more than once.
 func (rs ranks) stop() error {
 	for _, r := range rs {
 		r.in.Close()

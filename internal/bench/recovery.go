@@ -17,23 +17,23 @@ import (
 
 // RecoveryOptions configures Recovery.
 type RecoveryOptions struct {
-	// Kills is the number of workers to kill, and of leading coordinators; 0 means 20.
+	// Kills is the number of times that each kind of process is killed. 0 means 20.
 	Kills int
-	// Killed selects what is killed: "worker", "leader" or both (if empty).
+	// Killed lists the kinds of processes to kill: "worker" and "leader". Empty means both.
 	Killed []string
-	// Cluster describes the cluster. Recovery needs 3 coordinators, or more, to kill leaders.
+	// Cluster configures the local cluster. Killing leaders needs at least 3 coordinators.
 	Cluster localcluster.Config
 }
 
-// RecoveryResult is the record of one kind of process in Recovery. All times are in seconds.
+// RecoveryResult is the result of the Recovery benchmark for one kind of killed process. All times are in seconds.
 type RecoveryResult struct {
 	Bench  string `json:"bench"`  // "recovery"
 	Killed string `json:"killed"` // "worker" or "leader"
 	Kills  int    `json:"kills"`
-	// ToStep is the time from kill -9 until another worker has finished a step: after the death
-	// of a worker, one that the remaining workers did without it.
+	// ToStep is the time from kill -9 until a worker completes the next training step. If a worker was killed, only a
+	// step that the remaining workers computed without it counts.
 	ToStep Times `json:"to_step"`
-	// ToAnswer is the time until the coordinators answer again. It is measured for leaders.
+	// ToAnswer is the time until the coordinators answer requests again. It is set only if leaders were killed.
 	ToAnswer     *Times `json:"to_answer,omitempty"`
 	Coordinators int    `json:"coordinators"`
 	Workers      int    `json:"workers"`
@@ -83,8 +83,8 @@ func (o RecoveryOptions) kills(kind string) bool {
 	return len(o.Killed) == 0 || slices.Contains(o.Killed, kind)
 }
 
-// Recovery trains on a cluster of processes on this machine, kills workers and leading
-// coordinators, and measures how soon the training continues. It calls emit for each kind.
+// Recovery measures how soon training continues after a failure. It trains a job on a cluster of local processes, and
+// repeatedly kills a worker or the leading coordinator. It emits one RecoveryResult for each kind of process.
 func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return err
@@ -112,7 +112,8 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 	})
 }
 
-// patient is a cluster that trains one job, while its processes are killed one after another.
+// patient holds the state of the Recovery benchmark: a cluster that trains one job while its processes are killed one
+// after another.
 type patient struct {
 	options RecoveryOptions
 	cluster *localcluster.Cluster
@@ -122,7 +123,7 @@ type patient struct {
 	job     string
 }
 
-// patience limits the waits for a cluster to recover.
+// patience is the timeout for waiting until a cluster has recovered.
 const patience = 2 * time.Minute
 
 const recoveryJob = `name: recovery
@@ -136,7 +137,7 @@ lanes: 64
 workers: {min: 1, max: 64}
 `
 
-// submit queues a job that does not end.
+// submit submits a job that is long enough to outlast the benchmark.
 func (p *patient) submit(ctx context.Context) error {
 	data := []byte("a,b,c,y\n")
 	for range 2048 {
@@ -151,7 +152,8 @@ func (p *patient) submit(ctx context.Context) error {
 	return err
 }
 
-// measure kills processes of one kind, and starts each again after the job has continued.
+// measure repeatedly kills a process of the given kind, and times the recovery. It restarts each process once training
+// has continued.
 func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, error) {
 	r := RecoveryResult{
 		Bench: "recovery", Killed: kind, Kills: p.options.Kills,
@@ -163,7 +165,8 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 		if err != nil {
 			return r, err
 		}
-		time.Sleep(time.Duration(p.dice.IntN(500)) * time.Millisecond) // so that kills meet every part of a step
+		// Wait a random time, so that the kills hit every phase of a step.
+		time.Sleep(time.Duration(p.dice.IntN(500)) * time.Millisecond)
 		victim, after := leader, uint64(0)
 		if kind == "worker" {
 			victim = fmt.Sprintf("w%d", 1+p.dice.IntN(p.options.Cluster.Workers))
@@ -176,7 +179,7 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 			return r, fmt.Errorf("kill %s: %w", victim, err)
 		}
 		if kind == "leader" {
-			if _, err := p.steps.generation(); err != nil { // skips what was done before
+			if _, err := p.steps.generation(); err != nil { // Skip the steps that were completed before the kill.
 				return r, err
 			}
 		}
@@ -205,7 +208,8 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 	return r, nil
 }
 
-// endBackoff resumes the job if it warns, as it does of a worker that it keeps out for dying repeatedly.
+// endBackoff cancels and resumes the job if it has a warning. A job warns when it excludes a worker that has died
+// repeatedly, and resuming it ends that exclusion.
 func (p *patient) endBackoff(ctx context.Context) error {
 	job, err := p.client.Job(ctx, p.job)
 	if err != nil || len(job.GetWarnings()) == 0 {
@@ -219,8 +223,8 @@ func (p *patient) endBackoff(ctx context.Context) error {
 	return err
 }
 
-// healthy waits until all processes are alive and all workers train. It returns the id of the
-// leading coordinator.
+// healthy waits until all processes are alive and all workers are training. It returns the id of the leading
+// coordinator.
 func (p *patient) healthy(ctx context.Context) (leader string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

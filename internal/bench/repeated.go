@@ -6,10 +6,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
 )
 
-// repeated holds several traces of the same work.
+// repeated combines several timed recordings (traces) of the same computation.
 type repeated struct {
-	fastest cores.Trace // the shortest time of each part
-	seconds []float64   // of each trace on one thread
+	fastest cores.Trace // fastest holds the shortest time of each part of each operation.
+	seconds []float64   // seconds holds the total single-threaded time of each recording.
 }
 
 func (r *repeated) add(ops []cores.Op) {
@@ -17,8 +17,11 @@ func (r *repeated) add(ops []cores.Op) {
 	r.fastest.KeepFaster(ops)
 }
 
-// typicalLaps returns the laps of the median trace. No real step has the shortest time in every part, but in a replay
-// one interrupted part would hold up all threads. So the shortest times are replayed, and then stretched evenly.
+// typicalLaps returns the simulated duration of each section of a typical step.
+//
+// Replaying a single recording would be too pessimistic, because one interrupted part would hold up all simulated
+// threads. Replaying the shortest time of each part would be too optimistic. typicalLaps therefore replays the shortest
+// times, and scales the result up to match the median recording.
 func (r *repeated) typicalLaps() []time.Duration {
 	laps, stretch := r.fastest.Laps(), Median(r.seconds)/r.fastest.Work()
 	for i, lap := range laps {

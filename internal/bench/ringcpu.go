@@ -19,8 +19,9 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ringSecondsPerByte returns the CPU time that a worker takes for each byte that it sends in an all-reduce of gradients
-// with some bits, or 0 for 32: for packing, TLS and TCP in both directions. It times a ring of two on loopback.
+// ringSecondsPerByte measures the CPU time that an all-reduce costs a worker for each byte that it sends. This covers
+// bit packing, TLS and TCP, for both sending and receiving. bits is the width of the quantized gradients, or 0 for the
+// full 32 bits. The measurement uses two ranks on loopback.
 func ringSecondsPerByte(ctx context.Context, bits int) (float64, error) {
 	const elements, warmUp, sums = 1 << 20, 10, 20
 	dir, err := os.MkdirTemp("", "lockstep-ring-")
@@ -57,7 +58,8 @@ func ringSecondsPerByte(ctx context.Context, bits int) (float64, error) {
 	return (machine.CPUTime() - cpu).Seconds() / 2 / float64(rings[0].Sent()-sent), err
 }
 
-// ringOfTwo connects two ranks over TLS, with a key in dir. The caller must call stop, also after an error.
+// ringOfTwo connects two ranks in this process over TLS, and stores their key in dir. The caller must call stop, even
+// after an error.
 func ringOfTwo(ctx context.Context, dir string) (rings [2]*allreduce.Ring, stop func(), err error) {
 	var stops []func()
 	stop = func() {
@@ -81,7 +83,7 @@ func ringOfTwo(ctx context.Context, dir string) (rings [2]*allreduce.Ring, stop 
 		hub := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: true})
 		server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
 		lockstepv1.RegisterPeerServer(server, &member{hub: hub})
-		go func() { _ = server.Serve(l) }() // until Stop
+		go func() { _ = server.Serve(l) }() // Serve returns when the server is stopped.
 		hubs, members, stops = append(hubs, hub), append(members, allreduce.Member{ID: fmt.Sprint("rank ", rank), Address: l.Addr().String()}), append(stops, server.Stop, hub.Stop)
 	}
 	var ranks errgroup.Group

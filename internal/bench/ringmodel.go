@@ -6,69 +6,71 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// The model of "lockstep bench predict" and of Simulate says how long training steps take on clusters that nobody has started.
-// It follows every message of a measured step, which takes too long for the scheduler and needs a trainer.
-// Package cost has the closed form that everything else uses, and a test here holds the two together.
+// This file models how long a training step takes on a cluster, without running one. "lockstep bench predict" and
+// Simulate use the model. It simulates every message of a measured step, so it needs a real trainer and is too slow for
+// the scheduler. All other code uses the closed-form estimate in package cost, and a test checks that the two agree.
 //
 // Terms:
 //
-//	operation  one sum over the ring: of some buckets of gradients, or of statistics
-//	work       what one worker does in a step: it computes, and hands operations to the ring
-//	handling   the CPU time that the ring needs for a byte: to send, receive and add it
+//	operation  one all-reduce, of some buckets of gradients or of statistics
+//	work       one worker's part of a step: its computation and the operations that it starts
+//	handling   the CPU time needed to send, receive and add one byte
 //
-// The work is measured on a real trainer, so operations, their lengths and the moments at which
-// they are ready are those of training. The ring runs them in this order while the worker goes
-// on computing, as package overlap does:
+// The work is measured on a real trainer, so the operations have the same sizes and start times as in real training.
+// The ring runs them in order while the worker continues to compute, as in package overlap:
 //
 //	worker   |- compute -|- compute -|- compute -|   waits    |- update -|
 //	ring                 |---- operation 0 ----|-- 1 --|- 2 --|
 //
-// The messages of an operation are those of [allreduce.Schedule], or of [allreduce.Halving] or
-// [allreduce.Stripes] where that is faster. Packed sums and all-gathers are in ringpacked.go.
+// An operation sends the messages of [allreduce.Schedule], or uses [allreduce.Halving] or [allreduce.Stripes] if that
+// is faster. ringpacked.go models bit-packed all-reduces and all-gathers.
 //
-// All ranks are alike and begin together. So each receives as much as it sends, and
-// following one is enough: a message leaves when the link is free, arrives after the latency, and
-// lets the next one go when it has been added.
+// All ranks are assumed to be identical and to start together. Each then receives exactly what it sends, so it is
+// enough to simulate one rank. A message leaves when the link is free, and arrives after the latency. Once it has been
+// added, the next message can be sent.
 //
-// Neither the switches between the machines nor workers of different speeds are part of it: all
-// links reach their rate at the same time, and every worker is as fast as the one measured.
+// The model ignores network switches and slow workers. All links can run at full rate at the same time, and every
+// worker is as fast as the measured one.
 //
-// The model takes about 20 ns per message of one rank: a second for a step of 100 MB on 4,096 workers.
+// Simulating one message takes about 20 ns, so a step with 100 MB of gradients on 4,096 workers takes a second.
 
-// ringOperation is one sum over the ring.
+// ringOperation is one all-reduce or all-gather in a training step.
 type ringOperation struct {
-	After     time.Duration // computing between the previous operation and this one
-	Numbers   int           // how many are summed, of 4 bytes each
-	Wait      bool          // computing continues only when the sum is there
-	Meanwhile time.Duration // postponed computing, which fills that wait
-	Gather    bool          // it is only the second half of a sum
-	// Packed is nil for plain numbers. Otherwise it has the bytes of the sums over 1, 2 … all workers, and last those of the rounded sum.
+	After     time.Duration // After is the compute time between the previous operation and this one.
+	Numbers   int           // Numbers is the length of the vector, in 4-byte elements.
+	Wait      bool          // Wait is true if the worker cannot continue until the result has arrived.
+	Meanwhile time.Duration // Meanwhile is postponed computation that the worker does while it waits.
+	Gather    bool          // Gather is true if the operation is only an all-gather.
+	// Packed is nil unless the vector is sent bit-packed. Its encoded size then grows as the ring adds more terms.
+	// Packed[k-1] is the size in bytes of a partial sum over k workers, and the last element is the size of the final,
+	// rounded sum.
 	Packed []float64
 }
 
-// ringModel describes the links of a cluster, and what its ring costs.
+// ringModel describes a cluster's network links, and the CPU costs of its all-reduces.
 type ringModel struct {
 	Workers        int
-	BytesPerSecond float64       // of each link in each direction; 0 means unlimited
+	BytesPerSecond float64       // BytesPerSecond is each link's bandwidth in each direction. 0 means unlimited.
 	Latency        time.Duration // one way
-	Handling       float64       // seconds per byte that a worker sends
-	PackedHandling float64       // likewise in a packed sum
-	Message        time.Duration // a worker's own delay for each message that it waits for
-	// Busy says that all processors compute, so that handling delays computing.
+	Handling       float64       // Handling is the CPU time for each byte that a worker sends, in seconds.
+	PackedHandling float64       // PackedHandling is the CPU time for each byte of a bit-packed all-reduce.
+	Message        time.Duration // Message is the delay that the worker itself adds to each message.
+	// Busy is true if the computation uses all cores, so that the all-reduce's CPU time delays it.
 	Busy    bool
-	Threads int // of a worker; 0 means 1
+	Threads int // Threads is the number of threads per worker. 0 means 1.
 }
 
-// predictedStep says how long one step takes.
+// predictedStep holds the predicted duration and traffic of one training step.
 type predictedStep struct {
 	Time     time.Duration
-	Ring     time.Duration // in operations
-	Waiting  time.Duration // for the ring, while nothing is computed
-	Sent     int64         // bytes of numbers, by each worker
-	Messages int           // sent by each worker, one after the other
+	Ring     time.Duration // Ring is the time during which an all-reduce is running.
+	Waiting  time.Duration // Waiting is the time during which the worker is idle, waiting for an all-reduce.
+	Sent     int64         // Sent is the number of payload bytes that each worker sends.
+	Messages int           // Messages is the number of messages that each worker sends.
 }
 
-// Predict follows a worker through its operations, with the fastest route for packed sums. update is what it computes after the last.
+// Predict simulates one worker's step, which consists of the given operations and the computation between them. It
+// chooses the fastest algorithm for bit-packed all-reduces. update is the compute time after the last operation.
 func (n ringModel) Predict(work []ringOperation, update time.Duration) (best predictedStep, err error) {
 	for i, r := range n.packedRoutes(work) {
 		s, err := r.predict(work)
@@ -85,7 +87,9 @@ func (n ringModel) Predict(work []ringOperation, update time.Duration) (best pre
 
 func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) {
 	sums := map[int]operationCost{}
-	summed, interrupted := false, false // as in package overlap
+	// Mirror package overlap: once a blocking operation has followed a background one, later bit-packed all-reduces are
+	// not pipelined.
+	summed, interrupted := false, false
 	for _, o := range work {
 		s.Time += o.After
 		if r.Workers < 2 || o.Numbers == 0 {
@@ -121,7 +125,8 @@ func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) 
 			s.Time += delay
 			continue
 		}
-		s.Time += o.Meanwhile + min(o.Meanwhile, delay) // the rest is handled during the wait
+		// The ring's CPU time delays only the postponed computation. The remainder falls into the wait.
+		s.Time += o.Meanwhile + min(o.Meanwhile, delay)
 		s.Waiting += max(0, r.now-s.Time)
 		s.Time = max(s.Time, r.now)
 	}
@@ -131,7 +136,7 @@ func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) 
 	return s, nil
 }
 
-// sumPlain runs an operation that is not packed. known has the costs of the lengths so far.
+// sumPlain simulates an all-reduce that is not bit-packed. known caches the costs by vector length.
 func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err error) {
 	one, ok := known[o.Numbers]
 	if !ok {
@@ -145,14 +150,15 @@ func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err
 	return err
 }
 
-// operationCost is one operation.
+// operationCost holds the duration of one all-reduce, and the bytes and messages that each rank sends for it.
 type operationCost struct {
 	time     time.Duration
 	sent     int64
 	messages int
 }
 
-// fastest returns an operation in the way that the ranks would choose.
+// fastest returns the cost of an all-reduce of the given length with the fastest algorithm, which real ranks would also
+// choose.
 func (n ringModel) fastest(numbers int) (operationCost, error) {
 	best, err := n.ring(numbers)
 	if err != nil {
@@ -162,7 +168,7 @@ func (n ringModel) fastest(numbers int) (operationCost, error) {
 		best = short
 	}
 	if stripes := allreduce.Stripes(numbers); stripes > 1 {
-		n.BytesPerSecond /= float64(stripes) // they share the link and the processor
+		n.BytesPerSecond /= float64(stripes) // The parallel connections share the link and the CPU.
 		n.Handling *= float64(stripes)
 		one, err := n.ring(numbers / stripes)
 		if err != nil {
@@ -173,7 +179,8 @@ func (n ringModel) fastest(numbers int) (operationCost, error) {
 	return best, nil
 }
 
-// halving adds up the rounds of an operation by halving, if there is that way.
+// halving returns the cost of an all-reduce by recursive halving. ok is false if that algorithm cannot be used for this
+// length and number of workers.
 func (n ringModel) halving(numbers int) (all operationCost, ok bool) {
 	for _, bytes := range allreduce.Halving(0, n.Workers, numbers) {
 		all.time += n.passes(int64(bytes)) + n.Latency + n.Message + n.handling(int64(bytes))
@@ -183,15 +190,15 @@ func (n ringModel) halving(numbers int) (all operationCost, ok bool) {
 	return all, all.messages > 0
 }
 
-// ring follows the messages of an operation round the ring.
+// ring returns the cost of a ring all-reduce, by simulating each of its messages.
 func (n ringModel) ring(numbers int) (operationCost, error) {
 	plan, err := allreduce.NewSchedule(0, n.Workers, numbers, allreduce.Options{})
 	if err != nil {
 		return operationCost{}, err
 	}
 	total, ahead := plan.Messages(), plan.Ahead()
-	arrivals := make([]time.Duration, ahead) // of the messages on their way
-	var link, now time.Duration              // when the link is free, and how far the rank is
+	arrivals := make([]time.Duration, ahead) // arrivals holds the arrival time of each message in flight.
+	var link, now time.Duration              // link is the time when the link becomes free, and now is the rank's simulated clock.
 	all := operationCost{messages: total}
 	send := func(t int) {
 		bytes := int64(plan.Sent(t).Bytes)
@@ -212,7 +219,7 @@ func (n ringModel) ring(numbers int) (operationCost, error) {
 	return all, nil
 }
 
-// passes returns the time in which the link sends some bytes.
+// passes returns the time that the link needs to transmit the given number of bytes.
 func (n ringModel) passes(bytes int64) time.Duration {
 	if n.BytesPerSecond == 0 {
 		return 0

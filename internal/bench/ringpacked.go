@@ -9,33 +9,37 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// packedRing follows packed sums as package allreduce sends them: in waves of a few segments, of which one is in its
-// reduce-scatter while the one before is in its all-gather. A test holds the two together.
+// packedRing simulates bit-packed all-reduces in the way that package allreduce runs them, and a test checks that the
+// two agree. The vector is sent in pieces called waves, each of a few segments. The waves are pipelined: one is in its
+// reduce-scatter phase while the previous one is in its all-gather phase.
 type packedRing struct {
 	ringModel
 	rounds  []round
-	stripes int // connections that share a wave
+	stripes int // stripes is the number of parallel connections that share a wave.
 
-	now, link time.Duration // how far the ring's goroutine is, and when the link is free
+	// now is the simulated clock of the ring's goroutine, and link is the time when the link becomes free.
+	now, link time.Duration
 	gathering *wave
 	handled   time.Duration // CPU time so far
 	sent      float64
 	messages  int
 }
 
-// round sends some chunks. They are sums over a number of workers, or with one more than all the rounded sums.
+// round is one communication round of an all-reduce. Each rank sends the given number of chunks of the vector. terms is
+// the number of workers whose values those chunks sum, or Workers+1 for the final, rounded sums.
 type round struct{ chunks, terms int }
 
-// wave is a part of a packed sum.
+// wave is one pipelined piece of a bit-packed all-reduce.
 type wave struct {
-	packed   []float64       // as in ringOperation
-	fraction float64         // of those bytes in a chunk of a segment
-	handling float64         // seconds per byte
-	arrivals []time.Duration // by segment
-	round    int             // whose segments are on their way
+	packed   []float64       // packed holds the encoded sizes of the whole vector, as in ringOperation.Packed.
+	fraction float64         // fraction is the fraction of the whole vector that is in one chunk of one segment.
+	handling float64         // handling is the CPU time per byte, in seconds.
+	arrivals []time.Duration // arrivals holds the arrival time of each segment.
+	round    int             // round is the index of the round whose segments are in flight.
 }
 
-// packedRoutes returns a ring for each way in which the ranks try the packed sums of some work: round the ring, by halving, and in stripes.
+// packedRoutes returns a simulation for each algorithm that real ranks would try for the bit-packed all-reduces of a
+// step. The candidates are the plain ring, recursive halving, and a ring over several parallel connections.
 func (n ringModel) packedRoutes(work []ringOperation) []*packedRing {
 	ring, halving := &packedRing{ringModel: n, stripes: 1}, &packedRing{ringModel: n, stripes: 1}
 	if !slices.ContainsFunc(work, func(o ringOperation) bool { return o.Packed != nil || o.Gather }) {
@@ -64,14 +68,16 @@ func (n ringModel) packedRoutes(work []ringOperation) []*packedRing {
 	return routes
 }
 
-// start runs a sum up to the all-gather of its last wave.
+// start simulates a bit-packed all-reduce, except for the all-gather of its last piece, which can overlap with the next
+// operation.
 func (r *packedRing) start(o ringOperation) {
 	const minPiece, maxBlocks = 1 << 14, allreduce.MaxSegmentBytes / (2 + 4*bitpack.Block) * (bitpack.Block - 1) / bitpack.Block
 	chunks, widest := 0, 0
 	for _, one := range r.rounds {
 		chunks, widest = chunks+one.chunks, max(widest, one.chunks)
 	}
-	blocks := (o.Numbers-1)/(bitpack.Block*r.Workers*r.stripes) + 1 // of a chunk
+	// blocks is the number of bitpack blocks in each rank's chunk.
+	blocks := (o.Numbers-1)/(bitpack.Block*r.Workers*r.stripes) + 1
 	segments := max(min(blocks*bitpack.Block*chunks/len(r.rounds)/minPiece, allreduce.DefaultWindow/2), 1)
 	waves := (blocks-1)/(segments*max(maxBlocks/widest, 1)) + 1
 	segments *= r.stripes
@@ -80,7 +86,7 @@ func (r *packedRing) start(o ringOperation) {
 	}
 }
 
-// gather runs an all-gather of plain numbers.
+// gather simulates an all-gather of values that are not bit-packed.
 func (r *packedRing) gather(o ringOperation) {
 	half, widest := len(r.rounds)/2, slices.MaxFunc(r.rounds, func(a, b round) int { return a.chunks - b.chunks }).chunks
 	segments := 4*o.Numbers*widest/r.Workers/allreduce.DefaultSegmentBytes + 1
@@ -92,7 +98,8 @@ func (r *packedRing) gather(o ringOperation) {
 	r.follow(nil)
 }
 
-// follow runs the all-gather of the last wave and the reduce-scatter of the next, if there is one, a round of each in turn.
+// follow simulates the all-gather of the pending wave, interleaved round by round with the reduce-scatter of the next
+// wave. If next is nil, it only finishes the pending wave.
 func (r *packedRing) follow(next *wave) {
 	if next != nil {
 		for segment := range next.arrivals {
@@ -106,7 +113,7 @@ func (r *packedRing) follow(next *wave) {
 	r.gathering = next
 }
 
-// advance receives a round of a wave, and sends each segment on.
+// advance simulates receiving one round of a wave's segments, and forwarding each of them in the next round.
 func (r *packedRing) advance(w *wave) {
 	if w == nil {
 		return
@@ -129,7 +136,8 @@ func (r *packedRing) send(w *wave, round, segment int) {
 	r.messages++
 }
 
-// handle takes the CPU time for a message that is sent or received, which count alike, and returns its bytes.
+// handle accounts for the CPU time of sending or receiving one message, which are assumed to cost the same. It returns
+// the size of the message in bytes.
 func (r *packedRing) handle(w *wave, round int) float64 {
 	bytes := float64(w.packed[r.rounds[round].terms-1] * w.fraction * float64(r.rounds[round].chunks))
 	took := seconds(bytes * w.handling / 2)

@@ -22,10 +22,11 @@ type ScaleOptions struct {
 	Threads int
 	// Arithmetic is exact or fast; "" means exact.
 	Arithmetic string
-	// Gradients and LocalSteps are those of a job file: int32, int16, int8 or int4, and 0 for none.
+	// Gradients and LocalSteps correspond to the job file fields gradients and local_steps. Gradients is int32, int16,
+	// int8 or int4. A LocalSteps of 0 turns local steps off.
 	Gradients  string
 	LocalSteps int
-	// Limit also measures EfficiencyLimit, which takes nearly as long again.
+	// Limit enables measuring ScaleResult.EfficiencyLimit, which nearly doubles the benchmark's duration.
 	Limit bool
 	// Runs is the number of measured runs, each of about RunTime; 0 means 7.
 	Runs int
@@ -38,8 +39,8 @@ type ScaleOptions struct {
 	Rank func(ctx context.Context, rank int) *exec.Cmd
 }
 
-// ScaleResult is the record of one network and number of workers in Scale. Results are
-// medians over the runs.
+// ScaleResult is the result of the Scale benchmark for one network and one number of workers. The values are medians
+// over the runs.
 type ScaleResult struct {
 	Bench      string `json:"bench"` // "scale"
 	Model      string `json:"model"`
@@ -49,27 +50,29 @@ type ScaleResult struct {
 	Gradients  string `json:"gradients"`
 	LocalSteps int    `json:"local_steps,omitempty"`
 	Batch      int    `json:"batch"` // records per worker and step
-	// RecordsPerSecond is the rate of all workers together.
+	// RecordsPerSecond is the total throughput of all workers.
 	RecordsPerSecond float64 `json:"records_per_second"`
-	// Efficiency is the rate per worker, divided by that of the first number of workers: the
-	// median of the ratios of successive runs, which differ less than the speed of the machine.
+	// Efficiency is the throughput per worker, relative to the first entry of ScaleOptions.Workers. It is the median of
+	// the ratios between neighboring runs, which cancels drift in the machine's speed.
 	Efficiency float64 `json:"efficiency"`
-	// EfficiencyLow and EfficiencyHigh bound its 95 % confidence interval. They need at least 6 runs.
+	// EfficiencyLow and EfficiencyHigh are the bounds of a 95 % confidence interval for Efficiency. They are 0 with
+	// fewer than 6 runs.
 	EfficiencyLow  float64 `json:"efficiency_low,omitempty"`
 	EfficiencyHigh float64 `json:"efficiency_high,omitempty"`
-	// EfficiencyLimit is the efficiency of as many workers that wait for each other after every
-	// step, but exchange no gradients: what the machine allows.
+	// EfficiencyLimit is the best efficiency that this machine allows. It is measured with workers that wait for each
+	// other after every step, but exchange no gradients.
 	EfficiencyLimit float64 `json:"efficiency_limit,omitempty"`
-	// CPUEfficiency is the same in records per second of CPU time. Long waits do not
-	// count, and other programs on the machine hardly affect it.
+	// CPUEfficiency is like Efficiency, but is based on records per second of CPU time. It excludes long waits, and
+	// other programs on the machine hardly affect it.
 	CPUEfficiency float64 `json:"cpu_efficiency"`
-	// Computing and Waiting are shares of the time, and add up to 1. Ring is the share in
-	// which gradients were summed, and Hidden the fraction of Ring that exceeds Waiting.
+	// Computing and Waiting are fractions of the wall time, and add up to 1. Ring is the fraction of the wall time
+	// during which an all-reduce was running. Hidden is the fraction of the all-reduce time that overlapped with
+	// computation.
 	Computing float64 `json:"computing"`
 	Ring      float64 `json:"ring"`
 	Waiting   float64 `json:"waiting"`
 	Hidden    float64 `json:"hidden"`
-	SentBytes float64 `json:"sent_bytes"` // by each worker per step, without headers
+	SentBytes float64 `json:"sent_bytes"` // payload bytes per worker and step
 	LinkResult
 	Runs int    `json:"runs"`
 	CPUs int    `json:"cpus"`
@@ -103,9 +106,9 @@ func (o ScaleOptions) defaults() ScaleOptions {
 	return o
 }
 
-// Scale trains networks with different numbers of workers, each a separate process with
-// the same number of records per step, in alternation. It emits a ScaleResult for each
-// network and number.
+// Scale measures how training throughput scales with the number of workers. Each worker is a separate process with a
+// fixed batch size. The runs for the different numbers of workers alternate. Scale emits a ScaleResult for each network
+// and number of workers.
 func Scale(ctx context.Context, o ScaleOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return fmt.Errorf("bench scale: %w", err)
@@ -122,7 +125,7 @@ func Scale(ctx context.Context, o ScaleOptions, emit func(any)) error {
 	return nil
 }
 
-// measure trains a network with each number of workers, in alternation.
+// measure benchmarks one network with each number of workers, in alternating runs.
 func (o ScaleOptions) measure(ctx context.Context, n network, emit func(any)) (err error) {
 	n = n.exchanging(o.Gradients, o.LocalSteps)
 	most := slices.Max(o.Workers)
@@ -165,7 +168,7 @@ func (o ScaleOptions) measure(ctx context.Context, n network, emit func(any)) (e
 	return nil
 }
 
-// result makes the record of a team. Efficiencies compare it with the first one.
+// result summarizes the runs of the team t. Its efficiencies are relative to the team first.
 func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 	c, workers := t[together], len(t[together].ranks)
 	waiting := Median(c.values(func(s scaleSample) float64 { return s.waiting }))

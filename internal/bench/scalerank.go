@@ -19,23 +19,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// laneCount is the number of lanes of each worker in Scale.
+// laneCount is the number of lanes (slices of the batch) that each worker computes in the Scale benchmark.
 const laneCount = 8
 
-// noGradients stands for workers that wait for each other after every step, but exchange
-// nothing. Each trains a network of its own.
+// noGradients is a special gradient type for workers that wait for each other after every step, but exchange nothing.
+// Each worker trains its own copy of the network.
 const noGradients = "none"
 
-// ScaleRank runs one worker of Scale: the trainer, the ring and their overlap are those of
-// a real worker, but its records are random. It reads orders from in, one per line, answers
-// each on out, and returns at the end of in:
+// ScaleRank runs one worker of the Scale benchmark. It uses the real training loop and all-reduce, but on random
+// records. It reads commands from in (>), writes replies to out (<), and returns at the end of the input:
 //
 //	> rank workers model arithmetic threads rate latency gradients localSteps   < address
 //	> address0 address1 …                   < ok
-//	> steps n                               < seconds, then those of the processor, of the ring
-//	                                          and of waiting, and the bytes sent     (repeated)
+//	> steps n                               < wall, CPU, all-reduce and waiting time
+//	                                          in seconds, and the bytes sent     (repeated)
 //
-// With local steps, n counts rounds of them.
+// With local steps, n is the number of rounds of local steps.
 func ScaleRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
@@ -67,7 +66,8 @@ type scaleRank struct {
 	times                  *timeline.Recorder
 }
 
-// obey prepares the worker, lets it adapt to the links, and then follows the orders.
+// obey sets up the worker, and trains until the all-reduce has finished tuning itself to the links. It then executes
+// the commands from the input.
 func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
 	ring, err := conn.Ring(ringOptions(transport{Link: r.link}, 0))
 	if err != nil {
@@ -96,7 +96,7 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	return r.measure(ctx, ring, lines)
 }
 
-// measure trains as many steps as each line says, and answers with the time that they took.
+// measure reads "steps n" commands. For each one, it trains n steps and replies with the timings.
 func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bufio.Scanner) error {
 	together := make([]int32, 1)
 	for lines.Scan() {
@@ -104,7 +104,8 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 		if _, err := fmt.Sscanf(lines.Text(), "steps %d", &steps); err != nil {
 			return fmt.Errorf("order %q: %w", lines.Text(), err)
 		}
-		if err := ring.SumInt32(ctx, together); err != nil { // wait for all ranks
+		// This small all-reduce is a barrier, so that all ranks start together.
+		if err := ring.SumInt32(ctx, together); err != nil {
 			return err
 		}
 		begin, cpu, sent, before := preciseNow(), machine.CPUTime(), ring.Sent(), r.times.Totals().Time
@@ -124,7 +125,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 	return lines.Err()
 }
 
-// prepare makes the trainer and the records of this worker's lanes.
+// prepare creates the trainer and a random batch for this worker.
 func (r *scaleRank) prepare(eng *tensor.Engine) error {
 	all := networks()
 	i := slices.IndexFunc(all, func(n network) bool { return n.name == r.model })

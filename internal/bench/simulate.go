@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Setup is a job on some equal machines.
+// Setup describes a job on a cluster of identical machines.
 type Setup struct {
 	Job            *prepare.Job
 	Workers, Cores int
@@ -30,23 +30,28 @@ type Setup struct {
 
 // Simulation holds the simulated times of a Setup, in seconds.
 type Simulation struct {
-	// In a steady step a worker waits for the ring, and sends bytes.
+	// These describe a step after the warm-up: its duration, the time that a worker waits for the all-reduce, and the
+	// bytes that the worker sends.
 	Step    float64 `json:"step"`
 	Waiting float64 `json:"waiting"`
 	Bytes   float64 `json:"bytes"`
-	// The whole job also has what its first steps take longer, the steps that are verified, and its evaluations.
+	// These are the additional costs over the whole job: the extra time of its first steps, the time for recomputing
+	// steps to verify them, and the time for evaluations.
 	WarmUp       float64 `json:"warm_up"`
 	Verification float64 `json:"verification"`
 	Evaluation   float64 `json:"evaluation"`
-	// Seconds is all of that, from the first evaluation to the last.
+	// Seconds is the total time of the job, from its first evaluation to its last.
 	Seconds float64 `json:"seconds"`
-	// Alone is Seconds for one machine that does the work of all ranks in turn.
+	// Alone is the total time if a single machine did the work of all ranks, one after another.
 	Alone float64 `json:"alone,omitempty"`
 }
 
-// Simulate says how long real jobs train on clusters. It measures the busiest rank in a typical step on one whole core,
-// replays its threads with package cores, and follows its messages with ringModel. The speed of a machine drifts, so
-// the setups take turns, for a first step and some more.
+// Simulate predicts how long real jobs take on clusters. For each setup, it measures the busiest rank's part of a
+// typical step on a single core. Package cores then replays that step on many threads, and ringModel adds the
+// communication.
+//
+// Each setup runs a first step, and then the given number of further steps. The setups alternate, because the machine's
+// speed drifts over time.
 func Simulate(ctx context.Context, setups []Setup, steps int) (results []Simulation, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -64,7 +69,8 @@ func Simulate(ctx context.Context, setups []Setup, steps int) (results []Simulat
 		ranks = append(ranks, r)
 	}
 
-	const evaluations = 3 // whose median is not the first, which maps memory
+	// Time three evaluations, so that the median excludes the first one, which is slowed by mapping memory.
+	const evaluations = 3
 	for step := range 1 + steps {
 		for _, r := range ranks {
 			if err := errors.Join(r.turn(step > steps-evaluations), ctx.Err()); err != nil {
@@ -83,14 +89,14 @@ func Simulate(ctx context.Context, setups []Setup, steps int) (results []Simulat
 	return results, nil
 }
 
-// simulatedRank is the trainer of the measured rank.
+// simulatedRank runs the computation of the one rank that Simulate measures.
 type simulatedRank struct {
 	*nn.Trainer
 	Setup
 	work       work
-	others     []*nn.Batch // of the other ranks
-	filled     bool        // the other ranks' parts of Muon's updates are computed
-	evaluation repeated    // of the rank's batch
+	others     []*nn.Batch // others holds the batches of the other ranks.
+	filled     bool        // filled is true once the other ranks' parts of the Muon updates have been computed.
+	evaluation repeated    // evaluation holds the timings of evaluating this rank's batch.
 }
 
 func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
@@ -123,8 +129,9 @@ func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
 	return nil
 }
 
-// typicalStep returns the batches of the ranks, the busiest first, in the step in which that one is nearest to its mean.
-// The ranks swap lanes by their tokens.
+// typicalStep returns the batch of each rank in a typical step, with the largest batch first. It chooses the step in
+// which the busiest rank's load is closest to its mean. As in real training, the lanes (slices of the batch) are
+// balanced among the ranks by their token counts.
 func typicalStep(set *dataset.Set, sampler *shard.Sampler, j *prepare.Job, workers int) (batches []*nn.Batch, err error) {
 	const maxSteps = 100
 	var ranks []balance.Rank
@@ -133,7 +140,8 @@ func typicalStep(set *dataset.Set, sampler *shard.Sampler, j *prepare.Job, worke
 	}
 	divider, reader := balance.New(ranks), set.BatchReader(sampler)
 
-	steps := make([][]float64, min(max(sampler.StepsPerEpoch()-1, 1), maxSteps)) // the work of each lane; the last step may be short
+	// steps holds the load of each lane in each step. Leave out the epoch's last step, which may be short.
+	steps := make([][]float64, min(max(sampler.StepsPerEpoch()-1, 1), maxSteps))
 	busiest, mean := make([]float64, len(steps)), 0.0
 	for step := range steps {
 		for lane := range j.Spec.Lanes {
@@ -159,7 +167,7 @@ func typicalStep(set *dataset.Set, sampler *shard.Sampler, j *prepare.Job, worke
 	return batches, nil
 }
 
-// size returns the tokens of a batch, or its records if those do not differ in length.
+// size returns the number of tokens in a batch, or the number of records if they all have the same length.
 func size(b *nn.Batch) float64 {
 	if offsets := b.Inputs[0].Offsets; offsets != nil {
 		return float64(offsets[b.Len()])
@@ -167,7 +175,7 @@ func size(b *nn.Batch) float64 {
 	return float64(b.Len())
 }
 
-// turn takes a step, and may evaluate its records.
+// turn times one training step. If evaluate is set, it also times an evaluation of the same batch.
 func (r *simulatedRank) turn(evaluate bool) error {
 	if err := r.work.step(); err != nil {
 		return err
@@ -186,7 +194,8 @@ func (r *simulatedRank) turn(evaluate bool) error {
 	return err
 }
 
-// collectIDs sets work.ids. A gradient begins with their exchange, and an error ends it there.
+// collectIDs records in work.ids which embedding rows the other ranks' batches use. Gradient starts by exchanging these
+// row ids. collectIDs intercepts that exchange, and returns an error from it to skip the rest of the computation.
 func (r *simulatedRank) collectIDs() {
 	r.ShareWith(func(words []int32) error {
 		if r.work.ids == nil {
@@ -198,12 +207,13 @@ func (r *simulatedRank) collectIDs() {
 		return errors.ErrUnsupported
 	})
 	for _, b := range r.others {
-		_ = r.Gradient(b, nil) // with that error
+		_ = r.Gradient(b, nil) // Gradient is expected to fail with the error returned above.
 	}
 }
 
-// Directions implements trainloop.Trainer. It computes the part of rank 0 and notes the stages of the all-gather, so it leaves
-// nothing to the loop. The parts of the other ranks stay those of the first step.
+// Directions implements trainloop.Trainer. It computes rank 0's part of each Muon update itself, and records the stages
+// of the all-gather that would distribute it. It returns nil, so the training loop has nothing left to do. The other
+// ranks' parts are computed only in the first step, and are then reused.
 func (r *simulatedRank) Directions(int) []nn.Directions {
 	w := &r.work
 	for _, d := range r.Trainer.Directions(r.Workers) {
@@ -214,7 +224,8 @@ func (r *simulatedRank) Directions(int) []nn.Directions {
 		for rank, part := range parts {
 			words += len(part)
 			if rank > 0 && !r.filled {
-				w.recorder.Without(func() { _ = d.Compute(rank) }) // only WatchProgress could make it fail
+				// Compute can fail only through a WatchProgress callback, and none is set.
+				w.recorder.Without(func() { _ = d.Compute(rank) })
 			}
 		}
 		stages, queued := cost.GatherStages(float64(4*words)), 0
@@ -231,9 +242,9 @@ func (r *simulatedRank) Directions(int) []nn.Directions {
 	return nil
 }
 
-// simulate follows the measured step through the ring, and adds up the job.
+// simulate combines the measured step with the model of the network, and extrapolates it to the whole job.
 func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) {
-	const goodput, message = 0.95, 30 * time.Microsecond // as in package cost
+	const goodput, message = 0.95, 30 * time.Microsecond // These values match the assumptions of package cost.
 	j := r.Job
 	net := ringModel{Workers: r.Workers, Threads: r.Cores, Busy: true, BytesPerSecond: goodput * r.Link.BitsPerSecond / 8, Latency: r.Link.Latency, Message: message}
 	if r.Workers > 1 {
@@ -254,10 +265,10 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 		s.WarmUp += max(first-computing, 0).Seconds()
 	}
 	verified := float64(float64(c.Steps) * j.Spec.Workers.Verify)
-	if verified > 0 && r.Workers > 1 { // the first and the last step
+	if verified > 0 && r.Workers > 1 { // Several workers always verify the first and the last step.
 		verified += 2
 	}
-	update := laps[len(laps)-1] // which every rank computes
+	update := laps[len(laps)-1] // Every rank computes the optimizer update in full.
 	if n := len(r.work.gathers); n > 0 {
 		update += laps[len(laps)-2-n]
 	}

@@ -15,19 +15,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 )
 
-// steps follows the audits of a cluster's workers, which tell when a step is done.
+// steps detects completed training steps by following the audit logs of a cluster's workers.
 type steps struct {
 	cluster *localcluster.Cluster
-	read    map[string]int64 // the length of each audit that was read
+	read    map[string]int64 // read maps each audit log to the number of bytes already read.
 }
 
-// generation returns that of the latest step.
+// generation reads the new audit entries, and returns the highest generation among their steps, or 0 if there are none.
+// A job starts a new generation whenever its set of workers changes.
 func (s *steps) generation() (latest uint64, err error) {
 	err = s.next(func(g uint64) { latest = max(latest, g) })
 	return latest, err
 }
 
-// await waits for a step of a later generation than after.
+// await waits until a worker completes a step in a generation (set of workers) that is newer than after.
 func (s *steps) await(ctx context.Context, after uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -76,7 +77,7 @@ func (s *steps) follow(path string, f func(generation uint64)) error {
 	if err != nil {
 		return err
 	}
-	text = text[:bytes.LastIndexByte(text, '\n')+1] // the last line may still be written
+	text = text[:bytes.LastIndexByte(text, '\n')+1] // Leave an incomplete last line for the next call.
 	s.read[path] += int64(len(text))
 	for line := range bytes.Lines(text) {
 		var l struct {

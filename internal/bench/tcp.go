@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// tcpSegment is the size of the pieces in which bare TCP passes bytes on.
+// tcpSegment is the message size of the bare TCP baseline, in bytes.
 const tcpSegment = 512 << 10
 
-// tcpRing passes bytes around a ring over bare TCP, in the same pattern as a sum but
-// without adding them. That is about the best that a ring over TCP can reach.
+// tcpRing is the baseline for the all-reduce benchmark. It passes bytes around a ring over bare TCP, in the same
+// pattern as an all-reduce but without adding them. That is about the best that any ring over TCP can reach.
 type tcpRing struct {
 	ranks       int
 	right, left net.Conn
 	out, in     []byte
-	arrived     chan error // nil for each segment that has arrived, or an error
+	arrived     chan error // arrived receives nil for each segment that has been read, or an error.
 }
 
 // newTCPRing connects a rank to its neighbours. l listens at addresses[rank].
@@ -43,9 +43,9 @@ func (r *tcpRing) close() {
 	r.left.Close()
 }
 
-// pass moves the bytes of a sum of n bytes. In each of 2(ranks-1) rounds, a chunk of
-// n/ranks bytes goes to the right and one arrives from the left. Each segment waits for
-// the same one of the previous round.
+// pass produces the traffic of an all-reduce of n bytes. In each of 2(ranks-1) rounds, it sends a chunk of n/ranks
+// bytes to the next rank and receives a chunk from the previous rank. A segment is sent only after the corresponding
+// segment of the previous round has arrived.
 func (r *tcpRing) pass(n int64) error {
 	r.out, r.in = vector(r.out, int(n)), vector(r.in, int(n))
 	chunk := int(n) / r.ranks
@@ -81,7 +81,7 @@ func (r *tcpRing) receive(total, segments, chunk int) {
 	}
 }
 
-// part returns the memory of segment t, counted through all rounds.
+// part returns the slice of v for segment t, where segments are numbered consecutively across all rounds.
 func part(v []byte, t, segments, chunk int) []byte {
 	at := t / segments * chunk % (len(v) - chunk + 1)
 	s := t % segments

@@ -20,7 +20,7 @@ type TrainOptions struct {
 	Models []string
 	// Arithmetic is exact or fast; "" means exact.
 	Arithmetic string
-	// Lanes is the number of lanes in a batch; 0 means 8.
+	// Lanes is the number of fixed slices into which each batch is divided. 0 means 8.
 	Lanes int
 	// Threads is the number of threads of the tensor engine; 0 means one per core.
 	Threads int
@@ -32,23 +32,22 @@ type TrainOptions struct {
 	RunTime time.Duration
 }
 
-// TrainResult is the record of one network in Train.
+// TrainResult is the result of the Train benchmark for one network.
 type TrainResult struct {
 	Bench      string `json:"bench"` // "train"
 	Model      string `json:"model"`
 	Arithmetic string `json:"arithmetic"` // exact or fast
 	Lanes      int    `json:"lanes"`
 	Threads    int    `json:"threads"`
-	Workers    int    `json:"workers"` // always 1: this process, without a ring
+	Workers    int    `json:"workers"` // Workers is always 1, because Train runs in a single process.
 	ISA        string `json:"isa"`
 	Batch      int    `json:"batch"` // records per step
-	// RecordsPerSecond is the median over the runs.
+	// RecordsPerSecond is the median throughput over the runs.
 	RecordsPerSecond float64 `json:"records_per_second"`
-	// GFlops is the same rate in 1e9 floating-point operations per second.
+	// GFlops is the median throughput in GFLOP/s.
 	GFlops float64 `json:"gflops"`
-	// PeakRatio is the median over the runs of GFlops divided by the peak of as many
-	// cores as threads. The peak of one core is measured before each run, with
-	// multiply-adds in registers.
+	// PeakRatio is the median fraction of the CPU's peak throughput that training reaches, assuming one core per
+	// thread. The peak of one core is measured before each run, with multiply-adds on registers.
 	PeakRatio float64 `json:"peak_ratio"`
 	// AllocsPerStep is the number of heap allocations per step.
 	AllocsPerStep float64 `json:"allocs_per_step"`
@@ -128,7 +127,8 @@ func Train(ctx context.Context, o TrainOptions, emit func(any)) error {
 	return nil
 }
 
-// newSettledLoop returns the loop of a network after some steps, in which exponents settle and memory is mapped.
+// newSettledLoop returns a training loop for the network that has already run a few warm-up steps. These steps settle
+// the gradients' quantization scales and map the memory.
 func newSettledLoop(eng *tensor.Engine, n network, exact bool, lanes int) (*trainloop.Loop, *nn.Plan, error) {
 	t, plan, err := newTrainer(eng, n, exact, lanes, lanes)
 	if err != nil {
@@ -139,7 +139,8 @@ func newSettledLoop(eng *tensor.Engine, n network, exact bool, lanes int) (*trai
 	return loop, plan, err
 }
 
-// newTrainer returns a trainer for some of the lanes of a network.
+// newTrainer returns a trainer for the network. The job divides each batch into the given number of lanes (slices), and
+// local is the number of lanes that this trainer computes.
 func newTrainer(eng *tensor.Engine, n network, exact bool, lanes, local int) (*nn.Trainer, *nn.Plan, error) {
 	plan, err := newPlan(n, exact, lanes)
 	if err != nil {
@@ -189,7 +190,8 @@ func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOpt
 		GFlops: records * flops, PeakRatio: Median(ratios), AllocsPerStep: float64(allocs / uint64(steps)), Runs: o.Runs}, nil
 }
 
-// runLoop takes at least least steps and continues until atLeast has passed. It returns the number of steps.
+// runLoop trains until it has taken the minimum number of steps, least, and the minimum time, atLeast, has passed. It
+// returns the number of steps.
 func runLoop(ctx context.Context, loop *trainloop.Loop, least int, atLeast time.Duration) (done int, err error) {
 	for start := time.Now(); done < least || time.Since(start) < atLeast; done++ {
 		if _, err := loop.Update(1); err != nil || ctx.Err() != nil {

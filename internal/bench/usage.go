@@ -16,15 +16,15 @@ import (
 
 // Usage holds the resources that a coordinator uses.
 type Usage struct {
-	Processor float64 `json:"processor"` // seconds per second
-	Memory    float64 `json:"memory"`    // bytes, resident
-	// Entries and Log are the entries of the replicated log per second, and the bytes that the
-	// data directory grows by per second.
+	Processor float64 `json:"processor"` // CPU seconds per second
+	Memory    float64 `json:"memory"`    // resident memory in bytes
+	// Entries is the number of Raft log entries per second. Log is the growth of the data directory in bytes per
+	// second.
 	Entries float64 `json:"entries"`
 	Log     float64 `json:"log"`
 }
 
-// steady measures the coordinators while all jobs run.
+// steady measures the coordinators' resource use while all jobs are running and nothing fails.
 func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 	leader, err := t.leader(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 	return nil
 }
 
-// terms counts the elections that no death of a leader explains.
+// terms counts the elections that were not caused by killing a leader, and stores the count in r.
 func (t *crowd) terms(ctx context.Context, r *ClusterResult) error {
 	term, err := t.term(ctx)
 	r.OtherElections = term - t.firstTerm
@@ -70,7 +70,7 @@ func (t *crowd) terms(ctx context.Context, r *ClusterResult) error {
 	return err
 }
 
-// term returns the term of the leader, once all coordinators are alive.
+// term waits until all coordinators are alive, and returns the leader's Raft term.
 func (t *crowd) term(ctx context.Context) (int, error) {
 	leader, err := t.leader(ctx)
 	if err != nil {
@@ -86,7 +86,7 @@ type coordinatorSample struct {
 	term float64
 }
 
-// sample asks all coordinators but the dead one, which may be "".
+// sample returns the resource use of each coordinator, by name. It skips the coordinator named dead, which may be "".
 func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinatorSample, error) {
 	out := map[string]coordinatorSample{}
 	for _, p := range t.cluster.Processes() {
@@ -101,7 +101,7 @@ func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinator
 		}
 		err := filepath.WalkDir(filepath.Join(t.cluster.Dir(), p.Name), func(_ string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
-				return nil // a snapshot may vanish meanwhile
+				return nil // Ignore errors, because a snapshot may be deleted during the walk.
 			}
 			if info, err := d.Info(); err == nil {
 				u.Log += float64(info.Size())
@@ -116,7 +116,7 @@ func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinator
 	return out, nil
 }
 
-// scrape reads some metrics of a coordinator.
+// scrape reads a coordinator's Prometheus metrics. into maps each wanted metric's name to its destination.
 func (t *crowd) scrape(ctx context.Context, address string, into map[string]*float64) error {
 	tls, err := secure.ClientTLS(t.certs.machine)
 	if err != nil {
@@ -128,7 +128,8 @@ func (t *crowd) scrape(ctx context.Context, address string, into map[string]*flo
 	if err != nil {
 		return err
 	}
-	answer, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: tls(), DisableKeepAlives: true}}).Do(request) // without a proxy
+	// A custom Transport ignores any proxy in the environment.
+	answer, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: tls(), DisableKeepAlives: true}}).Do(request)
 	if err != nil {
 		return err
 	}

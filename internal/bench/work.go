@@ -12,31 +12,39 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// work measures what one of many workers computes in a step, without the others. The step is a sequence of laps:
+// work measures one worker's computation in a step of a large cluster, without running the other workers. The worker's
+// communication divides the step into timed sections, called laps. They become the After and Meanwhile times of each
+// ringOperation:
 //
 //	| local steps | After | Meanwhile | After | After | … | settle | After | After | … | update |
 //	              '-- an exchange ----'-- buckets --------'        '-- gathers --------'
+//
+// An exchange is an all-reduce that the worker must wait for, as in batch normalization. Buckets of gradients are
+// all-reduced in the background. The all-gathers distribute Muon's updates.
 type work struct {
-	workers, lanes, localSteps int // of the job
+	workers, lanes, localSteps int // These are the settings of the whole simulated job.
 	loop                       *trainloop.Loop
-	batch                      *nn.Batch // the records of this worker
-	// ids is what the other workers add to the first exchange of a step, if the gradient is sparse.
+	batch                      *nn.Batch // batch holds this worker's records.
+	// ids holds the embedding row ids that the other workers contribute to the step's first all-reduce. It is set only
+	// for sparse gradients.
 	ids      []int32
 	recorder *cores.Recorder
 
-	steady repeated // all steps but the first ones
-	// Those of the last step, without their times. Only Muon has gathers.
+	steady repeated // steady holds the timings of all steps after the warm-up.
+	// These are the all-reduces and all-gathers of the latest step, without their timings. Only the Muon optimizer
+	// needs all-gathers.
 	operations, gathers []ringOperation
-	rows                float64         // of a sparse gradient, over those that this worker uses
-	packed              [][]float64     // by bucket, as in ringOperation
-	first               []time.Duration // the steps that begin with a probe, or map memory
+	rows                float64     // rows is the number of embedding rows that all workers use, divided by the number that this worker uses.
+	packed              [][]float64 // packed holds each bucket's bit-packed sizes, as in ringOperation.Packed.
+	// first holds the durations of the warm-up steps, which map memory or first estimate the scale of the gradients.
+	first []time.Duration
 }
 
-// packedSteps is the last of the steady steps whose gradient is packed. Later gradients
-// vanish, because the network learns the one batch by heart.
+// packedSteps is the number of steps after the warm-up in which the bit-packed size of the gradient is measured. Later
+// gradients would be unrealistically small, because the network memorizes the single batch.
 const packedSteps = 2
 
-// measure takes the first steps, and then some more.
+// measure runs three warm-up steps, followed by the given number of further steps.
 func (w *work) measure(runs int) (err error) {
 	for run := 0; run < 3+runs && err == nil; run++ {
 		err = w.step()
@@ -44,7 +52,7 @@ func (w *work) measure(runs int) (err error) {
 	return err
 }
 
-// step takes a step, or a round of local ones, and notes its operations.
+// step runs and times one step, or one round of local steps, and records its all-reduces.
 func (w *work) step() error {
 	first := w.first == nil || w.loop.Probing()
 	if first {
@@ -70,7 +78,8 @@ func (w *work) step() error {
 	}
 }
 
-// computing returns the time of a step's laps. With local steps each lane has taken one step, which stands for all of the round.
+// computing returns the total compute time of a step, given the durations of its sections. With local steps, only one
+// local step was measured, so its time is multiplied by the number of steps in a round.
 func (w *work) computing(laps []time.Duration) time.Duration {
 	all := laps[0] * time.Duration(max(w.localSteps, 1))
 	for _, lap := range laps[1:] {
@@ -79,7 +88,7 @@ func (w *work) computing(laps []time.Duration) time.Duration {
 	return all
 }
 
-// sum computes the gradient, and notes the all-reduces instead of running them.
+// sum computes the gradient, and records the all-reduces instead of running them.
 func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 	w.recorder.Lap()
 	note := func(numbers int, wait bool) {
@@ -96,7 +105,7 @@ func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 		return nil
 	})
 	buckets := l.Buckets()
-	var noted []int // the operation of each bucket
+	var noted []int // noted holds the index in w.operations of each bucket's all-reduce.
 	err := l.Gradient(b, func(i int) {
 		noted = append(noted, len(w.operations))
 		note(len(buckets[i].Int)+len(buckets[i].Float), false)
@@ -119,7 +128,8 @@ func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 	return err
 }
 
-// addIDs adds the ids of the other workers to those of this one.
+// addIDs emulates the all-reduce of embedding row ids, by adding the other workers' ids to words. It also updates
+// w.rows.
 func (w *work) addIDs(words []int32) {
 	distinct := func() float64 { return float64(len(slices.Compact(slices.Sorted(slices.Values(words))))) }
 	own := distinct()
@@ -129,9 +139,11 @@ func (w *work) addIDs(words []int32) {
 	w.rows = distinct() / own
 }
 
-// pack returns ringOperation.Packed for a bucket. The gradients of the other workers count as independent and alike, so
-// a sum of k is √k times as large. The exponents of a trainer take ten steps to give the mean block the width that
-// package nn aims at, so all sums are counted with that.
+// pack estimates the bit-packed sizes of a gradient bucket during the all-reduce, in the form of ringOperation.Packed.
+//
+// It assumes that the workers' gradients are independent and identically distributed, so a sum of k gradients is √k
+// times as large as one. A trainer needs ten steps to adapt its quantization scales until the average block has the bit
+// width that package nn aims for. pack therefore corrects all sizes to that width.
 func (w *work) pack(b nn.Bucket) (sizes []float64) {
 	n, rows := float64(w.workers), 1.0
 	if b.Sparse {
@@ -142,7 +154,7 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 		width := bitpack.Width(block)
 		widths, blocks = widths+width, blocks+min(width, 1)
 	}
-	var missing float64 // bits, over the blocks
+	var missing float64 // missing is the difference between the target bit width and the actual one, summed over all blocks.
 	for k := 1.0; k <= n; k++ {
 		aim := float64(min(b.Bits, 14)) - 0.5 + float64(math.Log2(float64(w.lanes)*k/n)/2)
 		missing = float64(aim*float64(blocks)) - float64(widths)
@@ -157,7 +169,9 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 	return append(sizes, rows*float64(len(bitpack.Append(nil, rounded))))
 }
 
-// predict returns the step with some laps, in the fastest of the ways that real workers try. trying is the time that they lose in those trials.
+// predict predicts the duration of a step from the measured durations of its sections. Real workers try several ways of
+// grouping their gradient buckets into all-reduces, and predict returns the fastest. trying is the time that the
+// workers lose on those trials.
 func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep, trying time.Duration, err error) {
 	operations := slices.Clone(w.operations)
 	next := func() time.Duration {
@@ -168,7 +182,7 @@ func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep,
 	operations[0].After = next() * time.Duration(max(w.localSteps, 1))
 	for i := range operations {
 		operations[i].After += next()
-		if operations[i].Wait && i < len(operations)-1 { // an exchange
+		if operations[i].Wait && i < len(operations)-1 { // The worker waits for this all-reduce in the middle of the step.
 			operations[i].Meanwhile = next()
 		}
 	}
@@ -177,7 +191,7 @@ func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep,
 		return best, 0, err
 	}
 
-	const trialSteps, hopeless = 4, 1.25 // as in package overlap
+	const trialSteps, hopeless = 4, 1.25 // These values match the trial rules of package overlap.
 	var tried []time.Duration
 	for _, g := range overlap.Groupings(w.loop.Learner) {
 		s, err := net.Predict(grouped(operations, g), 0)
@@ -198,7 +212,9 @@ func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep,
 	return predictedStep{best.Time + update.Time, best.Ring + update.Ring, best.Waiting + update.Waiting, best.Sent + update.Sent, best.Messages + update.Messages}, trying, nil
 }
 
-// update predicts the laps after the all-reduce. Muon's updates are gathered in stages or at once, or else every worker computes all.
+// update predicts the optimizer update that follows the all-reduce. For Muon, it picks the fastest of three strategies:
+// every worker computes the whole update, or the workers split it and all-gather the result at once, or they all-gather
+// it in stages.
 func (w *work) update(net ringModel, laps []time.Duration) (best predictedStep, err error) {
 	rest := laps[len(laps)-1]
 	if len(w.gathers) == 0 {
@@ -224,15 +240,16 @@ func (w *work) update(net ringModel, laps []time.Duration) (best predictedStep, 
 	return best, nil
 }
 
-// grouped returns the operations of a step in which the last part of each group sums the numbers
-// of the whole group. Its packed parts come first, and the others then travel with them.
+// grouped merges the all-reduces of a step according to the grouping g. The last operation of each group carries the
+// whole group's data, and the other operations become empty. Bit-packed buckets come first in a group, and the unpacked
+// ones are sent along with them.
 func grouped(operations []ringOperation, g overlap.Grouping) []ringOperation {
 	operations = slices.Clone(operations)
 	part, held := 0, ringOperation{}
 	for i := range operations {
 		o := &operations[i]
 		if o.Wait && i < len(operations)-1 {
-			continue // an exchange within the step
+			continue // An all-reduce that the worker waits for in the middle of the step is never grouped.
 		}
 		held.Numbers += o.Numbers
 		if held.Packed == nil && o.Packed != nil {

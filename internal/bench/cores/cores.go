@@ -1,16 +1,17 @@
-// Package cores finds out how much faster a step of a job gets with more cores, also with more than the machine has.
+// Package cores estimates how a training step speeds up with more CPU cores, including more cores than this machine
+// has.
 //
 // # Method
 //
-// The engine divides every operation of a real step for the given number of threads, but one thread runs the
-// parts, and times each. That trace is replayed on a model of a server, by the rules of the real thread pool. The
-// model knows how long a cache line takes between cores, how long a sleeping thread takes to wake, and the
-// memory bandwidth of a core. Counts that the machine has are also measured.
+// The tensor engine splits every operation of a real step into parts for the given number of threads. A single thread
+// then runs the parts and times each one. The resulting trace is replayed on a model of a server, following the rules
+// of the real thread pool. The model accounts for the latency of moving a cache line between cores, the time to wake a
+// sleeping thread, and the memory bandwidth per core. Core counts that this machine has are also measured directly.
 //
 // # Limits
 //
-// Parts take as long as on this machine, whose one thread has the shared cache to itself. Memory of another socket is
-// no slower, and clock rates do not drop. Reading the data and the all-reduce are left out.
+// Each part is assumed to take as long as it did on this machine, where one thread had the shared cache to itself. The
+// model has no NUMA effects and no drop in clock rate. It leaves out data loading and the all-reduce.
 package cores
 
 import (
@@ -26,48 +27,50 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// MaxCores is the largest count that can be simulated.
+// MaxCores is the largest number of cores that can be simulated.
 const MaxCores = 256
 
-// Result describes a step on a number of cores. Speed-ups are over one core.
+// Result describes the performance of a training step on a number of cores. Speed-ups are relative to one core.
 type Result struct {
 	Cores            int     `json:"cores"`
 	SimulatedSpeedup float64 `json:"simulated_speedup"`
 	SimulatedSeconds float64 `json:"simulated_seconds"`
-	// The measured values are 0 if the machine has fewer cores.
+	// The measured values are 0 if this machine has fewer cores than Cores.
 	MeasuredSpeedup float64 `json:"measured_speedup,omitempty"`
 	MeasuredSeconds float64 `json:"measured_seconds,omitempty"`
-	// Forks is the number of fork-joins, and Parts that of their parts. NarrowForks have parts for less than
-	// three quarters of the cores.
+	// Forks is the number of operations that run in parallel (fork-joins), and Parts is their total number of parts.
+	// NarrowForks counts the fork-joins with too few parts to keep three quarters of the cores busy.
 	Forks       int `json:"forks"`
 	NarrowForks int `json:"narrow_forks"`
 	Parts       int `json:"parts"`
-	// SerialWork is the fraction of the step's work that is not divided.
+	// SerialWork is the fraction of the step's work that runs on a single thread.
 	SerialWork float64 `json:"serial_work"`
-	// Lost has the fractions of all cores' time in the simulated step that do not make it faster.
+	// Lost breaks down the core time that is wasted in the simulated step.
 	Lost Lost `json:"lost"`
-	// Places are the operations in which, or before which, cores wait longest.
+	// Places lists the call sites that leave the cores idle for longest.
 	Places []Place `json:"places,omitempty"`
 }
 
-// Lost divides the lost time by its cause.
+// Lost breaks down wasted core time by cause. Each field is a fraction of the total time of all cores.
 type Lost struct {
-	Serial    float64 `json:"serial"`    // waiting for code that is not divided
-	Imbalance float64 `json:"imbalance"` // waiting for the last part: there are too few, or they differ
-	Overhead  float64 `json:"overhead"`  // work that only the division adds, such as copies of a shared operand
-	Sync      float64 `json:"sync"`      // starting, waking and joining threads
-	Memory    float64 `json:"memory"`    // waiting for operands
+	Serial    float64 `json:"serial"`    // Serial is spent waiting for single-threaded code.
+	Imbalance float64 `json:"imbalance"` // Imbalance is spent waiting for the last part, if parts are too few or uneven.
+	Overhead  float64 `json:"overhead"`  // Overhead is extra work caused by splitting, such as copying a shared operand.
+	Sync      float64 `json:"sync"`      // Sync is spent starting, waking and joining threads.
+	Memory    float64 `json:"memory"`    // Memory is spent waiting for memory bandwidth.
 }
 
-// Place is all calls of one method of the engine by one function. Its numbers are fractions of all cores' time.
+// Place sums up the idle time of one call site: all calls from one function to one method of the tensor engine. The
+// times are fractions of the total time of all cores.
 type Place struct {
-	Name    string  `json:"name"`
-	Serial  float64 `json:"serial"`  // lost to the serial code before the calls, and to undivided calls
-	Waiting float64 `json:"waiting"` // lost within divided calls
+	Name string `json:"name"`
+	// Serial is lost in single-threaded code before the calls, and in calls that are not split.
+	Serial  float64 `json:"serial"`
+	Waiting float64 `json:"waiting"` // Waiting is lost within the calls that run in parallel.
 }
 
-// Run returns a result for each count of cores, from that many runs of the first step of a job on one worker.
-// It calls begin as Step.Time does.
+// Run times the first training step of a job on one worker, and returns a Result for each number of cores in counts.
+// runs is the number of repetitions. begin is called before each round of runs, as in [Step.Time].
 func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(run int)) ([]Result, error) {
 	s, err := Open(ctx, j)
 	if err != nil {
@@ -75,7 +78,8 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	}
 	defer s.Close()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	own := min(machine.ServeNetwork(0), runtime.NumCPU()) // with spare processors, as in a worker
+	// Raise GOMAXPROCS above the number of compute threads, as a real worker does.
+	own := min(machine.ServeNetwork(0), runtime.NumCPU())
 	var all []*Timing
 	traced, measured := map[int]*Timing{}, map[int]*Timing{}
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
@@ -90,11 +94,14 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	}
 	alone := math.Inf(1)
 	for _, t := range traced {
-		alone = min(alone, t.Work()) // of any division, so that a slow moment of the machine flatters no count
+		// Take the fastest trace as the one-core baseline, so that a slow moment of the machine does not inflate the
+		// speed-ups.
+		alone = min(alone, t.Work())
 	}
 	results := make([]Result, len(counts))
 	for i, n := range counts {
-		if results[i] = traced[n].Simulate(alone); results[i].Forks == 0 { // it is the step of one core, timed again
+		// Nothing ran in parallel, so this trace only repeats the one-core step.
+		if results[i] = traced[n].Simulate(alone); results[i].Forks == 0 {
 			results[i] = Result{Cores: n, SimulatedSpeedup: 1, SimulatedSeconds: alone, SerialWork: 1, Lost: Lost{Serial: 1 - 1/float64(n)}}
 		}
 		if t := measured[n]; t != nil {
@@ -104,7 +111,7 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	return results, nil
 }
 
-// Simulate replays the trace on the model of a server. alone is the seconds of the step on one core.
+// Simulate replays the trace on the model of a server. alone is the time of the same step on one core, in seconds.
 func (t *Trace) Simulate(alone float64) Result {
 	m, cores, serial := server(t.Threads), float64(t.Threads), 0.0
 	r := Result{Cores: t.Threads}
@@ -129,10 +136,11 @@ func (t *Trace) Simulate(alone float64) Result {
 	return r
 }
 
-// maxPlaces is the length of Result.Places.
+// maxPlaces is the maximum length of Result.Places.
 const maxPlaces = 10
 
-// places returns where a step of that many seconds loses most. each has the seconds of its operations.
+// places returns the call sites that waste the most core time, worst first. each holds the simulated time of every
+// operation, and seconds is the simulated time of the whole step.
 func (t *Trace) places(each []float64, seconds float64) []Place {
 	byName, cores := map[string]Place{}, float64(t.Threads)
 	for i := range t.Ops {

@@ -2,20 +2,22 @@ package cores
 
 import "github.com/lockstep-ml/lockstep/internal/base/forkjoin"
 
-// model is a simulated machine. Its zero value moves data and wakes threads in no time.
+// model is a simulated machine. The zero value is an ideal machine, on which moving data and waking threads take no
+// time.
 type model struct {
 	forkjoin.Latencies
-	bandwidth float64 // bytes per second of each core; 0 is unlimited
+	bandwidth float64 // bandwidth is the memory bandwidth per core in bytes per second. 0 means unlimited.
 }
 
 const (
-	// Up to chipletCores cores share a cache, which holds chipletBytes of operands. A socket has socketCores.
+	// In the simulated server, chipletCores cores share a cache that holds chipletBytes of operands. A socket has
+	// socketCores cores.
 	chipletCores, socketCores = 8, 64
 	chipletBytes              = 16e6
 )
 
-// server returns the model for a number of cores. The times of cache lines are those of an AMD EPYC 7R13 in
-// github.com/nviennot/core-to-core-latency; the others are assumptions.
+// server returns the model of a server with the given number of cores. The cache line latencies were measured on an AMD
+// EPYC 7R13 by github.com/nviennot/core-to-core-latency. The other values are assumptions.
 func server(cores int) model {
 	m := model{forkjoin.Latencies{Line: 160e-9, Wake: 20e-6, Futex: 3e-6}, 5e9}
 	if cores <= chipletCores {
@@ -26,7 +28,7 @@ func server(cores int) model {
 	return m
 }
 
-// replay returns the seconds that each operation of a trace takes on the machine, without its serial code.
+// replay returns the simulated time of each operation in a trace, in seconds. Single-threaded code is not included.
 func (m model) replay(t *Trace) []float64 {
 	seconds, p, now := make([]float64, len(t.Ops)), forkjoin.NewSimulation(t.Threads, m.Latencies), 0.0
 	for i := range t.Ops {
@@ -44,11 +46,11 @@ func (m model) replay(t *Trace) []float64 {
 	return seconds
 }
 
-// transfer returns the least time in which the threads get the operands of an operation.
+// transfer returns the minimum time that the threads need to load an operation's operands from memory, in seconds.
 func (m model) transfer(op *Op, threads int) float64 {
 	bytes := float64(op.Unique)
 	if threads > chipletCores {
-		bytes = max(bytes, float64(op.Read)/2) // some of what is read again is in a shared cache
+		bytes = max(bytes, float64(op.Read)/2) // Assume that half of the reads hit a shared cache.
 	} else if bytes < chipletBytes {
 		return 0
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Step is the first step of a job on one worker, without reading. With local steps it is a round.
+// Step is a training step that can be timed repeatedly: the first step of a job, on one worker and without data
+// loading. For a job with local steps (local SGD), it stands for a whole round between synchronizations.
 type Step struct {
 	job   *prepare.Job
 	set   *dataset.Set
@@ -22,7 +23,7 @@ type Step struct {
 	read  func(lanes []int) (*nn.Batch, error)
 }
 
-// Open reads the first step of a job. The caller must close it.
+// Open prepares the first step of a job for timing. The caller must close the Step.
 func Open(ctx context.Context, j *prepare.Job) (*Step, error) {
 	lanes := j.Spec.Lanes
 	if machine.ThreadTime() == 0 {
@@ -50,7 +51,7 @@ func Open(ctx context.Context, j *prepare.Job) (*Step, error) {
 // Close releases the data.
 func (s *Step) Close() error { return s.set.Close() }
 
-// newLoop returns the loop that takes the step with an engine.
+// newLoop returns a training loop that runs the step on the given tensor engine.
 func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop, error) {
 	trainer, err := nn.NewTrainer(eng, s.job.Plan, s.job.Rows(len(s.lanes)), len(s.lanes))
 	if err != nil {
@@ -58,7 +59,8 @@ func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop
 	}
 	trainer.Init()
 	lanes := s.lanes
-	if s.job.Plan.LocalSteps() > 0 { // lanes take their steps alone
+	// With local steps, each lane (slice of the batch) trains separately, so read one lane's batch.
+	if s.job.Plan.LocalSteps() > 0 {
 		lanes = lanes[:1]
 	}
 	batch, err := s.read(lanes)

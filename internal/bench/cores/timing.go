@@ -12,30 +12,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Timing is a step on a number of threads. It is traced on one, unless it is Real.
+// Timing holds the measurements of a step for one number of threads. If Real is set, the step runs on that many
+// threads. Otherwise it is traced on a single thread, for simulation.
 type Timing struct {
 	Trace
 	Real    bool
-	seconds []float64 // of the real steps
+	seconds []float64 // seconds holds the wall time of each run, if Real is set.
 }
 
-// Seconds returns the median time of the real steps.
+// Seconds returns the median wall time of the runs. It is valid only if Real is set.
 func (t *Timing) Seconds() float64 {
 	slices.Sort(t.seconds)
 	return (t.seconds[len(t.seconds)/2] + t.seconds[(len(t.seconds)-1)/2]) / 2
 }
 
-// minTurn is the least time of a run. Short steps are repeated, since the first finds the caches cold.
+// minTurn is the minimum duration of a run. Short steps are repeated within a run, because the first one starts with
+// cold caches.
 const minTurn = 200 * time.Millisecond
 
-// Time fills in the timings, from that many runs of each. It calls begin before each round of runs. The speed of
-// a machine drifts, so as many timings as fit into half of the memory take turns.
+// Time fills in each of the timings by running the step the given number of times. It calls begin before each round of
+// runs.
+//
+// A machine's speed drifts over time, so the runs of different timings alternate. Each timing needs its own trainer, so
+// Time alternates among as many as fit into half of the memory.
 func (s *Step) Time(ctx context.Context, timings []*Timing, runs int, begin func(run int)) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	together := int(min(float64(machine.Memory())/2/s.job.Memory(len(s.lanes)), float64(len(timings))))
 	for some := range slices.Chunk(timings, max(together, 1)) {
-		debug.FreeOSMemory() // of the previous trainers
+		debug.FreeOSMemory() // Release the memory of the previous trainers.
 		if err := s.takeTurns(ctx, some, runs, begin); err != nil {
 			return err
 		}
@@ -60,7 +65,8 @@ func (s *Step) takeTurns(ctx context.Context, timings []*Timing, runs int, begin
 			return err
 		}
 	}
-	for run := range runs + 1 { // the first maps memory and finds the exponents
+	// The first run is a warm-up, which maps memory and finds the gradients' quantization scales.
+	for run := range runs + 1 {
 		begin(run)
 		for i := range timers {
 			for began, more := time.Now(), true; more; more = run > 0 && time.Since(began) < minTurn {
@@ -73,15 +79,16 @@ func (s *Step) takeTurns(ctx context.Context, timings []*Timing, runs int, begin
 	return nil
 }
 
-// timer takes the steps of a Timing.
+// timer runs the training steps for one Timing.
 type timer struct {
 	*Timing
 	*Recorder
 	loop  *trainloop.Loop
-	steps int // of an update
+	steps int // steps is the number of local steps per update, or 1.
 }
 
-// update takes a step. If that must be repeated, only the last attempt counts.
+// update runs one training step, and records its time if counts is set. If the step has to be repeated, only the last
+// attempt is recorded.
 func (t *timer) update(counts bool) error {
 	began := time.Now()
 	t.Begin()

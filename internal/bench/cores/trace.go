@@ -10,24 +10,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Trace is a step, divided for a number of threads and timed on one. Times are seconds.
+// Trace records a training step whose operations were split for the given number of threads, but were run and timed on
+// a single thread. Times are in seconds.
 type Trace struct {
 	Threads int
 	Ops     []Op
 }
 
-// Op is an operation of the tensor engine. With several parts it is a fork-join.
+// Op is one operation of the tensor engine. If it has several parts, they can run in parallel (a fork-join).
 type Op struct {
-	Before float64 // the serial code since the previous operation
+	Before float64 // Before is the time spent in single-threaded code since the previous operation.
 	Parts  []float64
-	// Unique and Read are bytes, as tensor.Engine.Traffic counts them.
+	// Unique is the total size of the operands in bytes. Read is the sum of the bytes that each part touches, which is
+	// larger if parts share an operand.
 	Unique, Read int
 
 	stack [24]uintptr
-	lap   bool // it only ends a lap
+	lap   bool // lap is true if this entry only marks the end of a lap (a timed section of the step).
 }
 
-// serial returns the time in which only the calling thread computes.
+// serial returns the time before and during the operation in which only the calling thread computes.
 func (o *Op) serial() float64 {
 	if len(o.Parts) == 1 {
 		return o.Before + o.Parts[0]
@@ -35,7 +37,7 @@ func (o *Op) serial() float64 {
 	return o.Before
 }
 
-// Name returns the function that called the engine, and the method that it called.
+// Name returns the operation's call site, in the form "calling function: engine method".
 func (o *Op) Name() string {
 	var method string
 	for frames := runtime.CallersFrames(o.stack[:]); ; {
@@ -64,7 +66,8 @@ func (t *Trace) Work() (seconds float64) {
 	return seconds
 }
 
-// Forks returns the number of fork-joins, and of those that have parts for less than three quarters of the threads.
+// Forks returns the number of operations that run in parallel. narrow counts those with too few parts to keep three
+// quarters of the threads busy.
 func (t *Trace) Forks() (all, narrow int) {
 	for i := range t.Ops {
 		if n := len(t.Ops[i].Parts); n > 1 {
@@ -76,7 +79,8 @@ func (t *Trace) Forks() (all, narrow int) {
 	return all, narrow
 }
 
-// Laps returns the simulated times between the calls of Recorder.Lap. The last one ends with the trace.
+// Laps returns the simulated duration of each section of the step. The sections end at the calls of Recorder.Lap, and
+// the last one ends with the trace.
 func (t *Trace) Laps() (laps []time.Duration) {
 	seconds := 0.0
 	for i, forked := range server(t.Threads).replay(t) {
@@ -89,8 +93,9 @@ func (t *Trace) Laps() (laps []time.Duration) {
 	return laps
 }
 
-// KeepFaster keeps the shorter time of each part, since other programs only ever lengthen it. If the steps
-// differ, it keeps the one with fewer operations: the other had some that are not part of every step.
+// KeepFaster merges another recording of the same step into the trace. It keeps the shorter time of each part, because
+// interference from other programs can only add time. If the recordings have different operations, it keeps the one
+// with fewer, because the other includes work that not every step does.
 func (t *Trace) KeepFaster(ops []Op) {
 	if !slices.EqualFunc(t.Ops, ops, func(a, b Op) bool { return len(a.Parts) == len(b.Parts) }) {
 		if t.Ops == nil || len(ops) < len(t.Ops) {
@@ -113,12 +118,15 @@ type Recorder struct {
 	now    func() time.Duration
 	ops    []Op
 	last   time.Duration
-	clock  time.Duration // what reading the clock takes
+	clock  time.Duration // clock is the overhead of reading the clock.
 	inPart bool
 }
 
-// NewRecorder returns a recorder that runs the parts of operations one after the other, and times each in CPU time. Its
-// goroutine must be locked to its thread. If now is not nil, the engine keeps its threads, and that clock times only laps.
+// NewRecorder returns a Recorder that runs the parts of each operation sequentially, and measures the CPU time of each
+// part. The calling goroutine must be locked to its OS thread.
+//
+// If now is not nil, the engine runs in parallel as usual. The Recorder then times only the sections between calls of
+// Lap, using now as its clock.
 func NewRecorder(eng *tensor.Engine, now func() time.Duration) *Recorder {
 	if now != nil {
 		return &Recorder{now: now}
@@ -128,16 +136,19 @@ func NewRecorder(eng *tensor.Engine, now func() time.Duration) *Recorder {
 		before := r.now()
 		r.clock = min(r.clock, r.now()-before)
 	}
-	if eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
+	// Do not trace a single-threaded engine. The operations nested inside its tasks would be timed too, which slows
+	// them down.
+	if eng.Threads() > 1 {
 		eng.Serialize(r.run)
 	}
 	return r
 }
 
-// Begin discards what was recorded.
+// Begin starts a new recording and discards the previous one.
 func (r *Recorder) Begin() { r.ops, r.last = nil, r.now() }
 
-// Lap ends a lap. Within an operation, the lap ends with that operation.
+// Lap marks the end of a timed section of the step. If it is called during an operation, the section ends when that
+// operation does.
 func (r *Recorder) Lap() {
 	op := Op{lap: true}
 	if !r.inPart {
@@ -146,7 +157,7 @@ func (r *Recorder) Lap() {
 	r.ops = append(r.ops, op)
 }
 
-// Without calls work, and leaves it out of the trace.
+// Without calls work, and excludes its time and operations from the trace.
 func (r *Recorder) Without(work func()) {
 	ops := append(r.ops, Op{Before: r.elapsed()})
 	r.ops = nil
@@ -160,7 +171,7 @@ func (r *Recorder) End() []Op {
 	return r.ops
 }
 
-// elapsed returns the seconds since its previous call.
+// elapsed returns the seconds since its previous call, minus the overhead of reading the clock.
 func (r *Recorder) elapsed() float64 {
 	before := r.last
 	r.last = r.now()

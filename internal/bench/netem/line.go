@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Sizes of a delay line.
+// These constants size the buffer that holds the delayed data of one direction of a connection.
 const (
 	pieceSize = 64 << 10
-	pieces    = 256 // on their way, or not yet read by the receiver: 16 MiB
+	pieces    = 256 // pieces limits the data that is in flight or unread to 16 MiB.
 )
 
-// ahead is how long before its turn a piece is taken from the sender. It must be longer than
-// a busy machine oversleeps, or the line stands idle.
+// ahead is how early the next piece is read from the sender, before the link becomes free. It must be longer than a
+// busy machine oversleeps, or the link would stand idle.
 const ahead = 10 * time.Millisecond
 
-// piece is what travels together.
+// piece is a chunk of bytes in flight on the emulated link.
 type piece struct {
 	data []byte
-	due  time.Time // when it arrives
+	due  time.Time // due is the time at which the piece arrives.
 }
 
-// carry moves bytes from one connection to another with the delay of the card, until
-// either of them ends. Then it closes both.
+// carry copies bytes from one connection to another, delaying them according to the link's rate and latency. When
+// either connection ends, it closes both.
 //
-//	from -> reader -> pieces on their way -> writer -> to
+//	from -> reader -> pieces in flight -> writer -> to
 func (c *card) carry(to io.WriteCloser, from net.Conn) {
 	way, spare, over := make(chan piece, pieces), make(chan []byte, pieces+2), make(chan struct{})
 	go func() {

@@ -1,10 +1,9 @@
-// Package netem makes connections on this machine as slow as those of a network, for
-// measurements and tests. It needs no rights and no kernel module.
+// Package netem emulates slow network links on local connections, for benchmarks and tests. It needs no privileges and
+// no kernel module.
 //
-// A [Link] has a rate, in bits per second, and a latency, the time that a byte takes from
-// one end to the other. Both hold for each direction. All connections that one listener
-// accepts share its rate, as those of one machine share its network card. Bytes are copied
-// once more than without a Link, which costs about 0.2 s of CPU time per gigabyte.
+// A [Link] has a rate in bits per second, and a one-way latency. Both apply to each direction separately. All
+// connections that one listener accepts share the rate, just as the connections of one machine share its network card.
+// The emulation copies each byte one extra time, which costs about 0.2 s of CPU time per gigabyte.
 package netem
 
 import (
@@ -17,16 +16,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 )
 
-// Link says how slow a connection is. The zero Link changes nothing.
+// Link specifies the bandwidth and latency of an emulated connection. The zero Link has no effect.
 type Link struct {
 	Rate    Rate          // 0 means unlimited
-	Latency time.Duration // one way; ping shows twice as much
+	Latency time.Duration // Latency is the one-way delay, which is half of what ping shows.
 }
 
 // Rate is a number of bits per second.
 type Rate = bitrate.Rate
 
-// Validate reports all that is wrong.
+// Validate reports all invalid fields.
 func (l Link) Validate() error {
 	var errs []error
 	if l.Rate < 0 {
@@ -38,7 +37,7 @@ func (l Link) Validate() error {
 	return errors.Join(errs...)
 }
 
-// takes returns the time in which n bytes pass.
+// takes returns the time needed to transmit n bytes at the link's rate.
 func (l Link) takes(n int) time.Duration {
 	if l.Rate == 0 {
 		return 0
@@ -46,8 +45,8 @@ func (l Link) takes(n int) time.Duration {
 	return time.Duration(float64(n) * 8 / float64(l.Rate) * float64(time.Second))
 }
 
-// Listen returns a listener whose connections are as slow as l. Each ends when either side
-// closes it.
+// Listen wraps a listener so that its connections have the link's rate and latency. Each connection ends when either
+// side closes it.
 func (l Link) Listen(inner net.Listener) net.Listener {
 	if l == (Link{}) {
 		return inner
@@ -60,7 +59,8 @@ type listener struct {
 	in, out *card
 }
 
-// Accept returns one end of a pipe. The delay lines connect its other end with the socket.
+// Accept returns one end of an in-memory pipe. Two goroutines copy data, with a delay, between the pipe's other end and
+// the real socket.
 func (l *listener) Accept() (net.Conn, error) {
 	socket, err := l.Listener.Accept()
 	if err != nil {
@@ -72,7 +72,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &conn{Conn: near, socket: socket}, nil
 }
 
-// conn is a pipe with the addresses of the socket behind it.
+// conn is an in-memory pipe that reports the addresses of the real socket behind it.
 type conn struct {
 	net.Conn
 	socket net.Conn
@@ -84,15 +84,15 @@ func (c *conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 // RemoteAddr implements net.Conn.
 func (c *conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 
-// card is one direction of a network card. It sends one piece after the other.
+// card emulates one direction of a network card, which transmits one piece of data at a time.
 type card struct {
 	link Link
 
 	mu   sync.Mutex // guards what follows
-	free time.Time  // when the last piece has been sent
+	free time.Time  // free is the time at which all queued data will have been transmitted.
 }
 
-// send returns when the last of n bytes has been sent that are handed over now.
+// send queues n bytes, and returns the time at which their transmission will be complete.
 func (c *card) send(n int) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

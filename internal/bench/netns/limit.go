@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// goodput is the fraction of an Ethernet link with frames of 1,500 bytes that TCP can use.
+// goodput is the fraction of an Ethernet link's bandwidth that is left for TCP payload, with 1,500-byte frames.
 const goodput = 0.95
 
-// UseJumboFrames gives all links frames of 9,000 bytes. They stand in for the offloads of a network card, without which
-// a limited link takes much CPU time.
+// UseJumboFrames sets the MTU of all links to 9,000 bytes. The large frames substitute for the offloads of a real
+// network card, without which a rate-limited link takes much CPU time.
 func (n *Network) UseJumboFrames() (err error) {
 	for _, h := range n.Hosts {
 		err = errors.Join(err, ip("-n", h.Namespace, "link", "set", Interface, "mtu", "9000"), ip("-n", n.Switch.Namespace, "link", "set", h.Port, "mtu", "9000"))
@@ -22,8 +22,8 @@ func (n *Network) UseJumboFrames() (err error) {
 	return err
 }
 
-// Limit makes every link carry, in each direction, what an Ethernet link of some bits per second does. It replaces an
-// earlier limit, and needs jumbo frames.
+// Limit limits every link, in each direction, to the throughput of an Ethernet link with the given rate in bits per
+// second. It replaces any earlier limit. Call UseJumboFrames first.
 func (n *Network) Limit(rate float64) (err error) {
 	shape := func(namespace, device string) error {
 		return run("tc", "-n", namespace, "qdisc", "replace", "dev", device, "root", "handle", "1:", "tbf", "rate", fmt.Sprintf("%.0fbit", goodput*rate), "burst", "12k", "limit", "2m")
@@ -34,7 +34,8 @@ func (n *Network) Limit(rate float64) (err error) {
 	return err
 }
 
-// Sent returns the bytes that the host of a process has sent, as they would count on the link that [Network.Limit] stands for.
+// Sent returns the number of bytes sent by the host on which the given process runs. It includes the framing overhead
+// of the Ethernet link that [Network.Limit] emulates.
 func Sent(pid int) (float64, error) {
 	const column = 8
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
@@ -53,7 +54,7 @@ type Group struct {
 	v2  bool
 }
 
-// NewGroup creates a group without a limit. The caller must close it.
+// NewGroup creates a control group for the host, initially without a CPU limit. The caller must close it.
 func (h Host) NewGroup() (Group, error) {
 	const root = "/sys/fs/cgroup"
 	g := Group{dir: filepath.Join(root, "cpu", h.Namespace)}
@@ -69,9 +70,9 @@ func (g Group) Procs() string { return filepath.Join(g.dir, "cgroup.procs") }
 // Add moves a process into the group.
 func (g Group) Add(pid int) error { return g.write("cgroup.procs", pid) }
 
-// Throttle limits the processes to a fraction of one core. From 1 on, it removes the limit.
+// Throttle limits the group's processes to the given fraction of one core. A value of 1 or more removes the limit.
 func (g Group) Throttle(cores float64) error {
-	const minQuota = 1000 // µs, of the kernel
+	const minQuota = 1000 // minQuota is the smallest CPU quota that the kernel accepts, in microseconds.
 	period := int(max(10_000, 1+minQuota/cores))
 	quota := strconv.Itoa(int(cores * float64(period)))
 	switch {
@@ -92,13 +93,13 @@ func (g Group) write(file string, value any) error {
 // Close kills the processes of the group, and removes it.
 func (g Group) Close() error {
 	const patience = 30 * time.Second
-	_ = g.Throttle(1) // so that they end quickly
+	_ = g.Throttle(1) // Remove the limit, so that the processes can exit quickly.
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		pids, _ := os.ReadFile(g.Procs()) // Remove reports what is wrong
+		pids, _ := os.ReadFile(g.Procs()) // Ignore the error: os.Remove below reports any problem with the group.
 		for text := range strings.FieldsSeq(string(pids)) {
 			if pid, _ := strconv.Atoi(text); pid > 0 {
 				if p, err := os.FindProcess(pid); err == nil {
-					_, _ = p.Kill(), p.Release() // it may have ended
+					_, _ = p.Kill(), p.Release() // Ignore the errors: the process may already have exited.
 				}
 			}
 		}

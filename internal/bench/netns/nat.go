@@ -6,14 +6,16 @@ import (
 	"strings"
 )
 
-// masquerade lets connections out through Interface, and only their answers back in.
+// masquerade is the nftables ruleset of a NAT router. It allows outgoing connections through Interface, and lets only
+// their replies back in.
 const masquerade = `table ip nat {
 	chain out { type nat hook postrouting priority srcnat; oifname "` + Interface + `" masquerade; }
 	chain through { type filter hook forward priority filter; iifname "` + Interface + `" ct state != established drop; }
 }`
 
-// BehindNAT makes a host the router of a private network, and returns the only machine in it. All such
-// machines have the address 192.168.1.2, as they may in homes and offices. It needs nft (Debian: nftables).
+// BehindNAT turns a host into the NAT router of a new private network, and returns the only machine in that network.
+// Every such machine has the address 192.168.1.2, so addresses collide as they do between homes and offices. BehindNAT
+// needs the nft command (Debian: nftables).
 func (n *Network) BehindNAT(ctx context.Context, router Host) (Host, error) {
 	const gateway, inside = "192.168.1.1", "lan0"
 	h := Host{Namespace: router.Namespace + "-private", Address: "192.168.1.2"}

@@ -1,14 +1,13 @@
-// Package netns makes one Linux machine look like several, for measurements and tests. Each
-// host is a network namespace with its own address, and a veth pair connects it to a bridge:
+// Package netns makes one Linux machine look like several, for measurements and tests. Each host is a network namespace
+// with its own address, and a veth pair connects it to a bridge:
 //
 //	Hosts[0]  eth0 10.77.0.1 ---- port0 --+
 //	                                      +-- br0 10.77.0.254  Switch
 //	Hosts[1]  eth0 10.77.0.2 ---- port1 --+
 //
-// Workers on different hosts use TCP, with CUBIC as on stock Linux, and no shared memory.
-// The bridge has a namespace of its
-// own, so the machine's network does not change and cannot be reached from the hosts. The
-// package needs root and the ip command (Debian: iproute2).
+// Workers on different hosts communicate over TCP instead of shared memory, with CUBIC congestion control as on stock
+// Linux. The bridge has its own namespace, so the machine's real network is not changed and cannot be reached from the
+// hosts. The package needs root and the ip command (Debian: iproute2).
 package netns
 
 import (
@@ -22,22 +21,22 @@ import (
 
 // Names of the network interfaces.
 const (
-	Interface = "eth0" // of each host
-	Bridge    = "br0"  // of the switch
+	Interface = "eth0" // Interface is the network interface of each host.
+	Bridge    = "br0"  // Bridge is the network interface of the switch.
 )
 
-// maxHosts is the number of addresses below that of the switch.
+// maxHosts is the number of addresses that the subnet has for hosts. The last address belongs to the switch.
 const maxHosts = 253
 
 // Host is one network namespace.
 type Host struct {
-	Namespace string // its name for "ip netns exec"
+	Namespace string // Namespace is the name to pass to "ip netns exec".
 	Address   string // IPv4
-	Port      string // the switch's end of the host's link; empty for the switch itself
+	Port      string // Port is the switch's interface for the link to this host. It is empty for the switch itself.
 }
 
-// Command returns a command that runs a program on the host. The program replaces the process
-// of the command, so signals and CPU times are its own.
+// Command returns a command that runs a program on the host. The ip command execs the program, so the command's process
+// id, signals and CPU times all refer to the program itself.
 func (h Host) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.Namespace, name}, args...)...)
 }
@@ -45,7 +44,7 @@ func (h Host) Command(ctx context.Context, name string, args ...string) *exec.Cm
 // Network is a set of hosts on one bridge.
 type Network struct {
 	Hosts  []Host
-	Switch Host // has the bridge; programs on it reach all hosts
+	Switch Host // Switch is the namespace of the bridge. Programs in it can reach all hosts.
 
 	created []string // namespaces that Close deletes
 }
@@ -71,7 +70,8 @@ func New(hosts int) (*Network, error) {
 	return n, nil
 }
 
-// add creates the namespace of a host, with one interface. kind is its type for "ip link add".
+// add creates the namespace of a host, with one network interface. kind holds the arguments for "ip link add" that set
+// the interface's type.
 func (n *Network) add(h Host, device string, kind ...string) error {
 	if err := ip("netns", "add", h.Namespace); err != nil {
 		return err
@@ -90,14 +90,15 @@ func (n *Network) add(h Host, device string, kind ...string) error {
 	return h.useCubic(device, h.Address)
 }
 
-// useCubic gives the connections in the subnet of an address the congestion control of stock Linux. A namespace
-// inherits the machine's default, and may not be allowed another one, but a route can name any.
+// useCubic makes connections within the subnet of the given address use CUBIC, the default congestion control of stock
+// Linux. A namespace inherits the machine's default and may not be allowed to change it, but a route can select any
+// algorithm.
 func (h Host) useCubic(device, address string) error {
 	subnet := address[:strings.LastIndex(address, ".")] + ".0/24"
 	return ip("-n", h.Namespace, "route", "replace", subnet, "dev", device, "proto", "kernel", "src", address, "congctl", "cubic")
 }
 
-// Close deletes the namespaces. It does not end their processes, and may be called again.
+// Close deletes the namespaces, but does not kill the processes in them. It may be called more than once.
 func (n *Network) Close() error {
 	var errs []error
 	for _, namespace := range n.created {

@@ -14,14 +14,15 @@ import (
 
 const (
 	wanInterface = "wan0"
-	// wanMTU is larger than that of the internet, so that forwarding takes little CPU time.
+	// wanMTU is larger than the MTU of the internet, so that forwarding packets takes little CPU time.
 	wanMTU = 9000
-	// maxQueue is the longest time for which a link queues a packet. It drops further ones.
+	// maxQueue is the longest queueing delay of a link. Packets that would wait longer are dropped.
 	maxQueue = 100 * time.Millisecond
 )
 
-// WAN connects the hosts of a network a second time, at the addresses of [WANAddress]. This process forwards the
-// IP packets between TUN devices, so TCP sees the delay and the losses, and no kernel module for that is needed.
+// WAN emulates a wide-area network as a second connection between the hosts, at the addresses that [WANAddress]
+// returns. This process forwards the IP packets between TUN devices. TCP therefore sees real delays and packet loss,
+// without a kernel module for network emulation.
 type WAN struct {
 	rate    float64
 	latency time.Duration
@@ -29,14 +30,14 @@ type WAN struct {
 	readers sync.WaitGroup
 	writers sync.WaitGroup
 
-	mu sync.Mutex // guards the times of all hosts
+	mu sync.Mutex // mu guards the fields up and down of all hosts.
 }
 
 type wanHost struct {
 	device   *os.File
 	firewall bool
 	arriving chan packet
-	up, down time.Time // when the queue of each direction is empty
+	up, down time.Time // These are the times at which the host's outgoing and incoming queues will be empty.
 }
 
 type packet struct {
@@ -47,8 +48,9 @@ type packet struct {
 // WANAddress returns the address of Hosts[i] in a WAN.
 func WANAddress(i int) string { return fmt.Sprint("10.78.0.", i+1) }
 
-// NewWAN gives each host a link of rate bytes per second in each direction. A packet takes latency from host to host.
-// Hosts for which firewall is true accept no TCP connections. The caller must close the WAN.
+// NewWAN connects the hosts with links of the given rate, in bytes per second in each direction. latency is the one-way
+// delay between two hosts. A host for which firewall returns true accepts no incoming TCP connections. The caller must
+// close the WAN.
 func NewWAN(hosts []Host, rate float64, latency time.Duration, firewall func(i int) bool) (*WAN, error) {
 	w := &WAN{rate: rate, latency: latency}
 	for i, h := range hosts {
@@ -63,7 +65,7 @@ func NewWAN(hosts []Host, rate float64, latency time.Duration, firewall func(i i
 		w.writers.Go(func() {
 			for p := range h.arriving {
 				time.Sleep(time.Until(p.due))
-				_, _ = h.device.Write(p.data) // a network may lose packets
+				_, _ = h.device.Write(p.data) // Ignore the error: a failed write is just a lost packet.
 			}
 		})
 	}
@@ -77,7 +79,8 @@ func (w *WAN) forward(from *wanHost) {
 		if err != nil {
 			return
 		}
-		const version, protocol, lastOfDestination, flags, syn = 0, 9, 19, 33, 2 // of IPv4 without options, and TCP
+		// These are byte offsets in a TCP packet with an option-free IPv4 header, and the value of the SYN flag.
+		const version, protocol, lastOfDestination, flags, syn = 0, 9, 19, 33, 2
 		if n <= flags || buffer[version] != 0x45 || buffer[protocol] != unix.IPPROTO_TCP {
 			continue
 		}
@@ -87,7 +90,8 @@ func (w *WAN) forward(from *wanHost) {
 	}
 }
 
-// queue passes a packet through the links of both hosts, unless one of them is congested.
+// queue schedules the delivery of a packet through the sender's uplink and the receiver's downlink. It drops the packet
+// if either link is congested.
 func (w *WAN) queue(from, to *wanHost, data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,14 +120,14 @@ func (w *WAN) Close() (err error) {
 	return err
 }
 
-// newTUN creates the host's device of a WAN.
+// newTUN creates the TUN device that connects the host to a WAN.
 func (h Host) newTUN(address string) (device *os.File, err error) {
 	err = h.Do(func() error {
 		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 		if err != nil {
 			return err
 		}
-		request, _ := unix.NewIfreq(wanInterface) // the name is short enough
+		request, _ := unix.NewIfreq(wanInterface) // NewIfreq fails only for names that are too long.
 		request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
 		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request)
 		device = os.NewFile(uintptr(fd), wanInterface)
@@ -134,13 +138,13 @@ func (h Host) newTUN(address string) (device *os.File, err error) {
 			ip("-n", h.Namespace, "link", "set", wanInterface, "mtu", strconv.Itoa(wanMTU), "up"), h.useCubic(wanInterface, address))
 	}
 	if err != nil {
-		_ = device.Close() // it may be nil
+		_ = device.Close() // device may be nil, in which case Close just returns an error.
 		return nil, fmt.Errorf("TUN device in %s: %w", h.Namespace, err)
 	}
 	return device, nil
 }
 
-// Do calls f on a thread in the host's namespace. Sockets that f opens stay there.
+// Do calls f on a thread in the host's network namespace. Sockets that f opens remain in that namespace.
 func (h Host) Do(f func() error) error {
 	namespace, err := os.Open("/run/netns/" + h.Namespace)
 	if err != nil {
@@ -149,7 +153,8 @@ func (h Host) Do(f func() error) error {
 	defer namespace.Close()
 	result := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good, so that the thread ends with the goroutine
+		// Never unlock the thread, so that it exits with the goroutine and is not reused in the wrong namespace.
+		runtime.LockOSThread()
 		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
 			result <- err
 			return

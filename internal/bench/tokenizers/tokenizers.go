@@ -1,6 +1,6 @@
-// Package tokenizers downloads the tokenizers with which benchmarks generate texts.
-// Only the files of the tokenizer are fetched, a few megabytes, and never the weights of its model.
-// They stay in the cache of the Hub, which the usual environment variables select.
+// Package tokenizers downloads the tokenizers that benchmarks use to generate texts. It fetches only the tokenizer's
+// files, a few megabytes, and never the model's weights. The files are kept in the Hugging Face cache, whose location
+// the usual environment variables select.
 package tokenizers
 
 import (
