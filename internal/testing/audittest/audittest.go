@@ -1,6 +1,6 @@
-// Package audittest checks, for tests, that every epoch of a job used every record exactly once. It
-// merges the audits that workers write (Config.Audit in pkg/worker), in which only the last committed
-// attempt at a step counts. It holds the audits in memory.
+// Package audittest lets tests check that every epoch of a job used every record exactly once. It merges the audit logs
+// in which workers list the records of each step (Config.Audit in pkg/worker). If a step was attempted several times,
+// only the last committed attempt counts. The logs are read into memory.
 package audittest
 
 import (
@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Entry is one line of a worker's audit; see pkg/worker.
+// Entry is one event in a worker's audit log, which pkg/worker writes.
 type Entry struct {
 	Job        string  `json:"job"`
 	Generation uint64  `json:"gen"`
@@ -22,7 +22,8 @@ type Entry struct {
 	Records    []int64 `json:"records"`
 }
 
-// attempt identifies one attempt at a step in one generation.
+// attempt identifies one attempt at a training step. The generation identifies the set of workers that made the
+// attempt.
 type attempt struct {
 	generation  uint64
 	number      int
@@ -31,11 +32,11 @@ type attempt struct {
 
 func (e *Entry) attempt() attempt { return attempt{e.Generation, e.Attempt, e.Epoch, e.Step} }
 
-// Line is a line of an audit. One field is set.
+// Line is one line of an audit log. Exactly one of its fields is set.
 type Line struct{ Computed, Committed *Entry }
 
-// Read returns the lines of an audit. The last line may be incomplete if the worker
-// was killed.
+// Read returns the lines of an audit log, or nil if the file does not exist. It skips lines that do not parse, because
+// a killed worker may leave its last line incomplete.
 func Read(t *testing.T, file string) (lines []Line) {
 	t.Helper()
 	f, err := os.Open(file)
@@ -67,8 +68,8 @@ func Committed(t *testing.T, file string) (n int) {
 	return n
 }
 
-// Repeated returns how often steps were begun again in a later generation, in the audits of all workers. Only
-// the job whose key begins with job counts.
+// Repeated returns how many times a step was started again after the job's set of workers had changed. files are the
+// audit logs of all workers. Only entries whose job key starts with the prefix job are counted.
 func Repeated(t *testing.T, files []string, job string) int {
 	t.Helper()
 	type start struct {
@@ -91,10 +92,11 @@ func Repeated(t *testing.T, files []string, job string) int {
 // step identifies a step of the job, however many attempts it took.
 type step struct{ epoch, step int }
 
-// consumed merges the audits of all workers. It returns the records of every step, by
-// lane, in the last attempt that was committed. If only a lost worker had committed a
-// step, a later generation repeats it, and that attempt counts. Only the job whose key begins with
-// job counts; "" means that there was only one.
+// consumed merges the audit logs of all workers, and returns the records of each step by lane (slice of the batch). It
+// uses the last committed attempt at each step. This matters if the only worker that committed a step was lost, so that
+// the others repeated the step.
+//
+// Only entries whose job key starts with the prefix job are counted. Pass "" if there was only one job.
 func consumed(t *testing.T, files []string, job string) map[step]map[int][]int64 {
 	t.Helper()
 	lanes := map[attempt]map[int][]int64{}
@@ -128,10 +130,11 @@ func consumed(t *testing.T, files []string, job string) map[step]map[int][]int64
 	return steps
 }
 
-// ExactlyOnce fails the test unless every epoch uses each record of [0, records)
-// once, every step has all lanes, and every step except the last has batch records. It merges
-// the audits of all workers. Only the job whose key begins with job counts; "" means that there
-// was only one.
+// ExactlyOnce checks the audit logs of all workers, and fails the test unless every epoch used each record in [0,
+// records) exactly once. It also checks that every step has all of its lanes (slices of the batch), and that every step
+// except an epoch's last has a full batch.
+//
+// Only entries whose job key starts with the prefix job are counted. Pass "" if there was only one job.
 func ExactlyOnce(t *testing.T, files []string, job string, epochs, records, batch, lanes int) {
 	t.Helper()
 	steps := consumed(t, files, job)

@@ -21,21 +21,21 @@ import (
 )
 
 const (
-	pollInterval = 50 * time.Millisecond // between two checks of a condition
-	drainTimeout = 30 * time.Second      // for reading the console to its end
+	pollInterval = 50 * time.Millisecond // pollInterval is the time between two checks of a condition.
+	drainTimeout = 30 * time.Second      // drainTimeout limits the wait for the remaining console messages.
 	lastMessage  = "lockstep: end of the console"
 )
 
-// Page is the only tab of a browser of its own. One goroutine uses it at a time.
+// Page is a headless browser with a single tab. It is not safe for concurrent use.
 type Page struct {
-	ctx     context.Context // of chromedp
+	ctx     context.Context // ctx is the chromedp context of the tab.
 	release context.CancelFunc
 	console sync.WaitGroup
-	errors  []string // complete once console is done
+	errors  []string // errors collects the console's errors. Wait for console before reading it.
 }
 
-// Open starts the Chromium at this path with an empty tab. ctx bounds the life of the browser, and
-// so every wait. The caller must call Close.
+// Open starts the Chromium executable at the path program, with an empty tab. Canceling ctx stops the browser and ends
+// every wait. The caller must call Close.
 func Open(ctx context.Context, program string) (*Page, error) {
 	options := slices.Concat(chromedp.DefaultExecAllocatorOptions[:], []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(program), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-component-update", true), chromedp.StartTimeout(0)})
@@ -64,12 +64,14 @@ func Open(ctx context.Context, program string) (*Page, error) {
 	return p, nil
 }
 
-// Close ends the browser, and returns the errors and uncaught exceptions that its console showed.
+// Close stops the browser, and returns the errors and uncaught exceptions that its console showed.
 func (p *Page) Close() []string {
-	// Messages arrive in order, and ending the browser drops those that are still on their way.
+	// Stopping the browser would drop console messages that are still in transit. Messages arrive in order, so log a
+	// marker and wait until it has been received.
 	deadline := time.AfterFunc(drainTimeout, p.release)
 	defer deadline.Stop()
-	_ = p.Wait(fmt.Sprintf("!console.info(%q)", lastMessage)) // if it fails, so does the console, which reports that
+	// Ignore the error: if this fails, the console reader fails too and records an error.
+	_ = p.Wait(fmt.Sprintf("!console.info(%q)", lastMessage))
 	p.console.Wait()
 	p.release()
 	return p.errors
@@ -88,7 +90,7 @@ func (p *Page) Emulate(width, height int, dark bool) error {
 	return errors.Join(err, chromedp.Do(p.ctx, chromedp.EmulateViewport(int64(width), int64(height))))
 }
 
-// Preload makes every document that opens from now on run a script before its own.
+// Preload makes every page that is loaded from now on run the given script before its own scripts.
 func (p *Page) Preload(script string) error {
 	_, err := chromedp.Call(p.ctx, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: script})
 	return err
@@ -100,7 +102,7 @@ func (p *Page) Run(script string) error {
 	return err
 }
 
-// Evaluate returns the value of a JavaScript expression, or of the promise that it returns.
+// Evaluate returns the value of a JavaScript expression. If the value is a promise, Evaluate awaits it.
 func Evaluate[T any](p *Page, expression string) (T, error) {
 	value, err := chromedp.Run(p.ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
 	if err != nil {
@@ -109,8 +111,8 @@ func Evaluate[T any](p *Page, expression string) (T, error) {
 	return value, err
 }
 
-// Wait waits until a JavaScript expression is true. Unlike chromedp.Poll, it outlasts exceptions
-// and navigations.
+// Wait waits until a JavaScript expression is true. Unlike chromedp.Poll, it keeps polling after exceptions and
+// navigations.
 func (p *Page) Wait(condition string) error {
 	for {
 		ok, err := Evaluate[bool](p, "Boolean("+condition+")")
@@ -125,21 +127,21 @@ func (p *Page) Wait(condition string) error {
 	}
 }
 
-// Press types keys: characters, or constants of chromedp's package kb.
+// Press types the given keys, which are characters or constants from chromedp's package kb.
 func (p *Page) Press(keys string) error { return chromedp.Do(p.ctx, chromedp.KeyEvent(keys)) }
 
-// Choose picks files, or a folder, in the file input that a CSS selector names.
+// Choose selects files or a folder in the file input element that matches the CSS selector input.
 func (p *Page) Choose(input string, paths ...string) error {
 	return chromedp.Do(p.ctx, chromedp.SetUploadFiles(input, paths))
 }
 
-// DownloadTo saves downloads in a folder. A file gets its name when it is complete.
+// DownloadTo makes the browser save downloads in dir. A file appears under its final name only when it is complete.
 func (p *Page) DownloadTo(dir string) error {
 	_, err := chromedp.Call(p.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, DownloadPath: dir})
 	return err
 }
 
-// Screenshot returns the viewport as an image in a format: png or webp.
+// Screenshot returns an image of the viewport. format is "png" or "webp".
 func (p *Page) Screenshot(format string) ([]byte, error) {
 	shot, err := chromedp.Call(p.ctx, page.CaptureScreenshot, page.CaptureScreenshotParams{Format: page.CaptureScreenshotFormat(format), Quality: new(int64(85))})
 	return shot.Data, err

@@ -1,9 +1,9 @@
-// Package compat compares the present tree with the compatibility baselines of all releases,
-// for tests: the names of commands, flags and fields, and the messages between programs.
+// Package compat lets tests check that the current code is backward compatible with all releases. It covers the names
+// of commands, flags and fields, and the messages between programs.
 //
-// A test lists what there is today, one item per line, and keeps the list of each release in
-// testdata/released/COMMIT.txt. Lines may be added; one that vanishes breaks somebody's script,
-// job file or program. `make record` adds the lists of a new release.
+// A test lists the items that exist today, one per line. The corresponding list of each release, its baseline, is
+// stored in testdata/released/COMMIT.txt. Items may be added, but removing one would break somebody's script, job file
+// or program. `make record` adds the baselines of a new release.
 package compat
 
 import (
@@ -17,7 +17,7 @@ import (
 
 var record = flag.String("record", "", "write the baseline of the release with this commit")
 
-// Check fails for every line of a baseline that is not among the present ones.
+// Check fails the test for every line of a release's baseline that is missing from present.
 func Check(t *testing.T, present []string) {
 	t.Helper()
 	dir := filepath.Join("testdata", "released")

@@ -1,6 +1,6 @@
-// Package disktest damages the data directories of coordinators and workers, for tests. It changes single
-// bytes of uploads, checkpoints and models in place, as a failing disk does: names and lengths stay,
-// so only a checksum reveals the damage. It reads each file into memory.
+// Package disktest lets tests corrupt the data directories of coordinators and workers. It changes single bytes of
+// uploads, checkpoints and models in place, as a failing disk does. File names and sizes do not change, so only a
+// checksum reveals the damage. Each file is read into memory.
 package disktest
 
 import (
@@ -15,13 +15,13 @@ import (
 // Files returns the uploads, checkpoints and models in a data directory.
 func Files(dir string) (all []string) {
 	for _, pattern := range []string{"sent/files/*", "checkpoints/*/*.safetensors", "models/*.safetensors"} {
-		found, _ := filepath.Glob(filepath.Join(dir, pattern)) // the patterns are valid
+		found, _ := filepath.Glob(filepath.Join(dir, pattern)) // Glob fails only for malformed patterns.
 		all = append(all, found...)
 	}
 	return all
 }
 
-// Corrupt changes a byte in each of the Files. The process that owns them may be running.
+// Corrupt changes one byte in every file that [Files] returns for dir. The process that owns the files may be running.
 func Corrupt(t *testing.T, dir string) {
 	t.Helper()
 	for _, path := range Files(dir) {

@@ -1,13 +1,14 @@
-// Package e2e tests whole clusters: the programs as users build them, run as separate
-// processes that talk over loopback and are killed with kill -9.
+// Package e2e contains the end-to-end tests of whole clusters. They build the real programs, run them as separate
+// processes that communicate over loopback, and kill them with kill -9.
 //
-// Most tests name their tier (see package tier): LOCKSTEP_TIER=ci runs the core, and all runs every test.
-// Tests with faults read a worker's audit to decide when to cause one, and
-// fail if the fault came too late to affect the job.
+// Most tests declare a tier (see package tier). LOCKSTEP_TIER=ci runs the core tests, and LOCKSTEP_TIER=all runs every
+// test. A test that injects a fault follows a worker's audit log to choose the moment. It fails if the fault came too
+// late to affect the job.
 //
-// Much of a test's time goes into starting clusters and waiting, so tests run in parallel unless load could
-// change their course: those that expect a fault to come in time or a slow worker to be found run first, alone.
+// Tests spend much of their time starting clusters and waiting, so most of them run in parallel. The exceptions are
+// tests that are sensitive to load, such as those that time a fault or expect a straggler to be detected. These run
+// first, one at a time.
 //
-// Tests that train the examples on their own data run when LOCKSTEP_E2E_DATA names a
-// directory that contains them. The others generate data.
+// The tests that train the examples on their real datasets run only if LOCKSTEP_E2E_DATA is set to a directory with
+// those datasets. All other tests generate their data.
 package e2e

@@ -1,5 +1,8 @@
-// Package fedjob has a small job with the field feed, and the batches of its loader. A batch is a pure function of its step,
-// so a test can restart the loader anywhere. The job trains in milliseconds. A frozen job uses these records: never change them.
+// Package fedjob provides a small test job that gets its batches from the client (the job field feed), together with
+// those batches. A batch is a pure function of its step number, so a test can restart the data loader at any step. The
+// job trains in milliseconds.
+//
+// Never change the records, because a test compares a model trained on them with a recorded hash.
 package fedjob
 
 import (
@@ -11,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// The length of the job, and its largest batch.
+// These constants match the job in Text. GlobalBatch is the size of its largest batch.
 const (
 	StepsPerEpoch = 40
 	Steps         = 3 * StepsPerEpoch
@@ -36,7 +39,7 @@ lanes: 4
 
 const features = 64
 
-// Records returns some consecutive records of an endless dataset, as a safetensors file.
+// Records returns n consecutive records of an infinite synthetic dataset, encoded as a safetensors file.
 func Records(first, n int) []byte {
 	x := safetensors.Tensor{Name: "x", Shape: []int{n, features}}
 	y := safetensors.Tensor{Name: "y", Shape: []int{n}}
@@ -49,14 +52,14 @@ func Records(first, n int) []byte {
 	}
 
 	var file bytes.Buffer
-	_ = safetensors.Write(&file, []safetensors.Tensor{x, y}, nil) // valid tensors, into memory
+	_ = safetensors.Write(&file, []safetensors.Tensor{x, y}, nil) // Writing valid tensors to memory cannot fail.
 	return file.Bytes()
 }
 
-// Batch returns the batch of a step. The batches have all sizes from 1 to GlobalBatch.
+// Batch returns the batch for the given step. Batch sizes vary from 1 to GlobalBatch.
 func Batch(step int64) []byte { return Records(int(step)*GlobalBatch, 1+int(step)*7%GlobalBatch) }
 
-// Write writes the job with its sample and its validation data into a folder, as job.yaml.
+// Write writes job.yaml, a sample batch and the validation data into dir.
 func Write(dir string) error {
 	for name, content := range map[string][]byte{"job.yaml": []byte(Text), "sample.safetensors": Batch(0), "validation.safetensors": Records(1e6, 3)} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {

@@ -17,16 +17,16 @@ import (
 	"time"
 )
 
-// Commit is the commit of every model of the mock.
+// Commit is the commit hash that the mock Hub reports for every model.
 const Commit = "0123456789abcdef0123456789abcdef01234567"
 
-// Folder returns a copy of a tiny model of pkg/pretrained/testdata, with a tokenizer in the style of
-// BERT. Its tokens are [PAD], [UNK], [CLS], [SEP], and the words w4 to w39, named by their ids. Call it
-// before changing the working directory.
+// Folder copies a tiny model from pkg/pretrained/testdata into a temporary folder, adds a BERT-style tokenizer, and
+// returns the folder. The vocabulary is [PAD], [UNK], [CLS], [SEP], and the words w4 to w39, where word wN has the id
+// N. Call Folder before changing the working directory.
 func Folder(t testing.TB, family string) string {
 	t.Helper()
 	dir, models := t.TempDir(), "pkg/pretrained/testdata"
-	for range 8 { // up to the root of the module
+	for range 8 { // Search the parent directories up to the root of the module.
 		if _, err := os.Stat(models); err != nil {
 			models = filepath.Join("..", models)
 		}
@@ -50,7 +50,7 @@ func Folder(t testing.TB, family string) string {
 	return dir
 }
 
-// Edit sets fields of the JSON object in a file of a folder, which it creates if need be.
+// Edit sets top-level fields in the JSON file dir/name. It creates the file if necessary.
 func Edit(t testing.TB, dir, name string, fields map[string]any) {
 	t.Helper()
 	object := map[string]any{}
@@ -69,7 +69,7 @@ func Edit(t testing.TB, dir, name string, fields map[string]any) {
 	Write(t, dir, name, string(text))
 }
 
-// Write writes a file below a folder.
+// Write writes the file dir/name, and creates its parent directories.
 func Write(t testing.TB, dir, name, content string) {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -81,8 +81,8 @@ func Write(t testing.TB, dir, name, content string) {
 	}
 }
 
-// Serve runs a hub with models, a map from owner/name to a folder, until the test ends. It points
-// the environment to that hub and to an empty cache.
+// Serve runs a mock Hugging Face Hub until the test ends. models maps each repository name (owner/name) to a folder.
+// Serve sets the environment variables so that clients use the mock and an empty cache.
 func Serve(t testing.TB, models map[string]string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		repo, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/resolve/")
@@ -109,11 +109,11 @@ func Serve(t testing.TB, models map[string]string) {
 	NewCache(t)
 }
 
-// NewCache points the environment to an empty cache.
+// NewCache sets HF_HUB_CACHE to an empty directory for the rest of the test.
 func NewCache(t testing.TB) { t.Setenv("HF_HUB_CACHE", t.TempDir()) }
 
-// Texts returns a table of n rows with the columns text, other, category and score. The last two
-// follow from the first word of the text.
+// Texts returns a CSV table of n rows with the columns text, other, category and score. The category and the score are
+// determined by the first word of the text.
 func Texts(n int) string {
 	table := []byte("text,other,category,score\n")
 	for i := range n {

@@ -1,6 +1,6 @@
-// Kinds is the lockstep tool with an additional layer, prelu, and an additional recipe, noisy,
-// which its job files can use like the built-in ones. It shows and tests how a program adds
-// Go code that operations cannot express, with public packages only: see docs/guides/go.md.
+// Kinds is a build of the lockstep tool with a custom layer, prelu, and a custom training recipe, noisy. Job files can
+// use them like the built-in ones. The program demonstrates and tests how to add Go code that the built-in operations
+// cannot express, using only public packages. See docs/guides/go.md.
 package main
 
 import (

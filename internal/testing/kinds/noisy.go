@@ -2,8 +2,8 @@ package main
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// noisy is a recipe: the model learns the targets of records to which it adds random
-// noise, different in every step. Evaluations use the records without noise.
+// noisy is a training recipe that adds fresh Gaussian noise to the inputs in every step. Evaluations use the inputs
+// without noise.
 type noisy struct{ deviation float32 }
 
 func noisyKind() nn.RecipeKind {
@@ -15,8 +15,8 @@ func noisyKind() nn.RecipeKind {
 	}
 }
 
-// fitNoisy declares what the model reads, what the loss compares its output with, and a
-// buffer for the records with noise.
+// fitNoisy validates the data for the recipe. It declares the model's input, the loss's target, and a buffer for the
+// noisy inputs.
 func fitNoisy(s *nn.RecipeSite) nn.FittedRecipe {
 	features := s.Data.AllFeatures()
 	if len(features) > 1 || features[0].Variable || features[0].Tokens > 0 {
@@ -30,8 +30,9 @@ func fitNoisy(s *nn.RecipeSite) nn.FittedRecipe {
 	return nn.FittedRecipe{Recipe: noisy{float32(s.Float("deviation"))}, Input: features[0].Value, Target: s.Data.AllTargets()[0], Keep: []int{size}}
 }
 
-// Step takes its noise from Step.Normal, which depends only on the seed, the step and the
-// place of the record in its lane. So the noise is the same whichever worker computes it.
+// Step runs the forward and backward pass on noisy inputs. The noise comes from nn.Step.Normal, which depends only on
+// the seed, the step and the record's position in the batch. The noise is therefore the same whichever worker computes
+// it.
 func (r noisy) Step(s *nn.Step) {
 	x := s.X()
 	if s.Training() {

@@ -2,12 +2,13 @@ package main
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// prelu passes positive inputs and multiplies negative ones by a slope, one trained
-// number for each channel (axis 0 of a record):
+// prelu is the parametric ReLU. It keeps positive inputs, and multiplies negative ones by a trained slope for each
+// channel:
 //
 //	y = max(x, 0) + slope[c]*min(x, 0)        (He et al. 2015)
 //
-//	x, y, dx, dy  (B, C, plane)      slope  (C)
+// The input, the output and their gradients have the shape (batch, channels, plane), where plane is the number of
+// elements per channel. slope has the shape (channels).
 type prelu struct{ channels, plane int }
 
 func preluKind() nn.LayerKind {
@@ -17,7 +18,8 @@ func preluKind() nn.LayerKind {
 	}
 }
 
-// fitPReLU checks that the layer has one input of numbers, and declares what it needs.
+// fitPReLU checks that the layer has a single numeric input, and declares its output shape, parameter and scratch
+// memory.
 func fitPReLU(s *nn.Site) nn.Fitted {
 	if len(s.In) != 1 || s.In[0].Tokens > 0 || len(s.In[0].Shape) == 0 {
 		s.Fail("", "prelu needs a single input of numbers with channels")
@@ -31,11 +33,11 @@ func fitPReLU(s *nn.Site) nn.Fitted {
 	return nn.Fitted{
 		Layer: l, Out: in,
 		Params:    []nn.Param{{Name: "slope", Shape: in[:1], Init: nn.Init{Kind: "zeros"}}},
-		KeepLanes: []int{l.channels}, // for the gradient of the slopes
+		KeepLanes: []int{l.channels}, // Each lane (slice of the batch) needs a buffer for the gradient of the slopes.
 	}
 }
 
-// Forward computes every element by itself, so it need not know the lanes.
+// Forward is elementwise, so it can ignore how the batch is divided into lanes.
 func (l prelu) Forward(p *nn.Pass) {
 	x, y, slope := p.X(0), p.Y(), p.Param(0)
 	for i, v := range x {
@@ -45,9 +47,9 @@ func (l prelu) Forward(p *nn.Pass) {
 	}
 }
 
-// Backward sums over rows, so it goes lane by lane: the sum of a lane must not depend on
-// the other lanes in the batch. The conversions to float32 keep the compiler from fusing
-// products with sums, which some processors do and others do not.
+// Backward computes the gradient of the slopes separately for each lane (slice of the batch). A lane's sum must not
+// depend on which other lanes the same worker computes. The conversions to float32 keep the compiler from using fused
+// multiply-adds, which would make the results differ between CPUs.
 func (l prelu) Backward(p *nn.Pass) {
 	x, dy, dx, slope := p.X(0), p.DY(), p.DX(0), p.Param(0)
 	row := l.channels * l.plane
@@ -62,7 +64,7 @@ func (l prelu) Backward(p *nn.Pass) {
 		}
 		p.Engine().AddLane(p.Grad(0), lane, dslope)
 	}
-	for i := range dx { // nil if it is not needed
+	for i := range dx { // dx is nil if the input needs no gradient.
 		if dx[i] = dy[i]; x[i] < 0 {
 			dx[i] = dy[i] * slope[i/l.plane%l.channels]
 		}

@@ -1,4 +1,4 @@
-// Package learning tests that features of job files work together. It trains small jobs that cover
-// every pair of their values. Each job must learn an easy task, move every trained tensor, leave the
-// frozen ones alone and keep its weights bounded; a finite loss is not enough.
+// Package learning tests that the features of job files work in combination. It trains a set of small jobs that covers
+// every pair of feature values. A finite loss is not enough to pass. Each job must learn an easy task, change every
+// trained tensor, leave frozen tensors unchanged, and keep its weights bounded.
 package learning

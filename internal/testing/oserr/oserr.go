@@ -1,5 +1,5 @@
-// Package oserr gives tests the texts of errors on the system that runs them. Windows words
-// them differently from Unix, and in the user's language.
+// Package oserr gives tests the operating system's error messages. Windows words them differently from Unix, and in the
+// user's language, so tests cannot hard-code them.
 package oserr
 
 import (
@@ -10,20 +10,20 @@ import (
 	"testing"
 )
 
-// MissingData is what readers of datasets say of a missing file, on every system.
+// MissingData is the text with which dataset readers report a missing file, on every operating system.
 const MissingData = "no such file"
 
-// NotExist returns the text for a file that is missing from an existing directory.
+// NotExist returns the error message for a file that is missing from an existing directory.
 func NotExist() string { return syscall.ENOENT.Error() }
 
-// ReadDirectory returns the text for reading a directory as a file.
+// ReadDirectory returns the error message for reading a directory as a file.
 func ReadDirectory(t testing.TB) string {
 	t.Helper()
 	_, err := os.ReadFile(t.TempDir())
 	return cause(t, err)
 }
 
-// AddressInUse returns the text for listening on a port that is taken.
+// AddressInUse returns the error message for listening on a port that is already in use.
 func AddressInUse(t testing.TB) string {
 	t.Helper()
 	first, err := net.Listen("tcp", "127.0.0.1:0")

@@ -1,21 +1,24 @@
 package randommodel
 
-// Family is a tiny model with the peculiarities of a published one: the keys of its configuration, the kind of its
-// tokenizer with the added tokens and settings, and its chat template.
+// Family describes a tiny test model that imitates a published language model. It has the same configuration keys, type
+// of tokenizer, added tokens, tokenizer settings and chat template.
 type Family struct {
 	Name string
-	// Type is the model_type of the text model. config has the members of its configuration that differ from those of Tiny.
-	// multimodal has those of the configuration around it, if there is one.
+	// Type is the text model's model_type. config holds the JSON members that override the default configuration of
+	// Tiny. For a multimodal model, multimodal holds the JSON members of the outer configuration.
 	Type, config, multimodal string
 
 	pipeline pipeline
-	// The added tokens, separated by spaces: special ones, special ones that strip the white space behind them, and others.
+	// These are the tokenizer's added tokens, separated by spaces. special holds ordinary special tokens, stripping
+	// holds special tokens that strip the white space after them, and plain holds tokens that are not special.
 	special, stripping, plain string
-	// spare is a special token without an embedding, and start the token that the tokenizer puts before a text.
+	// spare is a special token that has no embedding. start is the token that the tokenizer prepends to every text.
 	spare, start string
-	// settings has the members of tokenizer_config.json, and ends the end tokens of generation_config.json, if there is one.
+	// settings holds the JSON members of tokenizer_config.json. ends lists the end tokens for generation_config.json,
+	// which is omitted if ends is empty.
 	settings, ends string
-	// template is a name in testdata/templates.py. ownFile puts it into chat_template.jinja.
+	// template is the name of a chat template in testdata/templates.py. If ownFile is set, the template is written to
+	// chat_template.jinja instead of tokenizer_config.json.
 	template string
 	ownFile  bool
 }
@@ -39,7 +42,7 @@ func llamas() []Family {
 		special:  "<|begin_of_text|> <|end_of_text|> <|start_header_id|> <|end_header_id|> <|eom_id|> <|eot_id|> <|python_tag|>",
 		settings: `"bos_token": "<|begin_of_text|>", "eos_token": "<|eot_id|>", "clean_up_tokenization_spaces": true, "tokenizer_class": "PreTrainedTokenizerFast"`,
 		ends:     "<|end_of_text|> <|eom_id|> <|eot_id|>"}
-	dated := llama3 // its template asks for today's date
+	dated := llama3 // Llama 3.2's chat template includes today's date.
 	dated.Name, dated.template, dated.config = "llama3.2", "llama3_2", dated.config+`, "tie_word_embeddings": true`
 	digits := byteLevel("", false)
 	digits.preTokenizer = sequence("pretokenizers", object{"type": "Digits", "individual_digits": true}, digits.preTokenizer)
@@ -65,7 +68,7 @@ func qwens() []Family {
 	qwen2.pipeline.normalizer = object{"type": "NFC"}
 	qwen3 := qwen2
 	qwen3.Name, qwen3.Type, qwen3.template, qwen3.config = "qwen3", "qwen3", "qwen3", `"sliding_window": null, "use_sliding_window": false, "max_window_layers": 28, "attention_bias": false`
-	small := qwen2 // it thinks only on request, and has no generation_config.json
+	small := qwen2 // The small Qwen3.5 models think only on request, and have no generation_config.json.
 	small.Name, small.Type, small.template, small.ownFile, small.ends = "qwen3.5-small", "qwen3_5_text", "qwen3_5_nothink", true, ""
 	small.pipeline.preTokenizer = byteLevel(qwen35Words, false).preTokenizer
 	small.settings += `, "extra_special_tokens": {"image_token": "<|image_pad|>"}, "processor_class": "Qwen3VLProcessor", "pretokenize_regex": ` + jsonOf(qwen35Words)
@@ -88,7 +91,7 @@ func gemmas() []Family {
 			"rope_parameters": {"full_attention": {"rope_type": "proportional", "rope_theta": 1000000, "partial_rotary_factor": 0.25}, "sliding_attention": {"rope_type": "default", "rope_theta": 10000}}`,
 		special:  `<pad> <eos> <bos> <unk> <|turn> <turn|> <|think|> <|channel> <channel|> <|tool> <tool|> <|tool_call> <tool_call|> <|tool_response> <tool_response|> <|"|> <|video|>`,
 		settings: roles + `"backend": "tokenizers", "padding_side": "left", "processor_class": "Gemma4Processor", "eot_token": "<turn|>", "extra_special_tokens": ["<|video|>"], "response_schema": {"type": "object"}`}
-	large := small // only its prompts have an empty thinking block
+	large := small // Unlike the small Gemma 4, the large one has an empty thinking block in its prompts.
 	large.Name, large.template = "gemma4", "gemma4_v10"
 	unified := large
 	unified.Name, unified.Type = "gemma4-unified", "gemma4_unified_text"

@@ -22,11 +22,11 @@ var packedTemplates []byte
 type object = map[string]any
 
 func jsonOf(v any) string {
-	text, _ := json.Marshal(v) // the values of this package have a JSON form
+	text, _ := json.Marshal(v) // Marshal cannot fail for the values that this package passes.
 	return string(text)
 }
 
-// Write writes the folder of the model.
+// Write writes the model's configuration, tokenizer and weights into dir, in the Hugging Face layout.
 func (f Family) Write(dir string) error {
 	var templates map[string]string
 	r, err := gzip.NewReader(bytes.NewReader(packedTemplates))
@@ -65,7 +65,8 @@ func (f Family) Write(dir string) error {
 	return err
 }
 
-// makeTrainable gives random weights the sizes with which training begins: small matrices, and norms that change little.
+// makeTrainable rescales random weights to resemble a normal initialization: matrices and biases become small, and
+// normalization weights become close to 1.
 func makeTrainable(tensors []safetensors.Tensor) {
 	for _, t := range tensors {
 		for i, x := range t.F32 {
@@ -79,7 +80,7 @@ func makeTrainable(tensors []safetensors.Tensor) {
 	}
 }
 
-// nested returns the tensors of a multimodal model around a text model.
+// nested renames a text model's tensors as they appear inside a multimodal model, and adds a dummy vision tensor.
 func nested(tensors []safetensors.Tensor) []safetensors.Tensor {
 	for i, t := range tensors {
 		if !strings.HasPrefix(t.Name, "lm_head") {
@@ -89,7 +90,7 @@ func nested(tensors []safetensors.Tensor) []safetensors.Tensor {
 	return append(tensors, safetensors.Tensor{Name: "model.vision_tower.norm.weight", Shape: []int{1}, F32: []float32{1}})
 }
 
-// The patterns by which byte-level tokenizers split a text.
+// These are the regular expressions with which byte-level tokenizers split a text into words.
 const (
 	contractions = `(?i:'s|'t|'re|'ve|'m|'ll|'d)`
 	spaces       = `|\s*[\r\n]+|\s+(?!\S)|\s+`
@@ -114,14 +115,15 @@ func replace(old, with string) object {
 	return object{"type": "Replace", "pattern": object{"String": old}, "content": with}
 }
 
-// byteLevel splits words by a pattern, or with "" as GPT-2 does.
+// byteLevel returns a byte-level BPE tokenizer that splits text with the regular expression words. If words is "", it
+// uses GPT-2's expression.
 func byteLevel(words string, ignoreMerges bool) pipeline {
 	stage := object{"type": "ByteLevel", "add_prefix_space": false, "trim_offsets": false, "use_regex": words == ""}
 	p := pipeline{preTokenizer: stage, decoder: stage, ignoreMerges: ignoreMerges, merges: [][2]string{{"Ċ", "Ċ"}, {"Ġ", "t"}, {"e", "r"}, {"Ġ", "Ġ"}}}
 	if words != "" {
 		p.preTokenizer = sequence("pretokenizers", object{"type": "Split", "pattern": object{"Regex": words}, "behavior": "Isolated", "invert": false}, stage)
 	}
-	for c := '!'; c < 324; c++ { // the characters that stand for bytes
+	for c := '!'; c < 324; c++ { // Add the 256 printable characters that represent bytes in byte-level BPE.
 		if c < 127 || c > 160 && c != 173 {
 			p.alphabet = append(p.alphabet, string(c))
 		}
@@ -129,7 +131,8 @@ func byteLevel(words string, ignoreMerges bool) pipeline {
 	return p
 }
 
-// sentencePiece has a token for each byte and each visible character of ASCII. prefixed means that it puts a space before a text.
+// sentencePiece returns a SentencePiece-style tokenizer with a token for each byte and for each visible ASCII
+// character. prefixed means that the tokenizer prepends a space to each text, which the decoder must strip.
 func sentencePiece(normalizer, preTokenizer object, prefixed bool) pipeline {
 	p := pipeline{normalizer: normalizer, preTokenizer: preTokenizer, byteFallback: true, alphabet: []string{"▁"}, merges: [][2]string{{"▁", "t"}, {"e", "r"}, {"▁", "▁"}}}
 	decoders := []object{replace("▁", " "), {"type": "ByteFallback"}, {"type": "Fuse"}}
@@ -145,7 +148,8 @@ func sentencePiece(normalizer, preTokenizer object, prefixed bool) pipeline {
 	return p
 }
 
-// tokenizer returns tokenizer.json and its vocabulary, which leaves embeddings unused.
+// tokenizer returns the content of tokenizer.json, and the id of each token. The vocabulary is smaller than the model's
+// embedding table.
 func (f Family) tokenizer() (file object, ids map[string]int) {
 	p, ids := f.pipeline, map[string]int{}
 	var added []object

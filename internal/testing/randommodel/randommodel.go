@@ -1,5 +1,6 @@
-// Package randommodel writes Hugging Face folders of language models with random weights: a Llama of any size, for
-// tests and measurements of memory, and tiny Families with the peculiarities of published models.
+// Package randommodel writes language models with random weights, in the Hugging Face folder layout. [Llama] writes a
+// model of any size, for tests and memory measurements. [Families] lists tiny models that imitate the peculiarities of
+// published models.
 package randommodel
 
 import (
@@ -18,14 +19,15 @@ import (
 // Llama is the shape of a model of the Llama family.
 type Llama struct {
 	Vocabulary, Width, Inner, Layers, Heads, KVHeads int
-	// Tied means that the head is the table of embeddings. Qwen2 adds biases to queries, keys and values.
+	// Tied means that the output layer shares its weights with the embedding table. Qwen2 adds biases to the query, key
+	// and value projections.
 	Tied, Qwen2 bool
 }
 
-// words is the number of tokens of the tokenizer: four special ones, then w4, w5 and so on.
+// words is the size of the tokenizer's vocabulary: four special tokens, followed by the words w4, w5 and so on.
 const words = 40
 
-// Text returns a text of a number of tokens that a model can learn.
+// Text returns a text with the given number of tokens, which follow a pattern that a model can learn.
 func Text(tokens int) string {
 	var text strings.Builder
 	for i := range tokens {
@@ -104,8 +106,8 @@ func (l Llama) tensors() (all []safetensors.Tensor) {
 	return all
 }
 
-// random is a stream of bfloat16 numbers: between 1 and 2 for a norm, otherwise of either sign and
-// between 1/128 and 1/32.
+// random streams the random bfloat16 weights of one tensor. Normalization weights lie between 1 and 2. Other weights
+// have either sign, and a magnitude between 1/128 and 1/32.
 type random struct {
 	seed uint64
 	size int

@@ -14,11 +14,12 @@ import (
 // tinyVocabulary is the number of embeddings of a tiny model.
 const tinyVocabulary = 896
 
-// Gemma4Layers has the members of a configuration for the layers that Tiny gives Gemma 4.
+// Gemma4Layers holds the JSON configuration members that match the layer shapes which Tiny generates for Gemma 4.
 const Gemma4Layers = `"num_hidden_layers": 5, "layer_types": ["sliding_attention", "sliding_attention", "full_attention", "sliding_attention", "full_attention"], `
 
-// Tiny returns the configuration of a tiny decoder, and random weights of which its family ignores some. members is
-// JSON without the braces, and replaces those of the default configuration.
+// Tiny returns the configuration and random weights of a tiny decoder-only model of the given family. The weights
+// include some tensors that the family does not use. members holds JSON object members, without the braces, that
+// override the default configuration.
 func Tiny(family, members string, random *rand.Rand) (config map[string]any, tensors []safetensors.Tensor, err error) {
 	config = map[string]any{"model_type": family, "vocab_size": tinyVocabulary, "hidden_size": 64, "intermediate_size": 96, "num_hidden_layers": 2, "head_dim": 32,
 		"num_attention_heads": 4, "num_key_value_heads": 2, "max_position_embeddings": 256, "rope_theta": 500, "tie_word_embeddings": true}
@@ -65,7 +66,8 @@ func tinyTensors(family string, shapes map[string][]int, random *rand.Rand) (ten
 			}
 		}
 		if own := name[strings.LastIndexByte(name, '.')+1:]; own == "A_log" || own == "dt_bias" || own == "layer_scalar" {
-			for i := range weights { // states decay slowly, and no layer is scaled to nothing
+			// Shift the values below 0, so that recurrent states decay slowly and no layer's scale is close to 0.
+			for i := range weights {
 				weights[i] -= 2
 			}
 			tensors = append(tensors, safetensors.Tensor{Name: name, Shape: shape, F32: weights})
@@ -77,7 +79,8 @@ func tinyTensors(family string, shapes map[string][]int, random *rand.Rand) (ten
 	return tensors
 }
 
-// tinyShapes returns the tensors of a family: outside the layers, and in each of them.
+// tinyShapes returns the tensor shapes of a model family. outer holds the tensors outside the transformer layers, and
+// inner holds the tensors of each layer.
 func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
 	if family == "gpt2" {
 		return map[string][]int{"wte": {tinyVocabulary, 64}, "wpe": {256, 64}, "ln_f": {64}},
@@ -86,16 +89,16 @@ func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
 	inner = map[string][]int{"input_layernorm": {64}, "post_attention_layernorm": {64}, "pre_feedforward_layernorm": {64}, "post_feedforward_layernorm": {64},
 		"self_attn.q_proj": {128, 64}, "self_attn.k_proj": {64, 64}, "self_attn.v_proj": {64, 64}, "self_attn.o_proj": {64, 128}, "self_attn.q_norm": {32}, "self_attn.k_norm": {32},
 		"mlp.gate_proj": {96, 64}, "mlp.up_proj": {96, 64}, "mlp.down_proj": {64, 96}}
-	if family == "phi3" { // llama.cpp's heads fill the width
+	if family == "phi3" { // For this family, llama.cpp requires the attention heads to add up to the hidden size.
 		inner["self_attn.qkv_proj"], inner["self_attn.o_proj"], inner["mlp.gate_up_proj"] = []int{128, 64}, []int{64, 64}, []int{192, 64}
 	}
-	if family == "qwen2" || biased { // likewise
+	if family == "qwen2" || biased { // Here too, the attention heads must add up to the hidden size.
 		maps.Copy(inner, map[string][]int{"self_attn.q_proj": {64, 64}, "self_attn.k_proj": {32, 64}, "self_attn.v_proj": {32, 64}, "self_attn.o_proj": {64, 64}})
 	}
 	return map[string][]int{"embed_tokens": {tinyVocabulary, 64}, "norm": {64}}, inner
 }
 
-// tinyLayer returns the tensors by which layer i differs from those of tinyShapes.
+// tinyLayer returns the tensor shapes of layer i that extend or override the defaults from tinyShapes.
 func tinyLayer(config map[string]any, i int) map[string][]int {
 	switch config["model_type"] {
 	case "qwen3_5_text":
@@ -117,7 +120,7 @@ func tinyLayer(config map[string]any, i int) map[string][]int {
 	return nil
 }
 
-// Values returns n numbers from an interval of that width around 0.
+// Values returns n random numbers, uniformly distributed between -width/2 and width/2.
 func Values(random *rand.Rand, n int, width float32) []float32 {
 	values := make([]float32, n)
 	for i := range values {

@@ -1,5 +1,5 @@
-// Package records describes the records of small test networks in the named form of nn.Input: a list of
-// features, which layers read by name, and a list of targets. It holds no data, and only tests import it.
+// Package records is a test helper that builds the nn.Input of a small network, which lists the features and targets of
+// its records. It holds no data, and only tests import it.
 package records
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"

@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// conn is one end of a connection. It holds what the other end has sent.
+// conn is one end of a simulated connection. It buffers the packets that the other end has sent.
 type conn struct {
 	net         *Network
 	port        *Port
-	from        *link // from the other machine to this one
+	from        *link // from is the link that carries incoming data.
 	here, there address
 	peer        *conn
 
-	// The lock of the network guards what follows.
+	// The network's lock guards the following fields.
 	changed  *sync.Cond
-	alarm    *time.Timer // wakes whoever waits for the clock
+	alarm    *time.Timer // alarm wakes the goroutines that are waiting until a certain time.
 	alarmAt  time.Time
-	sentAt   time.Time // when the last packet of this end has left
-	packets  []packet  // that this end has not read
-	size     int       // of packets
+	sentAt   time.Time // sentAt is the time at which the last outgoing packet has been transmitted.
+	packets  []packet  // packets holds the incoming packets that have not been read yet.
+	size     int       // size is the number of bytes in packets.
 	closed   bool
 	closedAt time.Time
-	reset    bool      // this end knows that the other one is gone
-	readBy   time.Time // deadlines; zero means none
+	reset    bool      // reset is true once this end has detected that the other end is closed.
+	readBy   time.Time // readBy and writeBy are the deadlines. The zero time means none.
 	writeBy  time.Time
 }
 
-// packet holds bytes that travel together. One without data is the end of the stream.
+// packet is a chunk of bytes in flight. A packet with nil data marks the end of the stream.
 type packet struct {
 	data []byte
-	due  time.Time // when it arrives, unless the link is cut
+	due  time.Time // due is the arrival time, provided that the link is not cut.
 }
 
 func newConn(n *Network, p *Port, from *link, here, there address) *conn {
@@ -43,7 +43,8 @@ func newConn(n *Network, p *Port, from *link, here, there address) *conn {
 	return c
 }
 
-// waitLocked waits for a change, or for one of the times, of which zero means never.
+// waitLocked waits until the connection's state changes, or until the earliest of the given times. Zero times are
+// ignored.
 func (c *conn) waitLocked(times ...time.Time) {
 	var next time.Time
 	for _, t := range times {
@@ -51,7 +52,8 @@ func (c *conn) waitLocked(times ...time.Time) {
 			next = t
 		}
 	}
-	if !next.IsZero() && (!time.Now().Before(c.alarmAt) || next.Before(c.alarmAt)) { // reader and writer share the alarm
+	// The reader and the writer share one timer, so never postpone a pending alarm.
+	if !next.IsZero() && (!time.Now().Before(c.alarmAt) || next.Before(c.alarmAt)) {
 		if c.alarm == nil {
 			c.alarm = time.AfterFunc(time.Hour, func() {
 				c.net.mu.Lock()
@@ -67,7 +69,8 @@ func (c *conn) waitLocked(times ...time.Time) {
 
 func past(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
 
-// overLocked returns the error of a call that may take until the deadline, or nil if it may go on.
+// overLocked returns the error with which a Read or Write must stop: the connection is closed or reset, or the deadline
+// has passed. It returns nil if the call can continue.
 func (c *conn) overLocked(deadline time.Time) error {
 	switch {
 	case c.closed:
@@ -127,7 +130,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 		switch {
 		case c.peer.closed && c.from.cuts == 0 && past(c.peer.closedAt.Add(c.net.latency+c.from.more)):
 			c.reset = true
-			c.changed.Broadcast() // whoever reads must know it, too
+			c.changed.Broadcast() // Wake a blocked reader, so that it also sees the reset.
 			return n, syscall.ECONNRESET
 		case c.sentAt.After(time.Now()):
 			c.waitLocked(c.writeBy, c.sentAt)

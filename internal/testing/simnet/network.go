@@ -11,37 +11,37 @@ import (
 	"time"
 )
 
-// Network connects the processes of a simulation, as TCP does: bytes arrive in order, after the
-// latency of their link. While a link is cut they are sent again and again, with growing pauses,
-// and arrive some time after it has healed. They take no further time unless a machine has a Rate.
+// Network connects the processes of a simulation with TCP-like streams. Bytes arrive in order, after the latency of
+// their link. While a link is cut, they are retransmitted with exponential backoff, so they arrive some time after it
+// has healed. Bandwidth is unlimited unless Rate sets a limit.
 //
-// Machines are known by the host part of their addresses.
+// A machine is identified by the host part of its addresses.
 type Network struct {
-	// Window is the number of bytes of a connection that may be on their way, or wait for the receiver. Set it before use.
+	// Window is the maximum number of bytes per connection that can be in flight or unread. Set it before using the
+	// network.
 	Window int
 
 	latency time.Duration // one way
 
-	mu        sync.Mutex // guards what follows, and all conns
+	mu        sync.Mutex // mu guards the following fields, and all connections.
 	links     map[[2]string]*link
 	listeners map[string]*listener // by address
 	adapters  map[string]*adapter  // by host
 }
 
-// link carries what one machine sends to another. Cuts are counted, because they may overlap.
+// link carries the traffic from one machine to another. It counts its cuts, because they may overlap.
 type link struct {
 	cuts  int
-	since time.Time     // when it was cut
-	more  time.Duration // latency beside that of the network
-	lossy bool          // it loses every fifth packet
-	sent  int           // packets
+	since time.Time     // since is the time at which the link was cut.
+	more  time.Duration // more is extra latency, in addition to the network's.
+	lossy bool          // lossy makes the link lose every fifth packet.
+	sent  int           // sent counts the packets.
 	conns map[*conn]struct{}
 
-	up, down *queue // of the sender and of the receiver
+	up, down *queue // up is the sender's outgoing queue, and down is the receiver's incoming queue.
 }
 
-// resendFirst is TCP's first pause before it sends lost bytes again. Each pause is twice as long
-// as the one before.
+// resendFirst is TCP's initial retransmission timeout. It doubles with each retry.
 const resendFirst = 200 * time.Millisecond
 
 // New returns a network with the given one-way latency.
@@ -58,7 +58,7 @@ func (n *Network) linkLocked(from, to string) *link {
 	return l
 }
 
-// Cut loses all that from sends to to, until heal.
+// Cut blocks the traffic from one machine to another, in that direction only, until Heal is called.
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +68,7 @@ func (n *Network) Cut(from, to string) {
 	}
 }
 
-// Heal ends one cut.
+// Heal undoes one call of Cut. The link works again once all of its cuts are healed.
 func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,21 +90,23 @@ func (n *Network) Heal(from, to string) {
 	}
 }
 
-// Firewall makes a machine drop the connections that others open to it, as NAT does, or stops that.
+// Firewall turns a machine's firewall on or off. While it is on, the machine drops incoming connection attempts, as if
+// it were behind NAT.
 func (n *Network) Firewall(host string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.adapterLocked(host).firewall = on
 }
 
-// Slow changes the latency between two machines, in both directions.
+// Slow sets the extra latency between two machines, in both directions.
 func (n *Network) Slow(a, b string, more time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.linkLocked(a, b).more, n.linkLocked(b, a).more = more, more
 }
 
-// Lose makes the links between two machines lose every fifth packet, or stops that.
+// Lose turns packet loss between two machines on or off. A lossy link loses every fifth packet, which then arrives late
+// as a retransmission.
 func (n *Network) Lose(a, b string, lossy bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,8 +123,8 @@ func (n *Network) Packets() (sent int) {
 	return sent
 }
 
-// Port is the place of one process in the network. When the process dies, its connections end
-// there, and nothing that its goroutines still do reaches anybody.
+// Port is one process's attachment to the network. Closing it simulates the death of the process: its connections end,
+// and its remaining goroutines can no longer reach anybody.
 type Port struct {
 	net  *Network
 	host string
@@ -136,7 +138,7 @@ func (n *Network) Port(host string) *Port {
 	return &Port{net: n, host: host, conns: map[*conn]struct{}{}}
 }
 
-// Close ends all connections of the process, as the operating system does for a dead one.
+// Close closes all connections and listeners of the process, as the operating system does when a process dies.
 func (p *Port) Close() {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
@@ -152,8 +154,8 @@ func (p *Port) Close() {
 	}
 }
 
-// DialContext connects to the listener at an address. Like TCP, it calls again while nobody
-// answers, and fails at once if the machine answers that nobody listens.
+// DialContext connects to the listener at an address. Like TCP, it retries with backoff while the host is unreachable.
+// It fails without retrying if the host is reachable but nothing listens at the address.
 func (p *Port) DialContext(ctx context.Context, _, to string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(to)
 	if err != nil {
@@ -185,7 +187,7 @@ func (p *Port) DialContext(ctx context.Context, _, to string) (net.Conn, error) 
 	}
 }
 
-// trip returns the time there and back, and whether a can connect to b.
+// trip returns the round-trip time between the hosts a and b, and whether a can connect to b.
 func (n *Network) trip(a, b string) (time.Duration, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// turn is the time for which a connection uses a link before the next one may.
+	// turn is the longest time for which one connection occupies a link before the next connection may send.
 	turn = 20 * time.Millisecond
-	// smallPacket is the size up to which a packet does not wait for those of other connections. Otherwise a rate
-	// that is scaled down would delay heartbeats far more than the real one.
+	// smallPacket is the size in bytes up to which a packet skips the queue. Otherwise, the scaled-down rates of a
+	// simulation would delay heartbeats far more than a real network does.
 	smallPacket = 512
 )
 
@@ -22,8 +22,8 @@ type adapter struct {
 // queue is one direction of an adapter.
 type queue struct {
 	rate  float64   // bytes per second; infinite by default
-	free  time.Time // when all that is queued has passed
-	bytes int64     // so far
+	free  time.Time // free is the time at which all queued packets will have been transmitted.
+	bytes int64     // bytes counts all bytes queued so far.
 }
 
 func (n *Network) adapterLocked(host string) *adapter {
@@ -33,8 +33,8 @@ func (n *Network) adapterLocked(host string) *adapter {
 	return n.adapters[host]
 }
 
-// Rate limits the bytes per second that a machine sends, and those that it receives. All its connections
-// share them, round-robin.
+// Rate limits a machine's bandwidth in each direction, in bytes per second. Its connections share the bandwidth
+// round-robin.
 func (n *Network) Rate(host string, bytes float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -42,7 +42,7 @@ func (n *Network) Rate(host string, bytes float64) {
 	a.up.rate, a.down.rate = bytes, bytes
 }
 
-// Upload limits only the bytes per second that a machine sends.
+// Upload limits only a machine's outgoing bandwidth, in bytes per second.
 func (n *Network) Upload(host string, bytes float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -56,14 +56,15 @@ func (n *Network) Sent(host string) int64 {
 	return n.adapterLocked(host).up.bytes
 }
 
-// transmit queues the first packet of a number of bytes, and returns its size and the time when it has passed
-// both adapters. A connection must not queue another one before then.
+// transmit queues the next packet of a write that has the given number of bytes left. It returns the packet's size, and
+// the time at which it has passed through both machines' adapters. The connection must not queue another packet before
+// then.
 func (l *link) transmit(bytes int) (size int, passed time.Time) {
 	size = int(min(float64(bytes), max(min(l.up.rate, l.down.rate)*turn.Seconds(), smallPacket+1)))
 	return size, later(l.up.add(size), l.down.add(size))
 }
 
-// add queues a packet, and returns when it has passed.
+// add queues a packet of the given size, and returns the time at which its transmission is complete.
 func (q *queue) add(size int) time.Time {
 	q.bytes += int64(size)
 	now, takes := time.Now(), time.Duration(float64(size)/q.rate*float64(time.Second))

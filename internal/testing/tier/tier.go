@@ -1,14 +1,15 @@
-// Package tier decides which tests run, and at which size. Each tier includes those above it:
+// Package tier decides which tests run, and how many of their cases. The environment variable LOCKSTEP_TIER selects one
+// of three tiers, each of which includes the tiers listed above it:
 //
 //	LOCKSTEP_TIER  command        adds
 //	quick          go test ./...  the tests of every package, with samples of the large matrices; the default
 //	ci             .ci/run        the core of the end-to-end tests, the longer tests and simulations, larger samples, and the data of all releases
 //	all            .ci/run all    all other tests, and the whole matrices
 //
-// No test has a switch of its own, so the last tier leaves none out. A test calls Skip itself only on a
-// platform where it has no meaning.
+// No test has its own switch, so the tier all really runs everything. A test calls Skip directly only on a platform
+// where it makes no sense.
 //
-// .ci/run runs the quick tier, and then those tests again whose own function mentions [CI].
+// .ci/run first runs the quick tier. It then reruns, in the tier ci, the tests whose function body mentions [CI].
 package tier
 
 import (
@@ -34,7 +35,8 @@ const (
 	All   Tier = "all"
 )
 
-// reached reports whether the selected tier includes least. It ends the tests if the tier is misspelled.
+// reached reports whether the selected tier is at least the given one. It exits the process if LOCKSTEP_TIER is
+// invalid.
 func reached(least Tier) bool {
 	order, selected := []Tier{Quick, CI, All}, cmp.Or(Tier(os.Getenv("LOCKSTEP_TIER")), Quick)
 	if !slices.Contains(order, selected) {
@@ -44,7 +46,7 @@ func reached(least Tier) bool {
 	return slices.Index(order, selected) >= slices.Index(order, least)
 }
 
-// From skips a test in the tiers that are smaller than least.
+// From skips the test unless the selected tier is at least the given one.
 func From(t testing.TB, least Tier) {
 	t.Helper()
 	if !reached(least) {
@@ -52,13 +54,13 @@ func From(t testing.TB, least Tier) {
 	}
 }
 
-// Sampling reports whether large matrices run only a sample, as they do in all tiers but the last.
+// Sampling reports whether tests with many cases should run only a sample of them. It is true in every tier except All.
 func Sampling() bool { return !reached(All) }
 
-// Pick returns sample, or whole in the last tier.
+// Pick returns whole in the tier All, and sample in the other tiers.
 func Pick[T any](sample, whole T) T { return Below(All, sample, whole) }
 
-// Below returns sample in the tiers that are smaller than least, and whole in the others.
+// Below returns sample if the selected tier is below the given one, and whole otherwise.
 func Below[T any](least Tier, sample, whole T) T {
 	if reached(least) {
 		return whole
@@ -66,7 +68,7 @@ func Below[T any](least Tier, sample, whole T) T {
 	return sample
 }
 
-// Every returns every nth case from the first on, or all cases in the last tier.
+// Every returns every nth test case, starting with the first. In the tier All, it returns all cases.
 func Every[T any](n int, cases []T) []T {
 	var sample []T
 	for i := 0; i < len(cases); i += Pick(n, 1) {
@@ -75,7 +77,7 @@ func Every[T any](n int, cases []T) []T {
 	return sample
 }
 
-// EveryKey is [Every] for named cases, in the order of their names.
+// EveryKey is like [Every] for a map of test cases, which it takes in the order of their names.
 func EveryKey[T any](n int, cases map[string]T) map[string]T {
 	sample := map[string]T{}
 	for _, name := range Every(n, slices.Sorted(maps.Keys(cases))) {
@@ -84,8 +86,8 @@ func EveryKey[T any](n int, cases map[string]T) map[string]T {
 	return sample
 }
 
-// Sample returns every nth case in the tiers that are smaller than least, and all cases in the others. The name
-// of the test selects the first case, so tests that share a matrix cover different parts of it.
+// Sample returns every nth test case if the selected tier is below the given one, and all cases otherwise. The starting
+// offset is a hash of the test's name, so tests that share a list of cases cover different parts of it.
 func Sample[T any](t testing.TB, least Tier, n int, cases []T) []T {
 	if reached(least) || len(cases) == 0 {
 		return cases
@@ -97,7 +99,7 @@ func Sample[T any](t testing.TB, least Tier, n int, cases []T) []T {
 	return sample
 }
 
-// SampleKeys is [Sample] for named cases, in the order of their names.
+// SampleKeys is like [Sample] for a map of test cases, which it takes in the order of their names.
 func SampleKeys[T any](t testing.TB, least Tier, n int, cases map[string]T) map[string]T {
 	sample := map[string]T{}
 	for _, name := range Sample(t, least, n, slices.Sorted(maps.Keys(cases))) {
@@ -106,22 +108,24 @@ func SampleKeys[T any](t testing.TB, least Tier, n int, cases map[string]T) map[
 	return sample
 }
 
-// RelaxGC lets the heap grow fivefold between garbage collections, unless GOGC is set. TestMain calls it in
-// packages whose tests allocate much and keep little: the default setting collects every few megabytes there.
+// RelaxGC lets the heap grow fivefold between garbage collections, unless GOGC is set. Call it from TestMain in
+// packages whose tests allocate a lot but keep little. With the default setting, those tests would collect garbage
+// every few megabytes.
 func RelaxGC() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
 }
 
-// Race reports whether the race detector is on, which allocates and multiplies the memory of a process.
+// Race reports whether the race detector is on. The detector adds allocations and multiplies the memory use of a
+// process.
 func Race() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// Compute marks a long computation whose concurrent code other tests cover. The race detector makes it ten
-// times as slow, and runs it only in the last tier.
+// Compute marks a compute-heavy test whose concurrent code is also covered by other tests. The race detector would make
+// it ten times slower, so with the detector it runs only in the tier All.
 func Compute(t testing.TB) {
 	t.Helper()
 	if Race() {
@@ -129,8 +133,8 @@ func Compute(t testing.TB) {
 	}
 }
 
-// Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it
-// with LOCKSTEP_TEST_PEERS=required, which .ci/run sets.
+// Missing stops a test that needs a program, library or privilege which is not available. It normally skips the test.
+// If LOCKSTEP_TEST_PEERS=required, as in .ci/run, it fails the test instead.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if os.Getenv("LOCKSTEP_TEST_PEERS") == "required" {
@@ -140,7 +144,8 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 }
 
-// WineLacks skips a test under Wine, where .ci/wine sets LOCKSTEP_TEST_WINE. gap names what Windows has and Wine has not.
+// WineLacks skips the test when it runs under Wine, which .ci/wine indicates by setting LOCKSTEP_TEST_WINE. gap
+// describes the Windows feature that Wine lacks.
 func WineLacks(t testing.TB, gap string) {
 	t.Helper()
 	if os.Getenv("LOCKSTEP_TEST_WINE") != "" {
@@ -148,7 +153,8 @@ func WineLacks(t testing.TB, gap string) {
 	}
 }
 
-// Symlink is os.Symlink. It skips the test where Windows makes no links, which needs a privilege.
+// Symlink creates a symbolic link, or fails the test. On Windows, where creating links needs a privilege, it skips the
+// test instead of failing.
 func Symlink(t testing.TB, target, link string) {
 	t.Helper()
 	WineLacks(t, "symbolic links: it reports success, and makes none")
@@ -159,7 +165,8 @@ func Symlink(t testing.TB, target, link string) {
 	}
 }
 
-// Program returns the path of a program in PATH, or calls [Missing]. source says where to get it.
+// Program returns the path of a program in PATH, or calls [Missing] if it is not installed. source is a hint on where
+// to get the program.
 func Program(t testing.TB, name, source string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -169,8 +176,8 @@ func Program(t testing.TB, name, source string) string {
 	return path
 }
 
-// Browser puts a test into the last tier, and returns the path of Chromium, or of the program that LOCKSTEP_BROWSER names.
-// The file of the test needs the build tag browser, which .ci/run all sets.
+// Browser skips the test unless the tier is All, and returns the path of Chromium. LOCKSTEP_BROWSER selects another
+// executable. The test's file needs the build tag browser, which .ci/run all sets.
 func Browser(t testing.TB) string {
 	t.Helper()
 	From(t, All)

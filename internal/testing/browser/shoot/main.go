@@ -4,8 +4,8 @@
 //
 //	shoot -o runs.webp -wait "document.querySelector('canvas')" http://127.0.0.1:7480
 //
-// -wait is a condition in JavaScript. Arguments after the URL are JavaScript that runs then,
-// each once the one before has had its effect.
+// It first waits until the JavaScript condition given with -wait is true. Any arguments after the URL are scripts,
+// which it then runs in order, with a pause after each for the page to update.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
 )
 
-// settle is the time for the page to show the effect of a script.
+// settle is the pause that lets the page show the effect of a script.
 const settle = 1500 * time.Millisecond
 
 func main() {

@@ -1,6 +1,6 @@
-// Command faulty is lockstep with more layers, for tests. The layer "unreliable" copies its input, but
-// errs at random while the file exists that the variable FAULTY names. The others never fit their
-// input: they exhaust memory, hang or panic.
+// Command faulty is a build of lockstep with additional, deliberately broken layers for tests. The layer "unreliable"
+// copies its input, but adds random errors while the file named by the environment variable FAULTY exists. The other
+// layers fail while the network is being built: they exhaust memory, hang or panic.
 package main
 
 import (
@@ -19,13 +19,13 @@ func (l unreliable) Forward(p *nn.Pass) {
 	y := p.Y()
 	copy(y, p.X(0))
 	if _, err := os.Stat(l.trigger); err == nil && len(y) > 0 {
-		y[rand.N(len(y))] += float32(rand.Float32()) // the conversion keeps arm64 from fusing
+		y[rand.N(len(y))] += float32(rand.Float32()) // The explicit conversion prevents a fused multiply-add on arm64.
 	}
 }
 
 func (unreliable) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }
 
-// unfit returns a layer that runs fault when it is fitted.
+// unfit returns a layer type that calls fault, and then hangs, when the network is built.
 func unfit(name string, fault func()) nn.LayerKind {
 	return nn.LayerKind{Entry: nn.Entry{Name: name, Class: "activation", Summary: "fails"}, Fit: func(*nn.Site) nn.Fitted {
 		fault()
@@ -35,7 +35,7 @@ func unfit(name string, fault func()) nn.LayerKind {
 }
 
 func exhaustMemory() {
-	for all := []string{}; len(all) < 1024; { // bounded, in case the limit fails
+	for all := []string{}; len(all) < 1024; { // Stop at 1 GiB, in case the memory limit does not work.
 		all = append(all, strings.Repeat("x", 1<<20))
 	}
 	panic("there is no limit on memory")
