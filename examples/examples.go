@@ -1,8 +1,9 @@
-// Package examples embeds the examples, so that `lockstep demo` and `lockstep example` have
-// them wherever the program is copied. A folder with a job.yaml is an example: its README.md
-// explains it, and data paths are relative to the folder. Most need public data, which
-// `lockstep example` downloads; data that the repository has are in the subfolder data, and are
-// embedded too.
+// Package examples embeds the example jobs, so that `lockstep demo` and `lockstep example` work wherever the program is
+// copied.
+//
+// Every folder with a job.yaml is an example. Its README.md explains it, and its data paths are relative to the folder.
+// Most examples need a public dataset, which `lockstep example` downloads. Some have their data in the subfolder data,
+// which is embedded too.
 package examples
 
 import (
@@ -19,7 +20,7 @@ var files embed.FS
 // Example describes an example.
 type Example struct {
 	Name string `json:"name"`
-	// Summary says in a few words what is trained.
+	// Summary describes in a few words what the example trains.
 	Summary string `json:"summary"`
 	// Data reports whether the example includes its data.
 	Data bool `json:"data"`
@@ -54,6 +55,6 @@ func Files(name string) (fs.FS, error) { return fs.Sub(files, name) }
 //
 // Deprecated: use Files("digits").
 func Digits() fs.FS {
-	digits, _ := Files("digits") // fails only for a name that is not a valid path
+	digits, _ := Files("digits") // Files fails only if the name is not a valid path.
 	return digits
 }

@@ -1,6 +1,5 @@
-// Lockstep is the program for users: it starts clusters, submits jobs to them,
-// watches them, and uses the models that come out. `lockstep help` explains the
-// words and commands; README.md shows them at work.
+// Lockstep is the command-line tool for users. It starts clusters, submits and watches jobs, and runs the trained
+// models. `lockstep help` explains the terms and commands, and README.md has examples.
 package main
 
 import (

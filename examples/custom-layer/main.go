@@ -1,5 +1,6 @@
-// Custom-layer trains a gated block with a focal loss, on the cluster whose coordinators the
-// arguments name or else in this process, and predicts a digit. See README.md.
+// Custom-layer shows how to define a layer and a loss in Go. It trains a gated block with a focal loss, and then
+// classifies a digit. If the arguments list coordinator addresses, it trains on that cluster. Otherwise it trains in
+// this process. See README.md.
 package main
 
 import (
@@ -19,7 +20,7 @@ func gated(x op.Value) op.Value {
 	return op.Add(x, op.Dense(op.Mul(op.SiLU(op.Dense(h, 128)), op.Dense(h, 128)), 64))
 }
 
-// focal is -(1-p)² log p, where p is the probability of the right class.
+// focal is the focal loss -(1-p)² log p, where p is the predicted probability of the correct class.
 func focal(logits, class op.Value) op.Value {
 	logP := op.Gather(op.LogSoftmax(logits), class)
 	return op.Neg(op.Mul(op.Pow(op.Sub(1, op.Exp(logP)), 2), logP))

@@ -17,7 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// The result depends on these, but not on the number of ranks.
+// The trained model depends on these settings, but not on the number of ranks. Lanes are the fixed slices into which
+// every batch is divided. The ranks share out the lanes among themselves.
 const records, seed, lanes, globalBatch, epochs = 400, 1, 4, 40, 10
 
 func main() {
@@ -30,7 +31,7 @@ func main() {
 	}
 }
 
-// train is the work of one rank. It returns the accuracy of the last step, and the hash of the parameters.
+// train runs the training loop of one rank. It returns the accuracy of the last step and the hash of the parameters.
 func train(ctx context.Context, ring *allreduce.Ring) (string, error) {
 	sampler, err := shard.ForRecords(records, seed, lanes, globalBatch)
 	if err != nil {
@@ -58,13 +59,14 @@ func train(ctx context.Context, ring *allreduce.Ring) (string, error) {
 
 	hash := sha256.New()
 	for _, p := range trainer.ParamTensors() {
-		_ = binary.Write(hash, binary.LittleEndian, p.F32) // a hash returns no error
+		_ = binary.Write(hash, binary.LittleEndian, p.F32) // Writing to a hash never fails.
 	}
 	return fmt.Sprintf("accuracy %.2f, sha256 %x", last.Metrics[0], hash.Sum(nil)), nil
 }
 
-// update takes one step. Gradients are integers, so their sum does not depend on who adds them. If
-// they do not fit their exponents, every rank sees that in the same sums, and repeats the step.
+// update runs one training step. The gradients are quantized to integers, so their sum does not depend on how the work
+// is divided among the ranks. If the integers might overflow, every rank detects that from the same all-reduced
+// statistics, and repeats the step with a coarser scale.
 func update(ctx context.Context, trainer *nn.Trainer, ring *allreduce.Ring, b *nn.Batch) (nn.Outcome, error) {
 	for {
 		if err := trainer.Gradient(b, nil); err != nil {
@@ -84,7 +86,8 @@ func update(ctx context.Context, trainer *nn.Trainer, ring *allreduce.Ring, b *n
 	}
 }
 
-// batch returns the micro-batches of some lanes. A record is a point of a grid, and its class says whether it lies in a circle.
+// batch returns this rank's part of a step's batch, which consists of the lanes (slices) listed in own. Each record is
+// a point on a grid, and its class is 1 if it lies inside a circle.
 func batch(sampler *shard.Sampler, epoch, step int, own []int) *nn.Batch {
 	var points, classes nn.Column
 	rows := []int{0}

@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// runRanks connects a ring over loopback, and returns the result of work on each rank. The ranks are
-// goroutines. On a cluster each would be a process with one server and hub, and the same members.
+// runRanks connects a ring over loopback, calls work on each rank, and returns the results. Here the ranks are
+// goroutines. On a cluster, each rank would be a process with its own gRPC server and hub, and all would use the same
+// list of members.
 func runRanks(size int, work func(context.Context, *allreduce.Ring) (string, error)) ([]string, error) {
 	creds := insecure.NewCredentials()
 	hubs, members := make([]*allreduce.Hub, size), make([]allreduce.Member, size)

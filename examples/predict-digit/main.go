@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// digit is an image that the model has not seen, with its lightest pixels as @. The model
-// reads 28 rows of 28 pixels; those above and below the digit are black.
+// digit is a test image as ASCII art, with @ for the brightest pixels. The model has not seen it in training. The
+// model's input is 28×28 pixels, and the rows above and below the drawing are black.
 const digit = `
             .*%@%@@+
            .%@@@@@@%.
@@ -52,7 +52,7 @@ func main() {
 	}
 }
 
-// run opens the model file and prints what it says of the digit.
+// run opens the model file, and prints the probability of each class for the test image.
 func run(out io.Writer, path string) error {
 	m, err := model.Open(path, model.Options{})
 	if err != nil {
@@ -70,8 +70,7 @@ func run(out io.Writer, path string) error {
 	return nil
 }
 
-// pixels turns a drawing into the bytes of a grey image: row after row, 0 is black and
-// 255 white.
+// pixels converts ASCII art to a grayscale image in row-major order, where 0 is black and 255 is white.
 func pixels(drawing string) []byte {
 	const side, shades = 28, " .:-=+*#%@"
 	out := make([]byte, side*side)

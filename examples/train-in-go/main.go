@@ -1,6 +1,5 @@
-// Train-in-go trains the job of a file in this process, without a cluster, and writes the
-// model. It is, byte for byte, the model that `lockstep train` makes. It uses public packages
-// only, so it also builds in a module of its own.
+// Train-in-go trains a job file in this process, without a cluster, and writes the model. The model is byte for byte
+// the same as from `lockstep train`. The program uses only public packages, so it also builds in a module of its own.
 //
 //	go run ./examples/train-in-go examples/digits/job.yaml digits.safetensors
 package main
@@ -30,7 +29,7 @@ func main() {
 // run trains a job, prints the result of each epoch, and writes the model.
 func run(ctx context.Context, out io.Writer, jobFile, modelFile string) error {
 	show := func(p lockstep.Progress) {
-		if p.Split != "" { // the end of an epoch, not a single step
+		if p.Split != "" { // Split is set only at the end of an epoch, and not for single steps.
 			fmt.Fprintf(out, "epoch %d: %s loss %.4f\n", p.Epoch, p.Split, p.Loss)
 		}
 	}
