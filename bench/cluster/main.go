@@ -108,20 +108,20 @@ The workers share the cores with the coordinators, so the largest sizes wait for
 2,000 workers can do to two, a leader may miss its lease and cause another election; their number varies from run to run.
 `
 
-// aim is the number of workers to which estimate extrapolates.
-const aim = 10_000
+// extrapolatedWorkers is the number of workers to which estimate extrapolates.
+const extrapolatedWorkers = 10_000
 
 // estimate extrapolates the measured results to a cluster of 10,000 workers, and writes a section about it. The results
 // must be sorted by cluster size, smallest first.
 func estimate(w io.Writer, all []bench.ClusterResult) error {
 	a, b := all[len(all)-2], all[len(all)-1]
-	memory := b.Leader.Memory + float64((b.Leader.Memory-a.Leader.Memory)/float64(b.Workers-a.Workers)*float64(aim-b.Workers))
+	memory := b.Leader.Memory + float64((b.Leader.Memory-a.Leader.Memory)/float64(b.Workers-a.Workers)*float64(extrapolatedWorkers-b.Workers))
 	busiest := func(u func(bench.ClusterResult) bench.Usage) float64 {
 		most := 0.0
 		for _, r := range all {
 			most = max(most, u(r).Processor/float64(r.Workers))
 		}
-		return aim * most
+		return extrapolatedWorkers * most
 	}
 	// The time includes the election, during which workers already queue up to reconnect.
 	rate := float64(b.Workers) / b.ToSessions.Median
@@ -136,6 +136,6 @@ heartbeats, but for at least three within `+"`--worker-ttl`"+`, so raising that 
 The first limit is the death of the leader. The new one admits a few workers at a time, and decides nothing while members of jobs still return.
 Here %.0f workers connect per second, so 10,000 need %.0f s. Training itself goes on meanwhile, and jobs keep their rings.
 `, busiest(func(r bench.ClusterResult) bench.Usage { return r.Leader }), busiest(func(r bench.ClusterResult) bench.Usage { return r.Follower }),
-		memory/1e9, rate, aim/rate)
+		memory/1e9, rate, extrapolatedWorkers/rate)
 	return err
 }

@@ -98,7 +98,7 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 	}
 	o.Cluster.Security, o.Cluster.Ready = &certs.machine, hasLeader
 	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
-		r, err := (&crowd{options: o, cluster: cluster, client: c, certs: certs}).measure(ctx)
+		r, err := (&clusterBench{options: o, cluster: cluster, client: c, certs: certs}).measure(ctx)
 		if err == nil {
 			emit(r)
 		}
@@ -118,7 +118,7 @@ func hasLeader(ctx context.Context, cluster *localcluster.Cluster, _ int) error 
 }
 
 // measure starts the workers, and takes all measurements.
-func (t *crowd) measure(ctx context.Context) (r ClusterResult, err error) {
+func (t *clusterBench) measure(ctx context.Context) (r ClusterResult, err error) {
 	o := t.options
 	r = ClusterResult{Bench: "cluster", Workers: o.Workers, Jobs: o.Jobs, Coordinators: o.Cluster.Coordinators, CPUs: runtime.NumCPU(), Go: runtime.Version()}
 	if t.firstTerm, err = t.term(ctx); err != nil {
@@ -159,8 +159,8 @@ func onCluster(ctx context.Context, conf localcluster.Config, do func(*localclus
 	return do(cluster, c)
 }
 
-// crowd holds the state of the Cluster benchmark: real coordinators with many simulated workers and jobs.
-type crowd struct {
+// clusterBench holds the state of the Cluster benchmark: real coordinators with many simulated workers and jobs.
+type clusterBench struct {
 	options   ClusterOptions
 	cluster   *localcluster.Cluster
 	client    *client.Client
@@ -171,7 +171,7 @@ type crowd struct {
 
 // until polls the function ready until it returns nil, or until the wait times out.
 func until(ctx context.Context, ready func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for {
 		began := time.Now()
@@ -189,7 +189,7 @@ func until(ctx context.Context, ready func() error) error {
 }
 
 // sessions waits until all workers are connected.
-func (t *crowd) sessions(ctx context.Context) error {
+func (t *clusterBench) sessions(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.absent(); n > 0 {
 			return fmt.Errorf("%d of %d workers have no session", n, t.options.Workers)
@@ -199,7 +199,7 @@ func (t *crowd) sessions(ctx context.Context) error {
 }
 
 // checked waits until the leader has verified that it can connect to every worker.
-func (t *crowd) checked(ctx context.Context) error {
+func (t *clusterBench) checked(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.unchecked(); n > 0 {
 			return fmt.Errorf("the leader has not reached %d of %d workers", n, t.options.Workers)
@@ -220,7 +220,7 @@ workers: {min: 1, max: %[1]d}
 `
 
 // start submits all jobs, and waits until they use all workers.
-func (t *crowd) start(ctx context.Context, r *ClusterResult) error {
+func (t *clusterBench) start(ctx context.Context, r *ClusterResult) error {
 	each := (t.options.Workers + t.options.Jobs - 1) / t.options.Jobs
 	data := []byte("x,y\n")
 	for i := range each * fleetEpoch {
@@ -260,7 +260,7 @@ func (t *crowd) start(ctx context.Context, r *ClusterResult) error {
 }
 
 // list times the command `lockstep jobs`.
-func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
+func (t *clusterBench) list(ctx context.Context, r *ClusterResult) error {
 	var seconds []float64
 	for range 5 {
 		began := time.Now()
@@ -276,7 +276,7 @@ func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 }
 
 // leader waits until all coordinators are alive, and returns the leader's id.
-func (t *crowd) leader(ctx context.Context) (leader string, err error) {
+func (t *clusterBench) leader(ctx context.Context) (leader string, err error) {
 	err = until(ctx, func() error {
 		nodes, err := t.client.Nodes(ctx)
 		if err != nil {

@@ -17,7 +17,7 @@ type death struct {
 }
 
 // failover kills the leader repeatedly, and summarizes the recovery times in r.
-func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
+func (t *clusterBench) failover(ctx context.Context, r *ClusterResult) error {
 	var answer, sessions, progress, checked, cpu []float64
 	for range t.options.Kills {
 		d, err := t.kill(ctx)
@@ -35,7 +35,7 @@ func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
 }
 
 // kill kills the leader and measures the cluster's recovery. It then restarts the killed coordinator.
-func (t *crowd) kill(ctx context.Context) (d death, err error) {
+func (t *clusterBench) kill(ctx context.Context) (d death, err error) {
 	leader, err := t.leader(ctx)
 	if err != nil {
 		return d, err
@@ -71,7 +71,7 @@ func (t *crowd) kill(ctx context.Context) (d death, err error) {
 }
 
 // recover kills the given leader, and records in d when each stage of the recovery is complete.
-func (t *crowd) recover(ctx context.Context, leader, job string, d *death) error {
+func (t *clusterBench) recover(ctx context.Context, leader, job string, d *death) error {
 	killed := time.Now()
 	if err := t.cluster.Process(leader).Kill(); err != nil {
 		return fmt.Errorf("kill %s: %w", leader, err)
@@ -93,7 +93,7 @@ func (t *crowd) recover(ctx context.Context, leader, job string, d *death) error
 }
 
 // progress waits until every job has reported its throughput to the leader.
-func (t *crowd) progress(ctx context.Context) error {
+func (t *clusterBench) progress(ctx context.Context) error {
 	return until(ctx, func() error {
 		jobs, err := t.client.Jobs(ctx)
 		if i := slices.IndexFunc(jobs, func(j *pb.Job) bool { return j.GetRecordsPerSecond() == 0 }); i >= 0 {

@@ -130,11 +130,11 @@ type fakeWorker struct {
 	connected, reached atomic.Bool
 	verdict            atomic.Pointer[pb.Reachability]
 
-	mu   sync.Mutex // guards what follows
-	job  *pb.Assignment
-	plan fakeProgress
-	told int64 // told is the number of steps reported so far.
-	kept int64 // kept is the number of epochs whose checkpoint has been reported.
+	mu             sync.Mutex // guards what follows
+	job            *pb.Assignment
+	plan           fakeProgress
+	reportedSteps  int64 // reportedSteps is the number of steps reported so far.
+	reportedEpochs int64 // reportedEpochs is the number of epochs whose checkpoint has been reported.
 }
 
 // listen opens the port that the leader connects to when it checks that the worker is reachable.
@@ -177,7 +177,7 @@ func (f *fleet) work(ctx context.Context, w *fakeWorker, i int) {
 	for n := i; ; {
 		select {
 		case o := <-orders:
-			w.obey(o, func(a *pb.Assignment) fakeProgress { return f.join(a.JobId, a.Generation, time.Now()) })
+			w.applyOrder(o, func(a *pb.Assignment) fakeProgress { return f.join(a.JobId, a.Generation, time.Now()) })
 		case now := <-second.C:
 			n++
 			w.report(now, n%throughputSeconds == 0)
@@ -205,8 +205,8 @@ func (w *fakeWorker) heartbeat() *pb.Heartbeat {
 	}}
 }
 
-// obey applies an order from the leader, which releases the worker from a job or assigns it to one.
-func (w *fakeWorker) obey(o session.Order, join func(*pb.Assignment) fakeProgress) {
+// applyOrder applies an order from the leader, which releases the worker from a job or assigns it to one.
+func (w *fakeWorker) applyOrder(o session.Order, join func(*pb.Assignment) fakeProgress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r := o.Release; r != nil && w.job != nil && r.JobId == w.job.JobId && r.Generation >= w.job.Generation {
@@ -215,7 +215,7 @@ func (w *fakeWorker) obey(o session.Order, join func(*pb.Assignment) fakeProgres
 	}
 	if a := o.Assignment; a != nil && (w.job == nil || a.JobId != w.job.JobId || a.Generation > w.job.Generation) {
 		w.job, w.plan = a, join(a)
-		w.told, w.kept = w.plan.done, w.plan.done/fleetEpoch
+		w.reportedSteps, w.reportedEpochs = w.plan.done, w.plan.done/fleetEpoch
 	}
 }
 
@@ -228,23 +228,23 @@ func (w *fakeWorker) progress(all bool) *pb.Progress {
 		return nil
 	}
 	steps := w.plan.steps(time.Now())
-	if steps == w.told && !all {
+	if steps == w.reportedSteps && !all {
 		return nil
 	}
 	p := &pb.Progress{JobId: w.job.JobId, Generation: w.job.Generation, Cursor: cursorAt(steps), RecordsPerSecond: 10 * fleetSteps}
-	for n := w.told + 1; n <= steps; n++ {
+	for n := w.reportedSteps + 1; n <= steps; n++ {
 		p.Points = append(p.Points, &pb.StepPoint{
 			GlobalStep: n, Cursor: cursorAt(n), Loss: 1 / float64(n), Metrics: map[string]float64{"accuracy": 0.5}, RecordsPerSecond: 10 * fleetSteps, LearningRate: 0.1,
 		})
 	}
-	first := w.told / fleetEpoch
+	first := w.reportedSteps / fleetEpoch
 	if all {
 		first = 0
 	}
 	for e := first; e < steps/fleetEpoch; e++ {
 		p.History = append(p.History, &pb.EpochResult{Epoch: int32(e), TrainLoss: 1 / float64(e+1), TrainMetrics: map[string]float64{"accuracy": 0.5}, Seconds: fleetEpoch / fleetSteps, GlobalStep: (e + 1) * fleetEpoch})
 	}
-	w.told = steps
+	w.reportedSteps = steps
 	return p
 }
 
@@ -260,8 +260,8 @@ func (w *fakeWorker) report(now time.Time, throughput bool) {
 	if throughput {
 		w.outbox.Fact(job, "pace", &pb.ConnectRequest{Message: &pb.ConnectRequest_Pace{Pace: &pb.Pace{JobId: job, Generation: w.job.Generation, RecordsPerSecond: 10 * fleetSteps}}})
 	}
-	if epochs := w.plan.steps(now) / fleetEpoch; epochs > w.kept {
-		w.kept = epochs
+	if epochs := w.plan.steps(now) / fleetEpoch; epochs > w.reportedEpochs {
+		w.reportedEpochs = epochs
 		w.outbox.Fact(job, "checkpoint", &pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
 			JobId: job, Cursor: cursorAt(epochs * fleetEpoch), Sha256: fmt.Sprintf("%064x", epochs), Bytes: 1 << 20,
 		}}})

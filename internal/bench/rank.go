@@ -56,12 +56,12 @@ func (r *benchRank) serve(ctx context.Context, lines *bufio.Scanner) error {
 			return err
 		}
 		defer r.bare.close()
-		return r.obey(ctx, conn, lines)
+		return r.runCommands(ctx, conn, lines)
 	})
 }
 
-// obey executes one command per input line, and replies with the wall time and CPU time that it took.
-func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) (err error) {
+// runCommands executes one command per input line, and replies with the wall time and CPU time that it took.
+func (r *benchRank) runCommands(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) (err error) {
 	if r.ring, err = conn.Ring(ringOptions(r.link, r.segment)); err != nil {
 		return err
 	}
@@ -112,14 +112,14 @@ func (r *benchRank) prepare(order string, n int) {
 		r.ints = vector(r.ints, n)
 	}
 	if order == "check" {
-		known(r.floats, r.rank)
-		known(r.ints, r.rank)
+		fillPattern(r.floats, r.rank)
+		fillPattern(r.ints, r.rank)
 	}
 }
 
 // check returns an error unless the vector holds the sum of all ranks' test patterns.
 func (r *benchRank) check() error {
-	return errors.Join(summed(r.floats, r.world), summed(r.ints, r.world))
+	return errors.Join(checkPatternSum(r.floats, r.world), checkPatternSum(r.ints, r.world))
 }
 
 // vector returns a slice of length n. It reuses the memory of old if that is large enough.
@@ -133,15 +133,15 @@ func vector[T byte | int32 | float32](old []T, n int) []T {
 // period is the number of elements after which the test pattern repeats.
 const period = 1009
 
-// known fills v with the test pattern of a rank. The values are small integers, so their sums are exact in float32.
-func known[T int32 | float32](v []T, rank int) {
+// fillPattern fills v with the test pattern of a rank. The values are small integers, so their sums are exact in float32.
+func fillPattern[T int32 | float32](v []T, rank int) {
 	for i := range v {
 		v[i] = T((i + 7*rank) % period)
 	}
 }
 
-// summed returns an error unless v holds the sum of all ranks' test patterns.
-func summed[T int32 | float32](v []T, world int) error {
+// checkPatternSum returns an error unless v holds the sum of all ranks' test patterns.
+func checkPatternSum[T int32 | float32](v []T, world int) error {
 	var want [period]T
 	for i := range want {
 		for rank := range world {

@@ -7,16 +7,16 @@ func TestWrongSumsAreFound(t *testing.T) {
 	sum := make([]int32, 2*period+5)
 	for rank := range world {
 		v := make([]int32, len(sum))
-		known(v, rank)
+		fillPattern(v, rank)
 		for i := range v {
 			sum[i] += v[i]
 		}
 	}
-	if err := summed(sum, world); err != nil {
+	if err := checkPatternSum(sum, world); err != nil {
 		t.Error(err)
 	}
 	sum[period+1]++
-	if summed(sum, world) == nil {
+	if checkPatternSum(sum, world) == nil {
 		t.Error("a wrong element was not found")
 	}
 }

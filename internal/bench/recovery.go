@@ -94,7 +94,7 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 	}
 	o.Cluster.Audit = true
 	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
-		p := &patient{options: o, cluster: cluster, client: c, steps: &steps{cluster: cluster}, dice: rand.New(rand.NewPCG(1, 2))}
+		p := &recoveryBench{options: o, cluster: cluster, client: c, steps: &steps{cluster: cluster}, random: rand.New(rand.NewPCG(1, 2))}
 		if err := p.submit(ctx); err != nil {
 			return err
 		}
@@ -112,19 +112,19 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 	})
 }
 
-// patient holds the state of the Recovery benchmark: a cluster that trains one job while its processes are killed one
+// recoveryBench holds the state of the Recovery benchmark: a cluster that trains one job while its processes are killed one
 // after another.
-type patient struct {
+type recoveryBench struct {
 	options RecoveryOptions
 	cluster *localcluster.Cluster
 	client  *client.Client
 	steps   *steps
-	dice    *rand.Rand
+	random  *rand.Rand
 	job     string
 }
 
-// patience is the timeout for waiting until a cluster has recovered.
-const patience = 2 * time.Minute
+// recoveryTimeout is the timeout for waiting until a cluster has recovered.
+const recoveryTimeout = 2 * time.Minute
 
 const recoveryJob = `name: recovery
 data: {format: csv, train: {path: records.csv}, target: y}
@@ -138,10 +138,10 @@ workers: {min: 1, max: 64}
 `
 
 // submit submits a job that is long enough to outlast the benchmark.
-func (p *patient) submit(ctx context.Context) error {
+func (p *recoveryBench) submit(ctx context.Context) error {
 	data := []byte("a,b,c,y\n")
 	for range 2048 {
-		a, b, c := p.dice.Float64(), p.dice.Float64(), p.dice.Float64()
+		a, b, c := p.random.Float64(), p.random.Float64(), p.random.Float64()
 		data = fmt.Appendf(data, "%.4f,%.4f,%.4f,%.4f\n", a, b, c, float64(a*b)-float64(c))
 	}
 	if err := os.WriteFile(p.cluster.Dir()+"/records.csv", data, 0o644); err != nil {
@@ -154,7 +154,7 @@ func (p *patient) submit(ctx context.Context) error {
 
 // measure repeatedly kills a process of the given kind, and times the recovery. It restarts each process once training
 // has continued.
-func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, error) {
+func (p *recoveryBench) measure(ctx context.Context, kind string) (RecoveryResult, error) {
 	r := RecoveryResult{
 		Bench: "recovery", Killed: kind, Kills: p.options.Kills,
 		Coordinators: p.options.Cluster.Coordinators, Workers: p.options.Cluster.Workers, CPUs: runtime.NumCPU(), Go: runtime.Version(),
@@ -166,10 +166,10 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 			return r, err
 		}
 		// Wait a random time, so that the kills hit every phase of a step.
-		time.Sleep(time.Duration(p.dice.IntN(500)) * time.Millisecond)
+		time.Sleep(time.Duration(p.random.IntN(500)) * time.Millisecond)
 		victim, after := leader, uint64(0)
 		if kind == "worker" {
-			victim = fmt.Sprintf("w%d", 1+p.dice.IntN(p.options.Cluster.Workers))
+			victim = fmt.Sprintf("w%d", 1+p.random.IntN(p.options.Cluster.Workers))
 			if after, err = p.steps.generation(); err != nil {
 				return r, err
 			}
@@ -210,7 +210,7 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 
 // endBackoff cancels and resumes the job if it has a warning. A job warns when it excludes a worker that has died
 // repeatedly, and resuming it ends that exclusion.
-func (p *patient) endBackoff(ctx context.Context) error {
+func (p *recoveryBench) endBackoff(ctx context.Context) error {
 	job, err := p.client.Job(ctx, p.job)
 	if err != nil || len(job.GetWarnings()) == 0 {
 		return err
@@ -225,8 +225,8 @@ func (p *patient) endBackoff(ctx context.Context) error {
 
 // healthy waits until all processes are alive and all workers are training. It returns the id of the leading
 // coordinator.
-func (p *patient) healthy(ctx context.Context) (leader string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (p *recoveryBench) healthy(ctx context.Context) (leader string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for {
 		nodes, err := p.client.Nodes(ctx)

@@ -46,7 +46,7 @@ func ScaleRank(ctx context.Context, in io.Reader, out io.Writer) error {
 		return fmt.Errorf("bench worker: arguments %q: %w", lines.Text(), err)
 	}
 	err := inRing(ctx, r.rank, transport{Link: r.link}, out, lines, "", func(conn *allreduce.Conn, _ []string) error {
-		return r.obey(ctx, conn, lines)
+		return r.runCommands(ctx, conn, lines)
 	})
 	if err != nil {
 		return fmt.Errorf("bench worker %d: %w", r.rank, err)
@@ -66,9 +66,9 @@ type scaleRank struct {
 	times                  *timeline.Recorder
 }
 
-// obey sets up the worker, and trains until the all-reduce has finished tuning itself to the links. It then executes
+// runCommands sets up the worker, and trains until the all-reduce has finished tuning itself to the links. It then executes
 // the commands from the input.
-func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
+func (r *scaleRank) runCommands(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
 	ring, err := conn.Ring(ringOptions(transport{Link: r.link}, 0))
 	if err != nil {
 		return err

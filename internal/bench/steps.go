@@ -30,7 +30,7 @@ func (s *steps) generation() (latest uint64, err error) {
 
 // await waits until a worker completes a step in a generation (set of workers) that is newer than after.
 func (s *steps) await(ctx context.Context, after uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for {
 		found := false

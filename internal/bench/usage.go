@@ -25,7 +25,7 @@ type Usage struct {
 }
 
 // steady measures the coordinators' resource use while all jobs are running and nothing fails.
-func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
+func (t *clusterBench) steady(ctx context.Context, r *ClusterResult) error {
 	leader, err := t.leader(ctx)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 }
 
 // terms counts the elections that were not caused by killing a leader, and stores the count in r.
-func (t *crowd) terms(ctx context.Context, r *ClusterResult) error {
+func (t *clusterBench) terms(ctx context.Context, r *ClusterResult) error {
 	term, err := t.term(ctx)
 	r.OtherElections = term - t.firstTerm
 	for _, n := range r.Elections {
@@ -71,7 +71,7 @@ func (t *crowd) terms(ctx context.Context, r *ClusterResult) error {
 }
 
 // term waits until all coordinators are alive, and returns the leader's Raft term.
-func (t *crowd) term(ctx context.Context) (int, error) {
+func (t *clusterBench) term(ctx context.Context) (int, error) {
 	leader, err := t.leader(ctx)
 	if err != nil {
 		return 0, err
@@ -87,7 +87,7 @@ type coordinatorSample struct {
 }
 
 // sample returns the resource use of each coordinator, by name. It skips the coordinator named dead, which may be "".
-func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinatorSample, error) {
+func (t *clusterBench) sample(ctx context.Context, dead string) (map[string]coordinatorSample, error) {
 	out := map[string]coordinatorSample{}
 	for _, p := range t.cluster.Processes() {
 		if p.Name == dead {
@@ -117,7 +117,7 @@ func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinator
 }
 
 // scrape reads a coordinator's Prometheus metrics. into maps each wanted metric's name to its destination.
-func (t *crowd) scrape(ctx context.Context, address string, into map[string]*float64) error {
+func (t *clusterBench) scrape(ctx context.Context, address string, into map[string]*float64) error {
 	tls, err := secure.ClientTLS(t.certs.machine)
 	if err != nil {
 		return err

@@ -102,19 +102,19 @@ func (a *across) step() {
 	}
 	a.give(w...)
 	if i == 0 && !a.prefetch.rest() {
-		a.askNext(at)
+		a.prefetchNextChannel(at)
 	}
-	a.prefetch.ask(a.Context)
+	a.prefetch.emit(a.Context)
 	if n := a.prefetch.done(); n > 0 {
 		a.ADDQ(operand.I32(4*n), a.offsets)
 		a.ADDQ(operand.I32(n*a.vecs*a.bytes()), a.b)
 	}
 }
 
-// askNext prefetches into L1 the input that the current filter tap will read in the next channel. This is needed
+// prefetchNextChannel prefetches into L1 the input that the current filter tap will read in the next channel. This is needed
 // because the weights stream through L1 and evict most of the image between output rows. Only the middle of the range
 // is prefetched, since prefetching both ends costs as much as it gains.
-func (a *across) askNext(at reg.GPVirtual) {
+func (a *across) prefetchNextChannel(at reg.GPVirtual) {
 	a.PREFETCHT0(operand.Mem{Base: a.next, Index: at, Scale: 1, Disp: 2 * a.rows})
 }
 
@@ -132,9 +132,9 @@ func (a *across) threes() {
 		w[i] = a.take()
 		a.VMOVUPS(operand.Mem{Base: a.b, Disp: i * a.bytes()}, w[i])
 		a.prefetch.next()
-		a.prefetch.ask(a.Context)
+		a.prefetch.emit(a.Context)
 	}
-	a.askNext(at)
+	a.prefetchNextChannel(at)
 	a.three(w, operand.Mem{Base: a.x, Index: at, Scale: 1}, 0, a.rows/2)
 	a.three(w, operand.Mem{Base: a.x2, Index: at, Scale: 1}, a.rows/2, a.rows)
 	a.give(w[:]...)

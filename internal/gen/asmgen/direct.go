@@ -61,8 +61,8 @@ func (d *direct) write() {
 			d.acc[r] = append(d.acc[r], d.vec(d.Context))
 		}
 	}
-	d.local = d.AllocLocal(8 * len(directMoves))
-	for i, name := range directMoves {
+	d.local = d.AllocLocal(8 * len(directFrameArgs))
+	for i, name := range directFrameArgs {
 		d.MOVQ(d.load(name), d.local.Offset(8*i))
 	}
 	d.prefetch = newPrefetcher(&d.tile, tapSteps)
@@ -85,8 +85,8 @@ func (d *direct) write() {
 	d.RET()
 }
 
-// directMoves lists the arguments that a direct convolution kernel modifies, and therefore copies to its stack frame.
-var directMoves = []string{"b", "c", "lines"}
+// directFrameArgs lists the arguments that a direct convolution kernel modifies, and therefore copies to its stack frame.
+var directFrameArgs = []string{"b", "c", "lines"}
 
 // linesOf returns the start address of each image row of the tile, in the input (name "b") or in the output (name "c").
 // If fewer image rows remain than the tile covers, the last one is repeated.
@@ -131,7 +131,7 @@ func (d *direct) step() {
 	} else {
 		d.fewRows(a, b)
 	}
-	d.prefetch.ask(d.Context)
+	d.prefetch.emit(d.Context)
 	if n := d.prefetch.done(); n > 0 {
 		d.ADDQ(operand.I32(4*n), d.offsets)
 		d.ADDQ(operand.I32(4*n), d.a)

@@ -67,8 +67,8 @@ func key(op string, k kind, imm uint32, args ...value) string {
 	return fmt.Sprint(op, k, imm, args)
 }
 
-// add1 adds an expression to the kernel and returns its value. If an equal expression already exists, it is reused.
-func (p *prog) add1(op string, k kind, imm uint32, args ...value) value {
+// addExpr adds an expression to the kernel and returns its value. If an equal expression already exists, it is reused.
+func (p *prog) addExpr(op string, k kind, imm uint32, args ...value) value {
 	name := key(op, k, imm, args...)
 	if v, ok := p.known[name]; ok {
 		return v
@@ -84,14 +84,14 @@ func (p *prog) add1(op string, k kind, imm uint32, args ...value) value {
 
 // The following methods read inputs, scalar arguments and constants.
 
-func (p *prog) in(i int) value     { return p.add1("in", float, uint32(i)) }
-func (p *prog) inWord(i int) value { return p.add1("in", word, uint32(i)) }
-func (p *prog) scalar(i int) value { return p.add1("scalar", float, uint32(i)) }
+func (p *prog) in(i int) value     { return p.addExpr("in", float, uint32(i)) }
+func (p *prog) inWord(i int) value { return p.addExpr("in", word, uint32(i)) }
+func (p *prog) scalar(i int) value { return p.addExpr("scalar", float, uint32(i)) }
 func (p *prog) scalarWord(i int) value {
-	return p.add1("scalar", word, uint32(i))
+	return p.addExpr("scalar", word, uint32(i))
 }
-func (p *prog) f(x float64) value   { return p.add1("const", float, math.Float32bits(float32(x))) }
-func (p *prog) bits(x uint32) value { return p.add1("const", word, x) }
+func (p *prog) f(x float64) value   { return p.addExpr("const", float, math.Float32bits(float32(x))) }
+func (p *prog) bits(x uint32) value { return p.addExpr("const", word, x) }
 
 // into reads the current value of an output, before the kernel overwrites it.
 func (p *prog) into(place int) value { return p.in(outputBase + place) }
@@ -124,49 +124,49 @@ func outputField(i int) string {
 }
 
 // index returns the index of the current element.
-func (p *prog) index() value { return p.add1("index", word, 0) }
+func (p *prog) index() value { return p.addExpr("index", word, 0) }
 
 // pair reads two adjacent elements of the given input: those at twice the current index, and at the index after that.
 func (p *prog) pair(i int) (even, odd value) {
-	return p.add1("even", float, uint32(i)), p.add1("odd", float, uint32(i))
+	return p.addExpr("even", float, uint32(i)), p.addExpr("odd", float, uint32(i))
 }
 
 // The following methods are float32 arithmetic. Each rounds its result once.
 
-func (p *prog) add(a, b value) value    { return p.add1("add", float, 0, a, b) }
-func (p *prog) sub(a, b value) value    { return p.add1("sub", float, 0, a, b) }
-func (p *prog) mul(a, b value) value    { return p.add1("mul", float, 0, a, b) }
-func (p *prog) div(a, b value) value    { return p.add1("div", float, 0, a, b) }
-func (p *prog) sqrt(a value) value      { return p.add1("sqrt", float, 0, a) }
-func (p *prog) fma(a, b, c value) value { return p.add1("fma", float, 0, a, b, c) }
+func (p *prog) add(a, b value) value    { return p.addExpr("add", float, 0, a, b) }
+func (p *prog) sub(a, b value) value    { return p.addExpr("sub", float, 0, a, b) }
+func (p *prog) mul(a, b value) value    { return p.addExpr("mul", float, 0, a, b) }
+func (p *prog) div(a, b value) value    { return p.addExpr("div", float, 0, a, b) }
+func (p *prog) sqrt(a value) value      { return p.addExpr("sqrt", float, 0, a) }
+func (p *prog) fma(a, b, c value) value { return p.addExpr("fma", float, 0, a, b, c) }
 
 // max returns a if a > b, and otherwise b. In particular, it returns b if either is NaN. min is analogous.
-func (p *prog) max(a, b value) value { return p.add1("max", float, 0, a, b) }
-func (p *prog) min(a, b value) value { return p.add1("min", float, 0, a, b) }
+func (p *prog) max(a, b value) value { return p.addExpr("max", float, 0, a, b) }
+func (p *prog) min(a, b value) value { return p.addExpr("min", float, 0, a, b) }
 
 // The following methods are bit casts, integer operations and conversions.
 
-func (p *prog) word(a value) value          { return p.add1("word", word, 0, a) }
-func (p *prog) float(a value) value         { return p.add1("float", float, 0, a) }
-func (p *prog) and(a, b value) value        { return p.add1("and", word, 0, a, b) }
-func (p *prog) or(a, b value) value         { return p.add1("or", word, 0, a, b) }
-func (p *prog) iadd(a, b value) value       { return p.add1("iadd", word, 0, a, b) }
-func (p *prog) isub(a, b value) value       { return p.add1("isub", word, 0, a, b) }
-func (p *prog) shl(a value, n uint32) value { return p.add1("shl", word, n, a) }
-func (p *prog) shr(a value, n uint32) value { return p.add1("shr", word, n, a) }
-func (p *prog) sar(a value, n uint32) value { return p.add1("sar", word, n, a) }
-func (p *prog) fromInt(a value) value       { return p.add1("fromInt", float, 0, a) }
-func (p *prog) toInt(a value) value         { return p.add1("toInt", word, 0, a) }
+func (p *prog) word(a value) value          { return p.addExpr("word", word, 0, a) }
+func (p *prog) float(a value) value         { return p.addExpr("float", float, 0, a) }
+func (p *prog) and(a, b value) value        { return p.addExpr("and", word, 0, a, b) }
+func (p *prog) or(a, b value) value         { return p.addExpr("or", word, 0, a, b) }
+func (p *prog) iadd(a, b value) value       { return p.addExpr("iadd", word, 0, a, b) }
+func (p *prog) isub(a, b value) value       { return p.addExpr("isub", word, 0, a, b) }
+func (p *prog) shl(a value, n uint32) value { return p.addExpr("shl", word, n, a) }
+func (p *prog) shr(a value, n uint32) value { return p.addExpr("shr", word, n, a) }
+func (p *prog) sar(a value, n uint32) value { return p.addExpr("sar", word, n, a) }
+func (p *prog) fromInt(a value) value       { return p.addExpr("fromInt", float, 0, a) }
+func (p *prog) toInt(a value) value         { return p.addExpr("toInt", word, 0, a) }
 
 // The float32 comparisons below are false if an operand is NaN, except for notLE, which is then true.
 
-func (p *prog) gt(a, b value) value    { return p.add1("cmp", truth, cmpGT, a, b) }
-func (p *prog) ge(a, b value) value    { return p.add1("cmp", truth, cmpGE, a, b) }
-func (p *prog) lt(a, b value) value    { return p.add1("cmp", truth, cmpLT, a, b) }
-func (p *prog) eq(a, b value) value    { return p.add1("cmp", truth, cmpEQ, a, b) }
-func (p *prog) notLE(a, b value) value { return p.add1("cmp", truth, cmpNLE, a, b) }
-func (p *prog) ieq(a, b value) value   { return p.add1("ieq", truth, 0, a, b) }
-func (p *prog) both(a, b value) value  { return p.add1("both", truth, 0, a, b) }
+func (p *prog) gt(a, b value) value    { return p.addExpr("cmp", truth, cmpGT, a, b) }
+func (p *prog) ge(a, b value) value    { return p.addExpr("cmp", truth, cmpGE, a, b) }
+func (p *prog) lt(a, b value) value    { return p.addExpr("cmp", truth, cmpLT, a, b) }
+func (p *prog) eq(a, b value) value    { return p.addExpr("cmp", truth, cmpEQ, a, b) }
+func (p *prog) notLE(a, b value) value { return p.addExpr("cmp", truth, cmpNLE, a, b) }
+func (p *prog) ieq(a, b value) value   { return p.addExpr("ieq", truth, 0, a, b) }
+func (p *prog) both(a, b value) value  { return p.addExpr("both", truth, 0, a, b) }
 
 // These are comparison predicates of the VCMPPS instruction. They raise no exception for quiet NaNs.
 const (
@@ -179,13 +179,13 @@ const (
 
 // choose returns a if t is true, otherwise b.
 func (p *prog) choose(t, a, b value) value {
-	return p.add1("choose", p.exprs[a].kind, 0, t, a, b)
+	return p.addExpr("choose", p.exprs[a].kind, 0, t, a, b)
 }
 
 func (p *prog) abs(a value) value { return p.float(p.and(p.word(a), p.bits(1<<31-1))) }
 
 func (p *prog) neg(a value) value {
-	return p.float(p.add1("xor", word, 0, p.word(a), p.bits(1<<31)))
+	return p.float(p.addExpr("xor", word, 0, p.word(a), p.bits(1<<31)))
 }
 
 // copysign returns the magnitude of a with the sign of b.

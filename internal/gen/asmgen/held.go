@@ -65,35 +65,35 @@ func (h *held) write() {
 		h.spare[i] = h.vec(h.Context)
 	}
 	h.av, h.bias = h.spare[:2], h.spare[2]
-	h.local = h.AllocLocal(8 * len(moves))
+	h.local = h.AllocLocal(8 * len(frameArgs))
 	for _, name := range []string{"b", "c", "colBias", "panels"} {
-		h.MOVQ(h.load(name), h.moving(name))
+		h.MOVQ(h.load(name), h.frameSlot(name))
 	}
 	if h.transposed && h.wide() {
 		h.masks()
 	}
 	h.Label("panel")
 	h.b, h.bRow = h.GP64(), h.load("bRow")
-	h.MOVQ(h.moving("b"), h.b)
+	h.MOVQ(h.frameSlot("b"), h.b)
 	if h.transposed {
 		h.turnB()
 	} else {
 		h.readB()
 	}
-	h.addLater()
+	h.loadBias()
 	h.pass()
 	h.advance("b", "c")
-	h.DECQ(h.moving("panels"))
+	h.DECQ(h.frameSlot("panels"))
 	h.JNE(operand.LabelRef("panel"))
 	h.VZEROUPPER()
 	h.RET()
 }
 
-// addLater loads the column bias, if there is one, and records in h.more whether the sums need a bias or a ReLU.
-func (h *held) addLater() {
+// loadBias loads the column bias, if there is one, and records in h.more whether the sums need a bias or a ReLU.
+func (h *held) loadBias() {
 	p := h.GP64()
 	h.more = h.load("relu")
-	h.MOVQ(h.moving("colBias"), p)
+	h.MOVQ(h.frameSlot("colBias"), p)
 	h.TESTQ(p, p)
 	h.JEQ(operand.LabelRef("noBias"))
 	h.VMOVUPS(operand.Mem{Base: p}, h.bias)
@@ -188,7 +188,7 @@ func (h *held) masks() {
 func (h *held) pass() {
 	h.k = h.load("k")
 	a, c, step := h.load("a"), h.GP64(), h.load("cRow")
-	h.MOVQ(h.moving("c"), c)
+	h.MOVQ(h.frameSlot("c"), c)
 	aOdd, cOdd := h.oddMultiples(h.load("aRow"), heldRows), h.oddMultiples(step, heldRows)
 	some := func(label string, n int) {
 		h.Label(label)
@@ -233,7 +233,7 @@ func (h *held) sum(label string, n int, a func(r, k int) operand.Mem, c func(r i
 	}
 	h.TESTQ(h.more, h.more)
 	h.JEQ(operand.LabelRef(label + "Ended"))
-	h.CMPQ(h.moving("colBias"), operand.Imm(0))
+	h.CMPQ(h.frameSlot("colBias"), operand.Imm(0))
 	h.JEQ(operand.LabelRef(label + "Added"))
 	for _, s := range acc {
 		h.VADDPS(h.bias, s[0], s[0])

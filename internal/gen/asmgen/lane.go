@@ -8,19 +8,19 @@ import "github.com/mmcloughlin/avo/operand"
 func (t *tile) laneLoop() {
 	sizes, end := t.load("laneSize"), t.load("lanes")
 	t.LEAQ(operand.Mem{Base: sizes, Index: end, Scale: 8}, end)
-	t.MOVQ(end, t.moving("lanes"))
+	t.MOVQ(end, t.frameSlot("lanes"))
 	top := t.load("laneMax")
-	t.MOVQ(top, t.moving("laneMax"))
+	t.MOVQ(top, t.frameSlot("laneMax"))
 	t.Label("lane")
 	k := t.GP64()
 	t.MOVQ(operand.Mem{Base: sizes}, k)
-	t.MOVQ(k, t.moving("k"))
+	t.MOVQ(k, t.frameSlot("k"))
 	t.clear()
 	t.sum()
 	t.parts("lane", t.quantize)
 	t.ADDQ(operand.Imm(8), sizes)
-	t.ADDQ(operand.Imm(64), t.moving("laneMax"))
-	t.CMPQ(sizes, t.moving("lanes"))
+	t.ADDQ(operand.Imm(64), t.frameSlot("laneMax"))
+	t.CMPQ(sizes, t.frameSlot("lanes"))
 	t.JNE(operand.LabelRef("lane"))
 }
 
@@ -29,7 +29,7 @@ func (t *tile) laneLoop() {
 // larger than Inf.
 func (t *tile) quantize(last *mask) {
 	top, sign, tops := t.bv[0], t.av[0], t.GP64()
-	t.MOVQ(t.moving("laneMax"), tops)
+	t.MOVQ(t.frameSlot("laneMax"), tops)
 	t.VBROADCASTSS(t.field("abs"), sign)
 	t.VMOVUPS(operand.Mem{Base: tops}, top)
 	for _, row := range t.acc {

@@ -146,7 +146,7 @@ func (l *lowerer) write() {
 // elements writes the loops over all elements: an unrolled loop, a simple loop, and a masked tail.
 func (l *lowerer) elements() {
 	step := uint64(l.halves() * l.lanes)
-	if many := l.abreast(); many > 1 {
+	if many := l.interleaveFactor(); many > 1 {
 		all := operand.Imm(uint64(many * l.lanes))
 		l.SUBQ(all, l.n)
 		l.JLT(operand.LabelRef("few"))
@@ -253,10 +253,10 @@ func (l *lowerer) begin() {
 	}
 }
 
-// abreast returns the number of vectors whose computations the loop body interleaves. A long expression is a chain of
+// interleaveFactor returns the number of vectors whose computations the loop body interleaves. A long expression is a chain of
 // dependent instructions, and the CPU does not look far enough ahead to overlap it with the next vector. The result is
 // 1 or a multiple of l.halves().
-func (l *lowerer) abreast() int {
+func (l *lowerer) interleaveFactor() int {
 	if len(l.p.exprs) < 16 || l.p.hasPairs() {
 		return 1
 	}

@@ -34,7 +34,7 @@ func (l *neonLowerer) write(f layout) {
 	l.Func(l.p.name+"_neon", "vector", neon.Layout(f), 0)
 	l.aliases()
 	l.begin()
-	many := l.abreast()
+	many := l.interleaveFactor()
 	wide := 4 * many
 	if len(l.p.reduces) > 0 {
 		wide = 16
@@ -134,8 +134,8 @@ func (l *neonLowerer) moveSums(format string) {
 	}
 }
 
-// abreast returns the number of vectors that the main loop can interleave without running out of registers: 1, 2 or 4.
-func (l *neonLowerer) abreast() int {
+// interleaveFactor returns the number of vectors that the main loop can interleave without running out of registers: 1, 2 or 4.
+func (l *neonLowerer) interleaveFactor() int {
 	most := 1
 	for i := range l.p.exprs {
 		alive := 0

@@ -41,7 +41,7 @@ func (p *prog) pow2(n value) value {
 func (p *prog) exp(x value) value {
 	n, f, m := p.expParts(p.max(p.f(-104), p.min(p.f(89), x)))
 	if p.scalef {
-		return p.add1("scalef", float, 0, p.add(m, p.f(1)), f)
+		return p.addExpr("scalef", float, 0, p.add(m, p.f(1)), f)
 	}
 	h := p.sar(n, 1)
 	e := p.mul(p.add(m, p.f(1)), p.pow2(h))

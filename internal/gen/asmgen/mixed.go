@@ -12,7 +12,7 @@ func mixed(def define) {
 	})
 	def("vecRowsTopOfPairs", "total = the greatest |x| + |y| and |z| + |u|", func(p *prog) {
 		p.prefetchOnly()
-		p.top(p.word(p.sticky(p.pairSums(p.steps(false)))))
+		p.top(p.word(p.maxMagnitude(p.pairSums(p.steps(false)))))
 	})
 	def("vecRowsTop", "total = the greatest |x|", func(p *prog) {
 		p.prefetchOnly()
@@ -113,8 +113,8 @@ func (p *prog) pairSums(v [4]value) (first, second value) {
 	return p.add(p.abs(v[0]), p.abs(v[1])), p.add(p.abs(v[2]), p.abs(v[3]))
 }
 
-// sticky returns the greater of two magnitudes. If either is not finite, the result is a positive NaN or Inf.
-func (p *prog) sticky(a, b value) value { return p.abs(p.fma(a, p.f(0), p.max(a, b))) }
+// maxMagnitude returns the greater of two magnitudes. If either is not finite, the result is a positive NaN or Inf.
+func (p *prog) maxMagnitude(a, b value) value { return p.abs(p.fma(a, p.f(0), p.max(a, b))) }
 
 // bytes multiplies four values by factor, rounds them to integers between -127 and 127, and packs them into one 32-bit
 // word. If summed is set, it also returns the sum of the four integers. It rounds by adding 1.5 * 2^23, which leaves
@@ -133,7 +133,7 @@ func (p *prog) bytes(v [4]value, factor value, summed bool) (packed, sum value) 
 		}
 	}
 	const excess = (zero - 128) * 0x01010101 % (1 << 32)
-	packed = p.add1("xor", word, 0, p.isub(packed, p.bits(excess)), p.scalarWord(4))
+	packed = p.addExpr("xor", word, 0, p.isub(packed, p.bits(excess)), p.scalarWord(4))
 	if summed {
 		sum = p.isub(sum, p.bits(4*zero%(1<<32)))
 	}

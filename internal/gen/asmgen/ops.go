@@ -20,7 +20,7 @@ func programs(scalef bool) []*prog {
 	pooling(def)
 	pairs(def)
 	cells(def)
-	few(def)
+	lowBitKernels(def)
 	mixed(def)
 	mixedStrips(def)
 	adaptive(def)

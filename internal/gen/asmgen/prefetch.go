@@ -40,9 +40,9 @@ func (s *prefetcher) next() int {
 // rest reports whether the current step belongs to the remainder loop, which follows the unrolled loop.
 func (s *prefetcher) rest() bool { return s.steps > s.all }
 
-// ask emits a prefetch if the current step is the first or the middle one of the unrolled body. The first step
+// emit emits a prefetch if the current step is the first or the middle one of the unrolled body. The first step
 // prefetches input, and the middle step prefetches output.
-func (s *prefetcher) ask(c *build.Context) {
+func (s *prefetcher) emit(c *build.Context) {
 	if s.steps == 1 || s.steps == 1+s.all/2 {
 		i := min(s.steps-1, 1)
 		c.PREFETCHT0(operand.Mem{Base: s.at[i]})

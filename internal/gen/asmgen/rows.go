@@ -26,7 +26,7 @@ func (p *prog) argument() string {
 // ofRow returns scalar argument i of a multi-row kernel, where i is 0 or 1. Each row reads its own value from the array
 // vectorTile.ofRow0 or vectorTile.ofRow1.
 func (p *prog) ofRow(i int, k kind) value {
-	v := p.add1("scalar", k, uint32(i))
+	v := p.addExpr("scalar", k, uint32(i))
 	p.ofRows = append(p.ofRows, v)
 	return v
 }

@@ -85,16 +85,16 @@ func (t *tile) load(name string) reg.GPVirtual {
 	return r
 }
 
-// moves lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the argument
+// frameArgs lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the argument
 // lanes is reused to hold the end address of the list of lane sizes.
-var moves = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
+var frameArgs = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
 
-// own lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of C to
+// frameVars lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of C to
 // prefetch, and the stride between prefetches.
-var own = []string{"k", "cAddr", "cLeft", "prefetchStep"}
+var frameVars = []string{"k", "cAddr", "cLeft", "prefetchStep"}
 
-func (t *tile) moving(name string) operand.Mem {
-	return t.local.Offset(8 * slices.Index(slices.Concat(moves, own), name))
+func (t *tile) frameSlot(name string) operand.Mem {
+	return t.local.Offset(8 * slices.Index(slices.Concat(frameArgs, frameVars), name))
 }
 
 func (t *tile) write() {
@@ -114,20 +114,20 @@ func (t *tile) write() {
 	}
 	t.av = []reg.VecVirtual{t.vec(t.Context), t.vec(t.Context)}
 
-	t.local = t.AllocLocal(8 * (len(moves) + len(own)))
-	for _, name := range moves {
-		t.MOVQ(t.load(name), t.moving(name))
+	t.local = t.AllocLocal(8 * (len(frameArgs) + len(frameVars)))
+	for _, name := range frameArgs {
+		t.MOVQ(t.load(name), t.frameSlot(name))
 	}
 	t.Label("panel")
 	t.a, t.b = t.GP64(), t.GP64()
-	t.MOVQ(t.moving("a"), t.a)
-	t.MOVQ(t.moving("b"), t.b)
-	t.askForC()
+	t.MOVQ(t.frameSlot("a"), t.a)
+	t.MOVQ(t.frameSlot("b"), t.b)
+	t.planPrefetchOfC()
 	if t.lanes {
 		t.laneLoop()
 	} else {
 		t.begin()
-		t.MOVQ(t.load("k"), t.moving("k"))
+		t.MOVQ(t.load("k"), t.frameSlot("k"))
 		t.sum()
 		t.finish()
 	}
@@ -139,7 +139,7 @@ func (t *tile) write() {
 // next advances the pointers into A, B and C to the next tile, and repeats the outer loop if any tiles remain.
 func (t *tile) next() {
 	t.advance("a", "b", "c")
-	t.DECQ(t.moving("panels"))
+	t.DECQ(t.frameSlot("panels"))
 	t.JNE(operand.LabelRef("panel"))
 }
 
@@ -148,7 +148,7 @@ func (t *tile) advance(names ...string) {
 	step := t.GP64()
 	for _, p := range names {
 		t.MOVQ(t.field(p+"Next"), step)
-		t.ADDQ(step, t.moving(p))
+		t.ADDQ(step, t.frameSlot(p))
 	}
 }
 
@@ -207,7 +207,7 @@ func (t *tile) loop(name string, steps int, step func()) {
 // eachC calls f for each vector of the tile, together with its address in the output C.
 func (t *tile) eachC(f func(r, v int, at operand.Mem)) {
 	c, step := t.GP64(), t.load("cRow")
-	t.MOVQ(t.moving("c"), c)
+	t.MOVQ(t.frameSlot("c"), c)
 	for r := range t.rows {
 		for v := range t.vecs {
 			f(r, v, operand.Mem{Base: c, Disp: v * t.bytes()})
@@ -274,7 +274,7 @@ func (t *tile) begin() {
 // finish adds the optional column and row biases, applies the optional ReLU, and stores the tile.
 func (t *tile) finish() {
 	p := t.GP64()
-	t.MOVQ(t.moving("colBias"), p)
+	t.MOVQ(t.frameSlot("colBias"), p)
 	t.TESTQ(p, p)
 	t.JEQ(operand.LabelRef("noColBias"))
 	t.parts("colBias", func(last *mask) {
@@ -311,7 +311,7 @@ func (t *tile) rectify(zero reg.VecVirtual) {
 // rowBias adds each row's bias to its accumulators, if the kernel has a row bias.
 func (t *tile) rowBias() {
 	p := t.GP64()
-	t.MOVQ(t.moving("rowBias"), p)
+	t.MOVQ(t.frameSlot("rowBias"), p)
 	t.TESTQ(p, p)
 	t.JEQ(operand.LabelRef("noRowBias"))
 	for r, row := range t.acc {

@@ -2,8 +2,8 @@ package main
 
 import "github.com/mmcloughlin/avo/operand"
 
-// stepsOut is the unroll factor of the loop over a matrix product's inner dimension.
-const stepsOut = 4
+// unrolledSteps is the unroll factor of the loop over a matrix product's inner dimension.
+const unrolledSteps = 4
 
 // sum writes the loop over the inner dimension k. The kernel uses the unrolled loop only if the rows of A are
 // contiguous in memory.
@@ -14,7 +14,7 @@ func (t *tile) sum() {
 	t.CMPQ(t.field("aCol"), operand.Imm(4))
 	t.JNE(operand.LabelRef("rest"))
 	t.Label("ask")
-	t.ask()
+	t.choosePrefetch()
 	t.Label("steps")
 	for at := 0; at < 2*t.bytes(); at += 64 {
 		t.PREFETCHT0(operand.Mem{Base: t.prefetch, Disp: at})
@@ -22,15 +22,15 @@ func (t *tile) sum() {
 	// Also prefetch the end of the row, because an unaligned row extends into one more cache line. Rows of parameters
 	// and gradients are seldom aligned, since those tensors are packed next to each other in one buffer.
 	t.PREFETCHT0(operand.Mem{Base: t.prefetch, Disp: 2*t.bytes() - 4})
-	for i := range stepsOut {
-		t.step(i, stepsOut)
+	for i := range unrolledSteps {
+		t.step(i, unrolledSteps)
 	}
-	t.ADDQ(t.moving("prefetchStep"), t.prefetch)
+	t.ADDQ(t.frameSlot("prefetchStep"), t.prefetch)
 	t.DECQ(t.left)
 	t.JNE(operand.LabelRef("steps"))
 	t.JMP(operand.LabelRef("ask"))
 	t.Label("rest")
-	t.MOVQ(t.moving("k"), t.left)
+	t.MOVQ(t.frameSlot("k"), t.left)
 	t.TESTQ(t.left, t.left)
 	t.JEQ(operand.LabelRef("summed"))
 	t.Label("one")
@@ -40,36 +40,36 @@ func (t *tile) sum() {
 	t.Label("summed")
 }
 
-// ask chooses what the next iterations of the unrolled loop prefetch, and how many iterations that takes. The kernel
+// choosePrefetch chooses what the next iterations of the unrolled loop prefetch, and how many iterations that takes. The kernel
 // first prefetches the next tile of C, and then the rows given in the argument aheadAddr. After that, it prefetches
 // only its own argument struct, which has no effect.
-func (t *tile) ask() {
+func (t *tile) choosePrefetch() {
 	written, step := t.prefetch, t.GP64()
-	t.MOVQ(t.moving("k"), written)
-	t.SHRQ(operand.Imm(2), written) // Divide by stepsOut to get the number of unrolled iterations.
+	t.MOVQ(t.frameSlot("k"), written)
+	t.SHRQ(operand.Imm(2), written) // Divide by unrolledSteps to get the number of unrolled iterations.
 	t.JEQ(operand.LabelRef("rest"))
 	for _, name := range []string{"c", "ahead"} {
-		t.MOVQ(t.moving(name+"Left"), t.left)
+		t.MOVQ(t.frameSlot(name+"Left"), t.left)
 		t.TESTQ(t.left, t.left)
 		t.JEQ(operand.LabelRef("no_" + name))
 		t.CMPQ(t.left, written)
 		t.CMOVQGT(written, t.left)
-		t.SUBQ(t.left, t.moving(name+"Left"))
-		t.MOVQ(t.moving(name+"Addr"), t.prefetch)
+		t.SUBQ(t.left, t.frameSlot(name+"Left"))
+		t.MOVQ(t.frameSlot(name+"Addr"), t.prefetch)
 		t.MOVQ(t.field(map[string]string{"c": "cRow", "ahead": "aheadStep"}[name]), step)
-		t.MOVQ(step, t.moving("prefetchStep"))
+		t.MOVQ(step, t.frameSlot("prefetchStep"))
 		t.IMULQ(t.left, step)
-		t.ADDQ(step, t.moving(name+"Addr"))
+		t.ADDQ(step, t.frameSlot(name+"Addr"))
 		t.JMP(operand.LabelRef("asked"))
 		t.Label("no_" + name)
 	}
 	t.MOVQ(written, t.left)
 	t.MOVQ(t.t, t.prefetch)
-	t.MOVQ(operand.I32(0), t.moving("prefetchStep"))
+	t.MOVQ(operand.I32(0), t.frameSlot("prefetchStep"))
 	t.Label("asked")
 	t.MOVQ(t.left, step)
 	t.SHLQ(operand.Imm(2), step)
-	t.SUBQ(step, t.moving("k"))
+	t.SUBQ(step, t.frameSlot("k"))
 }
 
 // step emits step i of a loop body that is unrolled n times along the inner dimension.
@@ -112,11 +112,11 @@ func (t *tile) rowOfB(i, v int) operand.Mem {
 	return m
 }
 
-// askForC sets up the row-by-row prefetching of the next tile of the output C.
-func (t *tile) askForC() {
+// planPrefetchOfC sets up the row-by-row prefetching of the next tile of the output C.
+func (t *tile) planPrefetchOfC() {
 	c := t.GP64()
-	t.MOVQ(t.moving("c"), c)
+	t.MOVQ(t.frameSlot("c"), c)
 	t.ADDQ(t.field("cNext"), c)
-	t.MOVQ(c, t.moving("cAddr"))
-	t.MOVQ(operand.I32(t.rows), t.moving("cLeft"))
+	t.MOVQ(c, t.frameSlot("cAddr"))
+	t.MOVQ(operand.I32(t.rows), t.frameSlot("cLeft"))
 }

@@ -190,7 +190,7 @@ func (w *weight) oneLine() {
 	w.CMPQ(w.at, w.in("stepsEnd"))
 	w.JGT(operand.LabelRef("rest"))
 	w.Label("steps")
-	w.ask(max(2, w.span))
+	w.prefetch(max(2, w.span))
 	w.steps(dy, steps)
 	w.CMPQ(w.at, w.in("stepsEnd"))
 	w.JLE(operand.LabelRef("steps"))
@@ -199,7 +199,7 @@ func (w *weight) oneLine() {
 	w.JEQ(operand.LabelRef("done"))
 	w.Label("one")
 	if w.span > 1 {
-		w.older(dy)
+		w.shiftGradients(dy)
 	}
 	w.steps(dy, 1)
 	w.CMPQ(w.at, w.in("lineEnd"))
@@ -228,9 +228,9 @@ func (w *weight) leave(dy []reg.VecVirtual) {
 	}
 }
 
-// older shifts the window of output gradients in the registers dy by one pixel, so that the next pixel's gradient can
+// shiftGradients shifts the window of output gradients in the registers dy by one pixel, so that the next pixel's gradient can
 // be loaded at the front.
-func (w *weight) older(dy []reg.VecVirtual) {
+func (w *weight) shiftGradients(dy []reg.VecVirtual) {
 	for i := len(dy) - 1; i >= w.vecs; i-- {
 		w.VMOVAPS(dy[i-w.vecs], dy[i])
 	}
@@ -276,8 +276,8 @@ func (w *weight) advance(n int) {
 	w.ADDQ(operand.U32(uint32(n*w.vecs*w.bytes())), w.dy)
 }
 
-// ask prefetches the given number of cache lines into L2, and advances the prefetch address.
-func (w *weight) ask(lines int) {
+// prefetch prefetches the given number of cache lines into L2, and advances the prefetch address.
+func (w *weight) prefetch(lines int) {
 	ahead := w.GP64()
 	w.MOVQ(w.in("ahead"), ahead)
 	for i := range lines {

@@ -58,14 +58,14 @@ func (w *wide) write() {
 	if w.low() {
 		w.av, w.bv = w.vectors(w.rows), w.vectors(1)
 	}
-	w.local = w.AllocLocal(8 * len(moves))
+	w.local = w.AllocLocal(8 * len(frameArgs))
 	for _, name := range []string{"a", "b", "c", "rowBias", "colBias", "panels"} {
-		w.MOVQ(w.load(name), w.moving(name))
+		w.MOVQ(w.load(name), w.frameSlot(name))
 	}
 	w.Label("panel")
 	w.a, w.b = w.GP64(), w.GP64()
-	w.MOVQ(w.moving("a"), w.a)
-	w.MOVQ(w.moving("b"), w.b)
+	w.MOVQ(w.frameSlot("a"), w.a)
+	w.MOVQ(w.frameSlot("b"), w.b)
 	w.begin()
 	w.sum()
 	w.finish()
@@ -93,18 +93,18 @@ func (w *wide) sum() {
 	w.prefetch = w.GP64()
 	w.LEAQ(operand.Mem{Base: w.b, Index: w.bRow, Scale: prefetchRows}, w.prefetch)
 	w.k = w.load("k")
-	w.SUBQ(operand.Imm(stepsOut), w.k)
+	w.SUBQ(operand.Imm(unrolledSteps), w.k)
 	w.JLT(operand.LabelRef("rest"))
 	w.CMPQ(w.field("aCol"), operand.Imm(4))
 	w.JNE(operand.LabelRef("rest"))
 	w.Label("steps")
-	for i := range stepsOut {
-		w.step(i, stepsOut)
+	for i := range unrolledSteps {
+		w.step(i, unrolledSteps)
 	}
-	w.SUBQ(operand.Imm(stepsOut), w.k)
+	w.SUBQ(operand.Imm(unrolledSteps), w.k)
 	w.JGE(operand.LabelRef("steps"))
 	w.Label("rest")
-	w.ADDQ(operand.Imm(stepsOut), w.k)
+	w.ADDQ(operand.Imm(unrolledSteps), w.k)
 	w.JEQ(operand.LabelRef("summed"))
 	w.Label("one")
 	w.step(0, 1)

@@ -106,9 +106,9 @@ func (d *direct) linesOf(first Reg, step string) []Reg {
 	return all
 }
 
-// taps writes the loop over the filter taps, which is unrolled four times. ask emits the prefetches for each unrolled
+// taps writes the loop over the filter taps, which is unrolled four times. prefetch emits the prefetches for each unrolled
 // iteration.
-func (d *direct) taps(offsets Reg, ask func()) {
+func (d *direct) taps(offsets Reg, prefetch func()) {
 	at, line := d.R(), d.R()
 	step := func(i int) {
 		d.I("MOVW.P 4(%v), %v", offsets, at)
@@ -127,7 +127,7 @@ func (d *direct) taps(offsets Reg, ask func()) {
 	d.I("SUBS $4, %v", d.k)
 	d.I("BLT few")
 	d.Label("steps")
-	ask()
+	prefetch()
 	for r, a := range d.as {
 		d.I("FMOVQ.P 16(%v), %s", a, d.av[r].F())
 	}

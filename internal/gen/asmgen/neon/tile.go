@@ -96,7 +96,7 @@ func (a *Asm) tile(name string, rows, vecs int, whole bool, f Layout) {
 	t.rowsOfA(first)
 	t.I("MOVD %v, %v", firstB, t.b)
 	t.I("MOVD %s, %v", t.Field("k"), t.k)
-	t.ask(left)
+	t.startPrefetch(left)
 	t.begin()
 	t.sum("", t.ahead)
 	t.finish()
@@ -121,10 +121,10 @@ func (t *tile) rowsOfA(first Reg) {
 	t.FreeR(step)
 }
 
-// ask prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be prefetched,
-// in the register left. The inner loop prefetches one row per four steps along k, and ask disables that once no rows
+// startPrefetch prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be prefetched,
+// in the register left. The inner loop prefetches one row per four steps along k, and startPrefetch disables that once no rows
 // remain.
-func (t *tile) ask(left Reg) {
+func (t *tile) startPrefetch(left Reg) {
 	t.eachRow(func(r int, c Reg) {
 		for at := 0; at < 32*t.vecs; at += 64 {
 			t.I("PRFM %d(%v), PSTL1KEEP", at, c)

@@ -58,15 +58,15 @@ func (a *Asm) weight(name string, rows, span, vecs int, f Layout) {
 	w.I("MOVD %s, %v", w.Field("lines"), lines)
 	w.Label("line")
 	w.I("MOVD %s, %v", w.Field("line"), left)
-	ask := func() {
+	prefetch := func() {
 		w.I("PRFM (%v), PLDL2KEEP", ahead)
 		w.I("PRFM 64(%v), PLDL2KEEP", ahead)
 		w.I("ADD %v, %v", aheadStep, ahead)
 	}
 	if span == 1 {
-		w.line(left, ask)
+		w.line(left, prefetch)
 	} else {
-		w.lineOfThrees(left, ask)
+		w.lineOfThrees(left, prefetch)
 	}
 	w.skip("lineGap")
 	w.I("SUBS $1, %v", lines)
@@ -119,7 +119,7 @@ func (w *weight) skip(name string) {
 }
 
 // line writes the loops over the pixels of one output row, for kernels whose tile rows have a single filter tap.
-func (w *weight) line(left Reg, ask func()) {
+func (w *weight) line(left Reg, prefetch func()) {
 	step := func(i int) {
 		for v := 0; v < 2*w.vecs; v += 2 {
 			w.LoadPair(w.dy, 32*w.vecs*i+16*v, w.dv[0], w.dv[1])
@@ -133,7 +133,7 @@ func (w *weight) line(left Reg, ask func()) {
 	w.I("SUBS $16, %v", left)
 	w.I("BLT few")
 	w.Label("steps")
-	ask()
+	prefetch()
 	for r, a := range w.as {
 		w.I("FMOVQ.P 16(%v), %s", a, w.av[r].F())
 	}
@@ -160,7 +160,7 @@ func (w *weight) line(left Reg, ask func()) {
 // lineOfThrees writes the loop over the pixels of one output row, for kernels whose tile rows have three adjacent
 // filter taps. It processes two pixels at a time. If one pixel remains, its load starts at the previous pixel, so the
 // output row must have at least two pixels.
-func (w *weight) lineOfThrees(left Reg, ask func()) {
+func (w *weight) lineOfThrees(left Reg, prefetch func()) {
 	multiply := func(dy []Vec, first int) {
 		for half, d := range dy {
 			for tap := range 3 {
@@ -172,7 +172,7 @@ func (w *weight) lineOfThrees(left Reg, ask func()) {
 	}
 	w.I("SUBS $8, %v", left)
 	w.Label("steps")
-	ask()
+	prefetch()
 	w.LoadPair(w.dy, 0, w.dv[0], w.dv[1])
 	w.LoadPair(w.dy, 32, w.dv[2], w.dv[3])
 	for r, a := range w.as {
