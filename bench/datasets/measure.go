@@ -67,7 +67,8 @@ func (c *cluster) measure(ctx context.Context) (r result, err error) {
 		select {
 		case <-minutes:
 			waited := waits != nil
-			if waits = c.stuck(ctx); waited && waits != nil {
+			waits = c.stuck(ctx)
+			if waited && waits != nil {
 				return r, waits
 			}
 		default:

@@ -156,7 +156,8 @@ func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops
 	}
 	// Attention multiplies each position twice with every position that it attends to.
 	if strings.HasSuffix(node.Kind, "attention") {
-		if flops = float64(12 * size(out) * rows / float64(b.Len())); node.Args.Bool("causal") {
+		flops = float64(12 * size(out) * rows / float64(b.Len()))
+		if node.Args.Bool("causal") {
 			flops /= 2
 		}
 	}

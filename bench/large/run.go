@@ -176,7 +176,8 @@ func (r *run) findModel(path string, trained int) error {
 		return fmt.Errorf("the model %s: %w", path, err)
 	}
 	r.Seconds = time.Unix(info.Ctim.Unix()).Sub(r.began).Seconds()
-	if r.Model = info.Size; r.Model < 4*int64(trained) {
+	r.Model = info.Size
+	if r.Model < 4*int64(trained) {
 		return fmt.Errorf("%s has only %d bytes for %d parameters", path, r.Model, trained)
 	}
 	return nil

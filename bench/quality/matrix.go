@@ -70,14 +70,16 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	if p.size.name == "large" {
 		alone = target{}
 	}
-	if p.one, p.eight = plan(alone), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
+	p.one, p.eight = plan(alone), plan(target{machines: planned, muon: true})
+	if err == nil && p.eight.Spec.Lanes < p.lanes {
 		p.eight, err = withLanes(ctx, p.eight, p.lanes)
 	}
 	if err != nil {
 		return err
 	}
 	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind && p.size.name != "large" {
-		if p.muon = plan(target{machines: 1, muon: true}); p.size.name == "small" {
+		p.muon = plan(target{machines: 1, muon: true})
+		if p.size.name == "small" {
 			p.own = plan(target{machines: planned})
 		}
 	}
@@ -155,7 +157,8 @@ func (m *matrix) ends(ctx context.Context, p plans) {
 		}
 		lanes := max(j.Spec.Lanes, workers)
 		s, err := newSample(ctx, j, 1, 1, job.Setting{Path: "lanes", Value: lanes}, job.Setting{Path: "global_batch", Value: lanes})
-		if m.errs = append(m.errs, err); err == nil {
+		m.errs = append(m.errs, err)
+		if err == nil {
 			m.measure(ctx, p, s, cell{Job: p.key(), Program: ends, Workers: workers})
 		}
 	}
@@ -199,7 +202,8 @@ func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, e
 		if c.Program == whole {
 			b.quota = 1
 		}
-		if t.Quota = b.quota; c.Program == ddp {
+		t.Quota = b.quota
+		if c.Program == ddp {
 			return s.timeDDP(ctx, b, m.python, &t)
 		}
 		return s.timeLockstep(ctx, b, m.program, &t)

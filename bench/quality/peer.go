@@ -69,7 +69,8 @@ func (s *sample) peerJob() (p peerJob, err error) {
 	}
 	if len(j.Spec.Pretrained) > 0 {
 		m := j.Spec.Pretrained[0]
-		if p.Pretrained, p.Dropout = strings.TrimPrefix(m.Model, "hf://"), m.Dropout; m.Mode == pretrained.LoRA {
+		p.Pretrained, p.Dropout = strings.TrimPrefix(m.Model, "hf://"), m.Dropout
+		if m.Mode == pretrained.LoRA {
 			p.LoRA = m.Rank
 		}
 		return p, nil

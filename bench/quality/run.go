@@ -43,7 +43,8 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	}
 	r := &run{submitted: time.Now()}
 	out, err := output(d.client(ctx, "submit", b.path("job.yaml"), "--data-root", s.short.Root, "--json", "--set", fmt.Sprint("workers.min=", b.workers())))
-	if r.queued = time.Now(); err != nil {
+	r.queued = time.Now()
+	if err != nil {
 		return err
 	}
 	var submitted struct{ Job string }

@@ -93,7 +93,8 @@ func (s *sample) countTokens(ctx context.Context, steps int) error {
 			return err
 		}
 		n := float64(b.Inputs[0].Offsets[b.Len()])
-		if tokens += n; step < steps {
+		tokens += n
+		if step < steps {
 			s.work[step] = n
 		}
 	}

@@ -149,7 +149,8 @@ func (k *timings) best(job, program string, workers int) (best timing, found boo
 		if t.Job != job || t.Program != program || t.Workers != workers {
 			continue
 		}
-		if t = k.median(t); !found || t.Step < best.Step {
+		t = k.median(t)
+		if !found || t.Step < best.Step {
 			best, found = t, true
 		}
 	}

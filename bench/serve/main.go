@@ -51,7 +51,8 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := b.run(ctx, strings.Split(*only, ","), *out)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "serve:", err)
 		os.Exit(1)
 	}
@@ -73,7 +74,8 @@ func (b *bench) run(ctx context.Context, only []string, out string) error {
 	}
 	text := fmt.Sprintf(report, table.Revision(), cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
 		&b.speed, overloadConnections, &b.overload)
-	if fmt.Print(text); out != "" {
+	fmt.Print(text)
+	if out != "" {
 		return os.WriteFile(out, []byte(text), 0o666)
 	}
 	return nil
@@ -86,7 +88,8 @@ func (b *bench) compare(ctx context.Context, w workload) error {
 		return err
 	}
 	theirs, err := b.measure(ctx, peer, w)
-	if peer.stop(); err != nil {
+	peer.stop()
+	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}
 	s, err := b.startLockstep(ctx, w)

@@ -22,7 +22,8 @@ func medianInterval(x []float64) (low, high float64) {
 	// is exactly k, and tail is the probability that it is at most k.
 	logChance, tail := float64(-float64(n)*math.Ln2), 0.0
 	for k := range n {
-		if tail += math.Exp(logChance); tail > 0.025 {
+		tail += math.Exp(logChance)
+		if tail > 0.025 {
 			break
 		}
 		low, high = s[k], s[n-1-k]

@@ -47,7 +47,8 @@ func ringSecondsPerByte(ctx context.Context, bits int) (float64, error) {
 		var ranks errgroup.Group
 		for rank, ring := range rings {
 			ranks.Go(func() error {
-				if vectors[rank] = append(vectors[rank][:0], gradient...); bits == 0 {
+				vectors[rank] = append(vectors[rank][:0], gradient...)
+				if bits == 0 {
 					return ring.SumInt32(ctx, vectors[rank])
 				}
 				return ring.SumPacked(ctx, vectors[rank], bits)

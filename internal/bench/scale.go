@@ -145,7 +145,8 @@ func (o ScaleOptions) measure(ctx context.Context, n network, emit func(any)) (e
 			if err != nil {
 				return err
 			}
-			if teams[i][kind] = c; c != nil {
+			teams[i][kind] = c
+			if c != nil {
 				all = append(all, c)
 			}
 		}

@@ -84,7 +84,8 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	traced, measured := map[int]*Timing{}, map[int]*Timing{}
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
 		traced[n] = &Timing{Trace: Trace{Threads: n}}
-		if all = append(all, traced[n]); max(n, slices.Min(counts)) <= own {
+		all = append(all, traced[n])
+		if max(n, slices.Min(counts)) <= own {
 			measured[n] = &Timing{Trace: Trace{Threads: n}, Real: true}
 			all = append(all, measured[n])
 		}
@@ -100,8 +101,9 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	}
 	results := make([]Result, len(counts))
 	for i, n := range counts {
-		// Nothing ran in parallel, so this trace only repeats the one-core step.
-		if results[i] = traced[n].Simulate(alone); results[i].Forks == 0 {
+		results[i] = traced[n].Simulate(alone)
+		if results[i].Forks == 0 {
+			// Nothing ran in parallel, so this trace only repeats the one-core step.
 			results[i] = Result{Cores: n, SimulatedSpeedup: 1, SimulatedSeconds: alone, SerialWork: 1, Lost: Lost{Serial: 1 - 1/float64(n)}}
 		}
 		if t := measured[n]; t != nil {
@@ -117,7 +119,8 @@ func (t *Trace) Simulate(alone float64) Result {
 	r := Result{Cores: t.Threads}
 	r.Forks, r.NarrowForks = t.Forks()
 	for i := range t.Ops {
-		if serial += t.Ops[i].serial(); len(t.Ops[i].Parts) > 1 {
+		serial += t.Ops[i].serial()
+		if len(t.Ops[i].Parts) > 1 {
 			r.Parts += len(t.Ops[i].Parts)
 		}
 	}

@@ -33,7 +33,8 @@ func (m model) replay(t *Trace) []float64 {
 	seconds, p, now := make([]float64, len(t.Ops)), forkjoin.NewSimulation(t.Threads, m.Latencies), 0.0
 	for i := range t.Ops {
 		op := &t.Ops[i]
-		if now += op.serial(); len(op.Parts) < 2 {
+		now += op.serial()
+		if len(op.Parts) < 2 {
 			continue
 		}
 		end := p.Run(now, op.Parts)

@@ -71,7 +71,8 @@ func (t *Trace) Work() (seconds float64) {
 func (t *Trace) Forks() (all, narrow int) {
 	for i := range t.Ops {
 		if n := len(t.Ops[i].Parts); n > 1 {
-			if all++; 4*n < 3*t.Threads {
+			all++
+			if 4*n < 3*t.Threads {
 				narrow++
 			}
 		}

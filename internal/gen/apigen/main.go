@@ -42,7 +42,8 @@ func publicPackages() ([]*types.Package, error) {
 	var packages []*types.Package
 	for line := range strings.Lines(string(out)) {
 		f := strings.Split(strings.TrimSpace(line), "\t")
-		if files[f[0]] = f[1]; f[2] != "true" || f[1] == "" || isInternal(f[0]) {
+		files[f[0]] = f[1]
+		if f[2] != "true" || f[1] == "" || isInternal(f[0]) {
 			continue
 		}
 		p, err := loader.Import(f[0])

@@ -208,7 +208,8 @@ func (p *bitPacker) packGroup() {
 	var t [2]reg.VecVirtual
 	for i := range 8 {
 		x := p.op(p.VPSRAVD, right, p.read(p.vector(i)))
-		if p.VPAND(mask, x, x); i < 2 {
+		p.VPAND(mask, x, x)
+		if i < 2 {
 			t[i] = x
 			continue
 		}

@@ -67,7 +67,8 @@ func (g *int8Writer) negated(v reg.VecVirtual) reg.VecVirtual {
 // block. The block's packed int8 values are in every fourth register of v.
 func (g *int8Writer) groupOffsets(v []reg.VecVirtual, to operand.Mem) {
 	for i := 0; i < len(v); i += 4 {
-		if g.biasOf(v[i]); i > 0 {
+		g.biasOf(v[i])
+		if i > 0 {
 			g.VPADDW(v[i], v[0], v[0])
 		}
 	}
@@ -122,7 +123,8 @@ func (t *int8Tile) sumGroups(a, b, spare reg.GPVirtual, fetch func(i int)) {
 		t.VBROADCASTSS(t.splat(0x00010001), t.word())
 		for i := range t.rows * t.vecs {
 			at := operand.Mem{Base: spare, Disp: i * t.isa.bytes()}
-			if t.VPMADDWD(t.word(), t.vec(i), t.vec(i)); odd == 0 {
+			t.VPMADDWD(t.word(), t.vec(i), t.vec(i))
+			if odd == 0 {
 				t.VMOVUPS(t.vec(i), at)
 			} else {
 				t.VPADDD(at, t.vec(i), t.vec(i))

@@ -88,7 +88,8 @@ func units(p *prog) {
 // steps returns the kernel's first four inputs. If scaled is set, input i is multiplied by scalar i.
 func (p *prog) steps(scaled bool) (v [4]value) {
 	for i := range v {
-		if v[i] = p.in(i); scaled {
+		v[i] = p.in(i)
+		if scaled {
 			v[i] = p.mul(v[i], p.scalar(i))
 		}
 	}

@@ -273,7 +273,8 @@ func (t *mixedTile) step(i int, first bool, word func(r int) operand.Mem) {
 		if v >= panelVecs {
 			b.Index, b.Scale = t.panel, 1
 		}
-		if t.VMOVUPS(b, t.weights(v)); b.Disp%64 == 0 {
+		t.VMOVUPS(b, t.weights(v))
+		if b.Disp%64 == 0 {
 			t.PREFETCHT0(b.Offset(1024))
 		}
 	}

@@ -41,7 +41,8 @@ func fitPReLU(s *nn.Site) nn.Fitted {
 func (l prelu) Forward(p *nn.Pass) {
 	x, y, slope := p.X(0), p.Y(), p.Param(0)
 	for i, v := range x {
-		if y[i] = v; v < 0 {
+		y[i] = v
+		if v < 0 {
 			y[i] = v * slope[i/l.plane%l.channels]
 		}
 	}
@@ -65,7 +66,8 @@ func (l prelu) Backward(p *nn.Pass) {
 		p.Engine().AddLane(p.Grad(0), lane, dslope)
 	}
 	for i := range dx { // dx is nil if the input needs no gradient.
-		if dx[i] = dy[i]; x[i] < 0 {
+		dx[i] = dy[i]
+		if x[i] < 0 {
 			dx[i] = dy[i] * slope[i/l.plane%l.channels]
 		}
 	}

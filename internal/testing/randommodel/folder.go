@@ -141,7 +141,8 @@ func sentencePiece(normalizer, preTokenizer object, prefixed bool) pipeline {
 	}
 	p.decoder = sequence("decoders", decoders...)
 	for b := range 256 {
-		if p.alphabet = append(p.alphabet, fmt.Sprintf("<0x%02X>", b)); b > ' ' && b < 127 {
+		p.alphabet = append(p.alphabet, fmt.Sprintf("<0x%02X>", b))
+		if b > ' ' && b < 127 {
 			p.alphabet = append(p.alphabet, string(rune(b)))
 		}
 	}

@@ -90,7 +90,8 @@ func (l Llama) tensors() (all []safetensors.Tensor) {
 		add(p+"input_layernorm.weight", l.Width)
 		for k, width := range []int{l.Width, kvWidth, kvWidth} {
 			name := p + "self_attn." + "qkv"[k:k+1] + "_proj."
-			if add(name+"weight", width, l.Width); l.Qwen2 {
+			add(name+"weight", width, l.Width)
+			if l.Qwen2 {
 				add(name+"bias", width)
 			}
 		}
@@ -121,7 +122,8 @@ func (r random) Pieces(n int, each func([]float32, []uint16) error) error {
 	for left := r.size; left > 0; left -= n {
 		piece = piece[:min(left, n)]
 		for i := range piece {
-			if piece[i] = uint16(source.Uint64())&0x80ff | 0x3c00; r.norm {
+			piece[i] = uint16(source.Uint64())&0x80ff | 0x3c00
+			if r.norm {
 				piece[i] = piece[i]&0x7f | 0x3f80
 			}
 		}

@@ -61,7 +61,8 @@ func tinyTensors(family string, shapes map[string][]int, random *rand.Rand) (ten
 		shape, outputs := shapes[name], shapes[name][0]
 		weights := Values(random, outputs, 3)
 		if len(shape) > 1 {
-			if weights = Values(random, shape[0]*shape[len(shape)-1], 0.5); family == "gpt2" {
+			weights = Values(random, shape[0]*shape[len(shape)-1], 0.5)
+			if family == "gpt2" {
 				outputs = shape[1]
 			}
 		}

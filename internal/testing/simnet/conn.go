@@ -94,7 +94,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		var due time.Time
 		if c.from.cuts == 0 && len(c.packets) > 0 {
 			p := &c.packets[0]
-			if due = p.due; past(due) {
+			due = p.due
+			if past(due) {
 				if p.data == nil {
 					return 0, io.EOF
 				}
@@ -109,7 +110,8 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) takeLocked(b []byte) int {
 	p := &c.packets[0]
 	n := copy(b, p.data)
-	if p.data = p.data[n:]; len(p.data) == 0 {
+	p.data = p.data[n:]
+	if len(p.data) == 0 {
 		c.packets = c.packets[1:]
 	}
 	if c.size >= c.net.Window && c.size-n < c.net.Window {
@@ -140,7 +142,8 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			size, left := c.peer.from.transmit(len(b) - n)
 			c.sentAt = left
 			c.sendLocked(append(make([]byte, 0, size), b[n:n+size]...))
-			if n += size; n == len(b) {
+			n += size
+			if n == len(b) {
 				return n, nil
 			}
 		}
@@ -151,7 +154,8 @@ func (c *conn) Write(b []byte) (n int, err error) {
 func (c *conn) sendLocked(data []byte) {
 	to := c.peer
 	due := later(time.Now(), c.sentAt).Add(c.net.latency + to.from.more)
-	if to.from.sent++; to.from.lossy && to.from.sent%5 == 0 {
+	to.from.sent++
+	if to.from.lossy && to.from.sent%5 == 0 {
 		due = due.Add(resendFirst)
 	}
 	if n := len(to.packets); n > 0 && due.Before(to.packets[n-1].due) {

@@ -63,7 +63,8 @@ func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.linkLocked(from, to)
-	if l.cuts++; l.cuts == 1 {
+	l.cuts++
+	if l.cuts == 1 {
 		l.since = time.Now()
 	}
 }
@@ -73,7 +74,8 @@ func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.linkLocked(from, to)
-	if l.cuts--; l.cuts > 0 {
+	l.cuts--
+	if l.cuts > 0 {
 		return
 	}
 	again := l.since

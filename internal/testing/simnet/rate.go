@@ -68,7 +68,8 @@ func (l *link) transmit(bytes int) (size int, passed time.Time) {
 func (q *queue) add(size int) time.Time {
 	q.bytes += int64(size)
 	now, takes := time.Now(), time.Duration(float64(size)/q.rate*float64(time.Second))
-	if q.free = later(now, q.free).Add(takes); size <= smallPacket {
+	q.free = later(now, q.free).Add(takes)
+	if size <= smallPacket {
 		return now.Add(takes)
 	}
 	return q.free

@@ -167,7 +167,8 @@ func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 // is set, the magnitudes of each pair of adjacent elements are added first.
 func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
 	magnitudes := func(to, x Vec) {
-		if a.Two("fabs", to, x); paired {
+		a.Two("fabs", to, x)
+		if paired {
 			a.Three("faddp", to, to, to)
 		}
 	}

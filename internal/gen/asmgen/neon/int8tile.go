@@ -48,7 +48,8 @@ func (t *int8Tile) tile(scales Reg) (lines int) {
 	if t.sdot {
 		width, group = 64, t.dots
 	}
-	if lines = 64; len(t.sums) == int8Rows {
+	lines = 64
+	if len(t.sums) == int8Rows {
 		lines, level = 8, "PLDL2KEEP"
 	}
 	columns, each := t.R(), lines*width/256
