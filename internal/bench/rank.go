@@ -133,7 +133,8 @@ func vector[T byte | int32 | float32](old []T, n int) []T {
 // period is the number of elements after which the test pattern repeats.
 const period = 1009
 
-// fillPattern fills v with the test pattern of a rank. The values are small integers, so their sums are exact in float32.
+// fillPattern fills v with the test pattern of a rank. The values are small integers, so their sums are exact in
+// float32.
 func fillPattern[T int32 | float32](v []T, rank int) {
 	for i := range v {
 		v[i] = T((i + 7*rank) % period)

@@ -112,8 +112,8 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 	})
 }
 
-// recoveryBench holds the state of the Recovery benchmark: a cluster that trains one job while its processes are killed one
-// after another.
+// recoveryBench holds the state of the Recovery benchmark: a cluster that trains one job while its processes are killed
+// one after another.
 type recoveryBench struct {
 	options RecoveryOptions
 	cluster *localcluster.Cluster

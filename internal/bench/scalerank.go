@@ -66,8 +66,8 @@ type scaleRank struct {
 	times                  *timeline.Recorder
 }
 
-// runCommands sets up the worker, and trains until the all-reduce has finished tuning itself to the links. It then executes
-// the commands from the input.
+// runCommands sets up the worker, and trains until the all-reduce has finished tuning itself to the links. It then
+// executes the commands from the input.
 func (r *scaleRank) runCommands(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
 	ring, err := conn.Ring(ringOptions(transport{Link: r.link}, 0))
 	if err != nil {

@@ -111,9 +111,9 @@ func (a *across) step() {
 	}
 }
 
-// prefetchNextChannel prefetches into L1 the input that the current filter tap will read in the next channel. This is needed
-// because the weights stream through L1 and evict most of the image between output rows. Only the middle of the range
-// is prefetched, since prefetching both ends costs as much as it gains.
+// prefetchNextChannel prefetches into L1 the input that the current filter tap will read in the next channel. This is
+// needed because the weights stream through L1 and evict most of the image between output rows. Only the middle of the
+// range is prefetched, since prefetching both ends costs as much as it gains.
 func (a *across) prefetchNextChannel(at reg.GPVirtual) {
 	a.PREFETCHT0(operand.Mem{Base: a.next, Index: at, Scale: 1, Disp: 2 * a.rows})
 }

@@ -85,7 +85,8 @@ func (d *direct) write() {
 	d.RET()
 }
 
-// directFrameArgs lists the arguments that a direct convolution kernel modifies, and therefore copies to its stack frame.
+// directFrameArgs lists the arguments that a direct convolution kernel modifies, and therefore copies to its stack
+// frame.
 var directFrameArgs = []string{"b", "c", "lines"}
 
 // linesOf returns the start address of each image row of the tile, in the input (name "b") or in the output (name "c").

@@ -253,9 +253,9 @@ func (l *lowerer) begin() {
 	}
 }
 
-// interleaveFactor returns the number of vectors whose computations the loop body interleaves. A long expression is a chain of
-// dependent instructions, and the CPU does not look far enough ahead to overlap it with the next vector. The result is
-// 1 or a multiple of l.halves().
+// interleaveFactor returns the number of vectors whose computations the loop body interleaves. A long expression is a
+// chain of dependent instructions, and the CPU does not look far enough ahead to overlap it with the next vector. The
+// result is 1 or a multiple of l.halves().
 func (l *lowerer) interleaveFactor() int {
 	if len(l.p.exprs) < 16 || l.p.hasPairs() {
 		return 1

@@ -134,7 +134,8 @@ func (l *neonLowerer) moveSums(format string) {
 	}
 }
 
-// interleaveFactor returns the number of vectors that the main loop can interleave without running out of registers: 1, 2 or 4.
+// interleaveFactor returns the number of vectors that the main loop can interleave without running out of registers: 1,
+// 2 or 4.
 func (l *neonLowerer) interleaveFactor() int {
 	most := 1
 	for i := range l.p.exprs {

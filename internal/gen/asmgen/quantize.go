@@ -1,7 +1,7 @@
 package main
 
-// lowBitKernels defines the kernels for all-reducing gradients with only a few bits. They round stochastically, and pack several
-// small integers into one int32 or unpack them. See Rounding and PackInts in package tensor.
+// lowBitKernels defines the kernels for all-reducing gradients with only a few bits. They round stochastically, and
+// pack several small integers into one int32 or unpack them. See Rounding and PackInts in package tensor.
 func lowBitKernels(def define) {
 	def("vecRound", "p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0", func(p *prog) {
 		r := p.shr(p.iadd(p.inWord(2), p.scalarWord(0)), 20)

@@ -85,12 +85,12 @@ func (t *tile) load(name string) reg.GPVirtual {
 	return r
 }
 
-// frameArgs lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the argument
-// lanes is reused to hold the end address of the list of lane sizes.
+// frameArgs lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the
+// argument lanes is reused to hold the end address of the list of lane sizes.
 var frameArgs = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
 
-// frameVars lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of C to
-// prefetch, and the stride between prefetches.
+// frameVars lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of
+// C to prefetch, and the stride between prefetches.
 var frameVars = []string{"k", "cAddr", "cLeft", "prefetchStep"}
 
 func (t *tile) frameSlot(name string) operand.Mem {

@@ -40,9 +40,9 @@ func (t *tile) sum() {
 	t.Label("summed")
 }
 
-// choosePrefetch chooses what the next iterations of the unrolled loop prefetch, and how many iterations that takes. The kernel
-// first prefetches the next tile of C, and then the rows given in the argument aheadAddr. After that, it prefetches
-// only its own argument struct, which has no effect.
+// choosePrefetch chooses what the next iterations of the unrolled loop prefetch, and how many iterations that takes.
+// The kernel first prefetches the next tile of C, and then the rows given in the argument aheadAddr. After that, it
+// prefetches only its own argument struct, which has no effect.
 func (t *tile) choosePrefetch() {
 	written, step := t.prefetch, t.GP64()
 	t.MOVQ(t.frameSlot("k"), written)

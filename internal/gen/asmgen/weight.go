@@ -228,8 +228,8 @@ func (w *weight) leave(dy []reg.VecVirtual) {
 	}
 }
 
-// shiftGradients shifts the window of output gradients in the registers dy by one pixel, so that the next pixel's gradient can
-// be loaded at the front.
+// shiftGradients shifts the window of output gradients in the registers dy by one pixel, so that the next pixel's
+// gradient can be loaded at the front.
 func (w *weight) shiftGradients(dy []reg.VecVirtual) {
 	for i := len(dy) - 1; i >= w.vecs; i-- {
 		w.VMOVAPS(dy[i-w.vecs], dy[i])

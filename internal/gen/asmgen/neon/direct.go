@@ -106,8 +106,8 @@ func (d *direct) linesOf(first Reg, step string) []Reg {
 	return all
 }
 
-// taps writes the loop over the filter taps, which is unrolled four times. prefetch emits the prefetches for each unrolled
-// iteration.
+// taps writes the loop over the filter taps, which is unrolled four times. prefetch emits the prefetches for each
+// unrolled iteration.
 func (d *direct) taps(offsets Reg, prefetch func()) {
 	at, line := d.R(), d.R()
 	step := func(i int) {

@@ -121,9 +121,9 @@ func (t *tile) rowsOfA(first Reg) {
 	t.FreeR(step)
 }
 
-// startPrefetch prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be prefetched,
-// in the register left. The inner loop prefetches one row per four steps along k, and startPrefetch disables that once no rows
-// remain.
+// startPrefetch prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be
+// prefetched, in the register left. The inner loop prefetches one row per four steps along k, and startPrefetch
+// disables that once no rows remain.
 func (t *tile) startPrefetch(left Reg) {
 	t.eachRow(func(r int, c Reg) {
 		for at := 0; at < 32*t.vecs; at += 64 {
