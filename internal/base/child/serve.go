@@ -109,7 +109,7 @@ func Serve(tasks ...Handler) int {
 // exit ends a child whose parent is gone.
 func exit() {
 	if hasOwnTempDir() {
-		_ = os.RemoveAll(os.TempDir()) // There is no parent left to report an error to.
+		_ = os.RemoveAll(os.Args[2]) // There is no parent left to report an error to.
 	}
 	os.Exit(1)
 }
