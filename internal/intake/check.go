@@ -216,7 +216,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		Settings: settings, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
 	}}
 	if spec.FeedSteps > 0 {
-		op.Fed, op.Baseline = true, nil // A job that is fed by a loader has only a sample, which gives no baseline.
+		// A job whose batches come from a client's data loader has only a sample of its data here, which is not enough
+		// for baseline metrics.
+		op.Fed, op.Baseline = true, nil
 	}
 	if spec.Edition > edition.First {
 		op.MinEdition = uint32(spec.Edition)

@@ -34,7 +34,8 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 		entries, size = append(entries, e), size+e.Size
 	}
 
-	// Subtract what bfloat16 tensors save. A model whose weights are at least half frozen shares them with its base.
+	// Subtract the bytes that bfloat16 tensors save. If at least half of the remaining bytes are frozen weights, the
+	// model shares them with the files that it started from.
 	header, saved := int64(len(safetensors.HeaderOf(entries, metadata))), 2*j.Plan.Cost(nil).BF16
 	frozen := 4*int64(j.Plan.Parameters()-j.Plan.Trained()) - saved
 	size -= saved

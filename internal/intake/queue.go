@@ -36,8 +36,9 @@ type Claim struct {
 //     in the cache.
 //   - A free slot goes to the job with the highest priority. Ties go to the owner with the fewest slots, and then
 //     to the oldest job.
-//   - If no slot is free, a job preempts the newest running job that has a lower priority, or whose owner has at
-//     least two slots more. No job is preempted more than maxPreemptions times.
+//   - If no slot is free, a job preempts the running job that ranks last in this order. That job must have a lower
+//     priority, or the same priority and an owner with at least two slots more. No job is preempted more than
+//     maxPreemptions times.
 type Queue struct {
 	// Slots is the number of jobs that are prepared at once. 0 means child.DefaultParallel.
 	Slots int

@@ -35,7 +35,8 @@ func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, who
 		const maxBytes = 1 << 60 // Clamp the value, which comes from the client and is not trusted.
 		table = int64(min(max(float64(j.TableBytes)*fraction, 0), maxBytes))
 		r.PackedImages = int64(float64(j.PackedImages) * fraction)
-		r.WholeArchives = j.Upload != nil // A client that sends an Upload message does not parse the job.
+		// A client that sends an Upload message does not parse the job, so it has counted all images in the archives.
+		r.WholeArchives = j.Upload != nil
 	}
 	bytes, _ := shardBytesStep().call(ctx, in, in.quick, r)
 	return bytes + table

@@ -237,7 +237,8 @@ func (r receiver) receive() (m message, err error) {
 	return m, err
 }
 
-// withError returns the message with its body replaced by the error's text. If err is nil, the message is unchanged.
+// withError returns the message with the error's text in Text, and without a Body. If err is nil, the message is
+// unchanged.
 func (m message) withError(err error) message {
 	const maxText = 1 << 20
 	if err != nil {

@@ -53,8 +53,8 @@ type Table struct {
 	// DataRules is the default of data.rules, the version of the rules for reading data. A job gets a version above
 	// rules.Default only if its data need it.
 	DataRules rules.Version
-	// TestFraction and ValidationFraction are the fractions of the data that an automatically configured job holds out
-	// for testing and for validation.
+	// TestFraction and ValidationFraction are the fractions of the data that a job with "model: auto" holds out for
+	// testing and for validation.
 	TestFraction, ValidationFraction float64
 	// StratifiesValidation preserves the class proportions in the held-out validation split, as in the test split.
 	StratifiesValidation bool
@@ -69,35 +69,37 @@ type Table struct {
 	// KeepsRepeatedPhrases reads a categorical column of phrases as text if it would otherwise be ignored because its
 	// values are rare.
 	KeepsRepeatedPhrases bool
-	// GrowsInputs sets start.grow if a table has values that the job's starting model cannot distinguish.
+	// GrowsInputs sets start.grow, which extends the inputs of the model that a job starts from, if the table has
+	// values that are new to that model.
 	GrowsInputs bool
 	// RecordsZones sets data.zones, the time zones of a table's dates, in an automatically configured job.
 	RecordsZones bool
 	// SuitsWideTables adapts the defaults to tables with many columns. It sets data.other_columns, chooses a linear
 	// model if there are few rows, and sets data.compact if there are many categories.
 	SuitsWideTables bool
-	// Preshuffles turns on the preshuffle setting if the training data are larger than one shuffle window.
+	// Preshuffles turns on the preshuffle setting, which shuffles the records while the dataset is prepared, if the
+	// training data are larger than one shuffle window.
 	Preshuffles bool
 	// MeasuresBitDepth sets bit_depth for 16-bit images that use only the lower part of their value range.
 	MeasuresBitDepth bool
 	// MeasuresBlackLevel sets black_level for 16-bit images whose pixel values have a constant offset.
 	MeasuresBlackLevel bool
-	// ChecksLabels examines the class labels in the data, and sets the decoder and skip_unlabeled options if the labels
-	// require them.
+	// ChecksLabels examines the class labels in the data. It sets skip_unlabeled if some records have no label, and
+	// data.decoder if the names of image classes need Unicode normalization.
 	ChecksLabels bool
 	// MeasuresChats raises data.length if the conversations do not fit into the default sequence length.
 	MeasuresChats bool
 
-	// TunesMuon chooses a learning rate, running averages and a schedule for the Muon optimizer if the job sets no
+	// TunesMuon chooses a learning rate, momentum settings and a schedule for the Muon optimizer if the job sets no
 	// learning rate.
 	TunesMuon bool
 	// CalibratesClasses turns on temperature scaling for the kinds of classifiers that tend to be overconfident.
 	CalibratesClasses bool
 
-	// Mixed allows mixed precision as a default.
+	// Mixed allows mixed precision to be chosen for a job that does not set its precision.
 	Mixed bool
-	// LimitsMixed chooses mixed precision only for six model families, and only if a step has many tokens. Otherwise a
-	// probe of the model's weights decides.
+	// LimitsMixed restricts the automatic choice of mixed precision as release 0.7 did. A pretrained model must belong
+	// to one of six families, and a step must have many tokens. Otherwise a probe of the model's weights decides.
 	LimitsMixed bool
 	// SkipsUnreadPositions gives numerics edition 10 to a mixed-precision job with sequence pooling, so that it skips
 	// the positions that the pooling never reads (see edition.UnreadPositions). Otherwise only jobs with outlier
@@ -136,12 +138,16 @@ type Table struct {
 	// slow workers are left out.
 	PlansSpeeds bool
 
-	// FinishesHeldRates turns off early stopping for a default model whose schedule holds the learning rate constant.
+	// FinishesHeldRates makes a default model that uses Muon train for all of its epochs instead of stopping early. The
+	// best epoch is still kept. The schedule of such a model holds the learning rate constant at first, and evaluations
+	// are erratic until the rate falls.
 	FinishesHeldRates bool
 
-	// SizesAsIfUnnamed treats a batch size, lane count or epoch count that equals its default as if the user had not
-	// set it. For any other explicit batch size, the learning rate scales with the batch size, up to the default batch
-	// size. Without this option, an explicit batch size gets the learning rate of a small job.
+	// SizesAsIfUnnamed treats a batch size, number of lanes (batch slices) or number of epochs that equals its default
+	// as if the user had not set it. Restating a default then changes nothing else.
+	//
+	// For any other explicit batch size, the learning rate scales with the batch size, up to the default batch size.
+	// Without this option, an explicit batch size gets the learning rate of a small job.
 	SizesAsIfUnnamed bool
 	// InheritsMetrics lets a job inherit the metrics of its starting model even if the job states its loss again.
 	InheritsMetrics bool

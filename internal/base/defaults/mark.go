@@ -18,8 +18,8 @@ type Mark struct {
 }
 
 // EndsDefaults reports whether the job is final, so that no default precision, calibration, data rules or edition may
-// be added to it. That is true for a job that was resolved without normalization, or by a later release. A normalized
-// job needs no such protection, because resolving it again changes nothing.
+// be added to it. That is true for a resolved job whose version lacks Table.NormalForm, or is too new for this program.
+// Other resolved jobs need no such protection, because resolving them again changes nothing.
 func (m Mark) EndsDefaults() bool {
 	return m.Resolved && (m.Version > Newest || !m.Version.Table().NormalForm)
 }

@@ -5,8 +5,8 @@ package downsample
 // MaxEpochs is the largest number of epochs for which a job's history keeps the result of every epoch.
 const MaxEpochs = 2000
 
-// Stride returns the interval between the epochs whose results are kept, for a job with the given number of epochs. The
-// results at that interval are in the job's history at every point of the training.
+// Stride returns the interval between the epochs whose results are kept, for a job with the given number of epochs.
+// [Epochs] never drops these results, however often it is called during the training.
 func Stride(epochs int) int {
 	stride := 1
 	for epochs/stride > MaxEpochs {

@@ -63,7 +63,7 @@ func (d Difference) In(edition int) bool {
 	return !row.kept || edition > row.until
 }
 
-// Since returns the first edition in which all models were computed with the new behavior.
+// Since returns the first numerics edition in which every model was computed with this change in effect.
 func (d Difference) Since() int { return table()[d].until + 1 }
 
 // Touches reports whether the difference can change the result of a job.

@@ -208,9 +208,9 @@ func (k Kind) AdviceFor(name string) string {
 	return strings.NewReplacer("FILE", strconv.Quote(name), "OUT", strconv.Quote(out)).Replace(k.Advice)
 }
 
-// isBinary reports whether the head of a file has both an aligned pair of NUL bytes and several other control
-// characters. A text file shows at most one of these signs. UTF-16 text can contain bytes of any value, and database
-// exports may pad their fields with NULs or separate them with \x01.
+// isBinary reports whether the head of a file shows two signs of binary data: a pair of NUL bytes at an even offset,
+// and at least three different control characters. One sign is not enough. UTF-16 text can contain bytes of any value,
+// and database exports may pad their fields with NULs or separate them with \x01.
 func isBinary(head string) bool {
 	const minControls = 3
 	hasNUL, controls := false, map[byte]bool{}

@@ -5,7 +5,8 @@ const groupSize = 8
 
 func groupCount(threads int) int { return (threads + groupSize - 1) / groupSize }
 
-// span is the range of threads that form one group: size threads starting at first, in a pool of all threads.
+// span describes one group of a pool's threads. The group consists of size consecutive threads, starting with thread
+// number first. The field all is the number of threads in the whole pool.
 type span struct{ first, size, all int }
 
 func spanOf(group, threads int) span {

@@ -42,7 +42,7 @@ type Pool struct {
 	groups  []group
 	crowded bool // whether the pool has at least GOMAXPROCS threads
 	fault   atomic.Pointer[error]
-	awake   atomic.Bool // see KeepAwake
+	awake   atomic.Bool // whether more jobs are about to follow; see KeepAwake
 	closed  atomic.Bool
 	quit    chan struct{}
 	alive   sync.WaitGroup
@@ -67,7 +67,7 @@ type group struct {
 	// The next two fields need no lock. A thread reads them only while it holds a part, and the job cannot end during
 	// that time.
 	parts int
-	goal  uint64 // the value of ended at the end of the job
+	goal  uint64 // the value that the counter ended will have when the group's parts are done
 
 	_     padding
 	ended atomic.Uint64 // number of finished parts, summed over all jobs

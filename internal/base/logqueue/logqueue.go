@@ -19,7 +19,8 @@ const (
 	maxBytes = 1 << 20
 	// tailBytes is the amount of recent output that Flush keeps if the destination is too slow to take the whole queue.
 	tailBytes = 4 << 10
-	// Flush counts polls instead of reading the clock, so a process that is starved of CPU time gets longer.
+	// flushPolls is how often Flush checks the queue in each of its two waits. Counting polls instead of reading the
+	// clock gives more time to a process that is starved of CPU.
 	flushPolls = 500
 	pollEvery  = 2 * time.Millisecond
 )

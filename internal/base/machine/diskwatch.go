@@ -32,7 +32,7 @@ type DiskWatch struct {
 	Dirs    []string      // the directories to watch; a probe file in each is overwritten regularly
 	Timeout time.Duration // how long a write may take before the disk counts as hung; at least 30 s
 	Faults  Faults
-	NoSync  bool // for tests
+	NoSync  bool // NoSync skips the fsync of the probe files. It is meant for tests.
 	// Also is an optional extra health check. It is called every second while the disk works, and must not block. An
 	// error from it is treated like a hung disk.
 	Also func() error

@@ -25,8 +25,8 @@ const (
 	heapInterval = 250 * time.Millisecond
 )
 
-// LimitHeap configures the garbage collector of this process until ctx ends. maxPercent is the
-// value of GOGC for a small heap. GOMEMLIMIT and GOGC take precedence.
+// LimitHeap configures the garbage collector of this process until ctx ends. maxPercent is the value of GOGC for a
+// small heap. The environment variables GOMEMLIMIT and GOGC take precedence.
 func LimitHeap(ctx context.Context, maxPercent int) {
 	if memory := Memory(); memory > 2*outsideHeap && os.Getenv("GOMEMLIMIT") == "" {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory - outsideHeap))

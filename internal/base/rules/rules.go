@@ -99,8 +99,8 @@ func (v Version) TablesOfR() bool { return v.since(3) }
 // $1,250 is a decimal separator.
 func (v Version) LocalSpellings() bool { return v.since(3) }
 
-// LooseSeries reports whether time series are merged if their names count as the same category, for example because
-// they look identical.
+// LooseSeries reports whether the names of time series are matched as loosely as categories are (see LooseCategories).
+// Two series whose names merely look alike are then read as one series.
 func (v Version) LooseSeries() bool { return v.since(3) }
 
 // UntrimmedTexts reports whether a text is passed to a pretrained tokenizer with its leading and trailing white space.
@@ -138,7 +138,7 @@ func (v Version) ChatsAsInGeneration() bool { return v.since(4) }
 func (v Version) MembersAreColumns() bool { return v.since(5) }
 
 // NullsOfSQL reports whether \N, which MySQL and PostgreSQL export for NULL, counts as a missing value in numeric
-// columns and in chats. Otherwise it is ordinary text.
+// columns and in the columns of a chat other than its prompt. Otherwise it is ordinary text.
 func (v Version) NullsOfSQL() bool { return v.since(5) }
 
 // ReviewsColumns reports whether column type inference detects lists of numbers such as 4,27, images in a subfolder,
@@ -146,9 +146,11 @@ func (v Version) NullsOfSQL() bool { return v.since(5) }
 // and texts as identifiers or categories.
 func (v Version) ReviewsColumns() bool { return v.since(5) }
 
-// KeysOfWholeTable reports whether the columns of a JSON table are derived from the keys of all of its files, up to a
-// limit on their number. Whether an object is a map is then decided from its keys at all depths. Otherwise the first
-// file determines the columns, and each level of an object is judged separately.
+// KeysOfWholeTable reports whether the columns of a JSON table are derived from the keys in all of its files. A table
+// with too many columns is then rejected. In addition, the keys at all depths of a nested object decide whether it is a
+// map with arbitrary keys or a fixed set of columns.
+//
+// Under older rules the first file determines the columns, and each level of an object is judged separately.
 func (v Version) KeysOfWholeTable() bool { return v.since(6) }
 
 // RecordsGaps reports whether every column with missing values in the training data is recorded as optional. Otherwise

@@ -1,6 +1,6 @@
 // Package drift describes table columns whose values have shifted in new data as a whole, such as a year column after
-// New Year. Package dataset detects these columns, and anomaly scoring leaves them out. This package lets a record
-// carry the information from one to the other without an exported field.
+// New Year. Package dataset detects these columns, and anomaly scoring leaves them out. The types are defined here so
+// that a dataset.Record can carry them to the scoring code without an exported field.
 package drift
 
 // Change describes a column whose values differ from the training set in most records of a stream.

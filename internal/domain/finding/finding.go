@@ -19,7 +19,7 @@ func (k Kind) Error() string { return string(k) }
 const (
 	Constant   Kind = "constant"
 	Codes      Kind = "codes"      // The numbers are codes for categories.
-	Quantities Kind = "quantities" // The numbers are followed by a unit.
+	Quantities Kind = "quantities" // The numbers are written with a unit.
 	RowNumbers Kind = "row_numbers"
 )
 
@@ -36,7 +36,7 @@ const (
 	NoTarget   Kind = "no_target"   // Some rows have no target value.
 	StartModel Kind = "start_model" // The model that the job starts from may spoil its results.
 	NewGap     Kind = "new_gap"     // A new record lacks a value that every training record had.
-	Emptied    Kind = "emptied"     // Nearly all new records so far lack a value that was optional in training.
+	Emptied    Kind = "emptied"     // Nearly all new records so far lack a value that training records may have lacked too.
 	Empty      Kind = "empty"       // An input column is empty in all training rows.
 	Useless    Kind = "useless"     // An input column carries no information, and should be ignored.
 )

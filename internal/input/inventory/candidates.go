@@ -46,7 +46,8 @@ func (s *search) add(name string, level int, isFolder bool) {
 	if !strings.Contains(unicode15.ToLower(path.Base(name)), s.split[:3]) && SplitOf(path.Base(name)) != s.split {
 		s.unlikely[name] += maxLevels
 	}
-	isUnknown := !isFolder && filekind.Extension(name) == "" && s.format == "csv" // for example a program or its output
+	// A file with an unknown extension, such as a program or its output, is unlikely to be a table.
+	isUnknown := !isFolder && filekind.Extension(name) == "" && s.format == "csv"
 	if isUnknown || isFolder != (s.format == "images") || filekind.Is(name, filekind.Document) {
 		s.unlikely[name] += maxLevels
 	}

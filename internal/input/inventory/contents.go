@@ -119,8 +119,9 @@ func (f *Folder) tableSplits(h Hints) Layout {
 		l.Splits = map[string]string{Train: l.Splits[Train]}
 	}
 	isAll := len(l.Splits) == 1 && len(l.Unused) == 0
-	// Read the folder as a whole in two cases. Image paths in a table are relative to the folder, and a time-ordered
-	// task chooses its held-out rows by time.
+	// Read the folder as a whole in two cases. If it has images and only a training table, the image paths in the table
+	// are relative to the folder. If the task is ordered by time, it holds out the newest rows and ignores the splits
+	// that the names suggest.
 	if isAll && f.hasImages || h.Ordered && len(l.Splits) != 1 {
 		l = Layout{doubt: l.doubt}
 	}

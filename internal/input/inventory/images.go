@@ -51,7 +51,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	}), path.Base)
 
 	heldOut := slices.Concat(groups[Validation], groups[Test])
-	// An example is the pair of folders "images" and "test".
+	// If no folder is named like training data, a single folder without a split name takes that role, provided that it
+	// shares a class with a held-out folder. An example is "images" beside "test".
 	if len(groups[Train]) == 0 && len(groups[""]) == 1 && top.shareClass(groups[""][0], heldOut) {
 		trains, several = groups[""], true
 	}
@@ -67,7 +68,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	case several && len(trains) > 1:
 		return severalTrains(trains)
 	case onlySplits, mostlySplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
-		// Folders such as train_station and test_tube may be classes.
+		// Reject the folder only if the names belong together. Unrelated names such as train_station and test_tube may
+		// be classes, and only cause a warning.
 		related, _ := belongingTo(groups[Train], heldOut, path.Base, false)
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))

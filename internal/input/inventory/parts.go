@@ -50,7 +50,7 @@ func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
 func (f *Folder) Parts(ctx context.Context) Layout {
 	parts := partsAmong(slices.Concat(f.archives, f.tables))
 	l, declared := f.splitsOf(parts)
-	// A lone train.tar proves nothing. It may hold a class named train, or all splits.
+	// A train.tar without a held-out archive is not taken for a split. It may hold a class named train, or all splits.
 	if len(f.archives) > 0 && len(l.Splits) == 1 && (!declared || len(l.Unused) == 0) {
 		l = Layout{}
 	}

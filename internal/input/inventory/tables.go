@@ -111,8 +111,8 @@ func byNames(dir string, files []string) Layout {
 		}
 	}
 
-	// Without a training split at this level, the subfolders may be separate datasets with their own splits. The user
-	// must then choose one.
+	// If no name at this level indicates a training split, the subfolders may be separate datasets with their own
+	// splits. The user must then choose one.
 	if len(bySplit(data, func(name string) string { return SplitOf(stemOf(name)) })[Train]) == 0 {
 		configurations := filter(data, func(name string) bool {
 			if len(data) == 1 || subfolders[name] == nil {
@@ -120,7 +120,8 @@ func byNames(dir string, files []string) Layout {
 			}
 			l := byNames(name, subfolders[name])
 			train := stemOf(l.Splits[Train])
-			// Require a real training name, so that prod.csv beside dev.csv only causes a warning.
+			// Require the training data to be named as such. Otherwise prod.csv beside dev.csv would get the whole
+			// folder rejected, where a warning is enough.
 			isNamedTrain := SplitOf(train) == Train || isTrainAndValidation(train)
 			return len(l.Splits) > 1 && isNamedTrain || l.Ambiguous != ""
 		})
@@ -256,7 +257,7 @@ func belongingTo(trains, heldOut []string, stem func(string) string, allKeyed bo
 			return subject == "" || subject == subjectOf(stem(train)) || endsInKeyword(stem(name)) && (allKeyed || endsInKeyword(stem(train)))
 		})
 	})
-	// Do not guess for an archive such as train_station.tar, which holds a class.
+	// Do not guess for an archive such as train_station.tar, which may hold the images of one class.
 	if len(sure) > 0 || !allKeyed || len(trains) != 1 || filekind.Is(trains[0], filekind.Tar) && !endsInKeyword(stem(trains[0])) {
 		return sure, false
 	}

@@ -28,7 +28,7 @@ type Workers interface {
 // negative numbers mark the other requests.
 const (
 	askSize        = -1 - iota
-	askSetupNumber // registers the setup that precedes it, and asks for its number
+	askSetupNumber // asks the parent to store the setup in the message, and to return its number
 	askForget
 )
 

@@ -28,8 +28,8 @@ const localBatches = 16
 // maxRemote is the maximum number of tasks that run on other machines at once.
 const maxRemote = 1024
 
-// largePool is the number of remote slots per local thread at which this machine stops encoding batches itself. It then
-// only reads, checks and writes.
+// largePool is the ratio of remote slots to local threads from which this machine stops encoding batches itself. It
+// then only reads the input, spot-checks the results and writes them.
 const largePool = 4
 
 // sizeEvery is the number of batches between two queries of the remote pool's size.
@@ -168,7 +168,8 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 		q.pool.sample.grow(q.poolSize)
 	}
 	q.offered++
-	// Keep at least one remote token, because earlier batches may be waiting for a remote token only.
+	// Keep at least one remote token even if the pool is now empty. Earlier batches that may only run remotely would
+	// otherwise wait forever.
 	q.resize(max(q.poolSize, 1))
 
 	switch {

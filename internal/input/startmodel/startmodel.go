@@ -46,7 +46,8 @@ type Model struct {
 	// Training is the complete job that trained the model, and Splits identifies the records of each of its splits.
 	Training *job.Spec
 	Splits   map[shard.Split]Split
-	// ProbeError is the value of heldout.Temperature.ProbeError in the model's provenance, or 0 if it has none.
+	// ProbeError is the model's error rate on new records, as estimated from its training records during calibration
+	// (heldout.Temperature.ProbeError). It is 0 if the provenance has none.
 	ProbeError float64
 }
 

@@ -59,7 +59,7 @@ func readPlanes(b *[Block]int32, src []byte, top, shift int) {
 			t[top-from-1] = ^t[top-from-1]
 		}
 		transpose(&t)
-		// Multiplying by up is faster than shifting by a variable amount.
+		// The factor up moves a byte to its bit position. Multiplying is faster than shifting by a variable amount.
 		up, bias := uint64(1)<<from, uint64(1<<31-1<<(top-1))*both
 		for i, x := range &t {
 			w, x, y, z := x&mask*up, x>>8&mask*up, x>>16&mask*up, x>>24&mask*up

@@ -24,8 +24,8 @@ func Exp(x float64) float64 {
 	return math.Ldexp(sum, int(k))
 }
 
-// Log returns the natural logarithm of a positive x. The absolute error is below 1e-15 for results up to 1, and the
-// relative error is below 1e-15 for larger results.
+// Log returns the natural logarithm of a positive x. The absolute error is below 1e-15 for results from -1 to 1, and
+// the relative error is below 1e-15 for all other results.
 func Log(x float64) float64 {
 	m, e := math.Frexp(x)
 	if m < math.Sqrt2/2 {

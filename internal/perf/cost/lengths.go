@@ -18,7 +18,8 @@ func LongestLane(factor float64, records int64, lanes int, perLane float64) floa
 	// maximum of n standard normal numbers.
 	z := expectedMaximum(float64(records))
 	sigma := z - math.Sqrt(max(float64(z*z)-float64(2*detmath.Log(factor)), 0))
-	variance := detmath.Log(1 + (detmath.Exp(sigma*sigma)-1)/max(perLane, 1)) // σ² of the total length of a lane's records
+	// variance is the log-normal parameter σ² for the total length of the records in one lane.
+	variance := detmath.Log(1 + (detmath.Exp(sigma*sigma)-1)/max(perLane, 1))
 	longest := detmath.Exp(float64(math.Sqrt(variance)*expectedMaximum(float64(lanes))) - float64(variance/2))
 	return min(max(longest, 1), factor)
 }
@@ -36,8 +37,8 @@ func expectedMaximum(n float64) float64 {
 // worker's time for an average lane.
 func (j Job) balanced(even float64, perLane []float64) float64 {
 	longest, lane, own := max(j.LongestLane, 1), slices.Min(perLane), float64(j.Lanes)/float64(len(perLane))
-	// Short lanes can fill the idle time of other workers. That does not work in a job with extra all-reduces, whose
-	// workers can only swap lanes.
+	// Moving short lanes to other workers fills their idle time. That is not possible in a job with extra all-reduces,
+	// such as those of batch_norm, because its workers can only swap lanes one for one.
 	if j.Exchanges == 0 {
 		var rate float64
 		for _, seconds := range perLane {

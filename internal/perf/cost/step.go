@@ -44,9 +44,9 @@ type Step struct {
 func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
-	// serialFraction is the fraction of a worker's computation that does not run in parallel. It is higher with
-	// quantized gradients, whose operations are smaller. See bench/results/cores.md for measurements. Changing these
-	// constants changes the settings that the planner chooses for jobs.
+	// serialFraction is the fraction of a worker's computation that does not run in parallel. quantizedSerialFraction
+	// replaces it in jobs with quantized gradients, whose operations are smaller. See bench/results/cores.md for
+	// measurements. Changing these constants changes the settings that the planner chooses for jobs.
 	serialFraction, quantizedSerialFraction = 0.02, 0.035
 	// jitter is the fraction by which the slowest of several equal machines lags behind, per doubling of their number.
 	jitter = 0.03
@@ -118,8 +118,8 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 		return atOnce
 	}
 
-	// If the all-gather is pipelined with the computation, the shorter of the two is hidden, except for the first
-	// matrix or the last stage.
+	// The all-gather can also be pipelined with the computation. The longer of the two then hides the shorter, except
+	// while the first matrix is computed or the last pipeline stage is sent.
 	stages := float64(GatherStages(j.GatherBytes))
 	gather = float64(stages * j.transfer(len(workers), link, j.GatherBytes/stages) / 2)
 	exposed := min(max(j.Indivisible*float64(len(workers))/j.Divided, 1/stages), 1)
@@ -209,8 +209,8 @@ func (j Job) wait(n, threads int, link Link, compute float64) float64 {
 	whole := j.allReduce(n, threads, link) + j.slowStart(n, link, pause)
 	// The all-reduce overlaps with the backward pass only across a network. On one machine, the same cores run both.
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 {
-		// The all-reduces of batch_norm wait for the gradient buckets ahead of them, and only postponed work can fill
-		// that time.
+		// The all-reduces of batch_norm queue behind the gradient buckets that are already being sent. Only work that
+		// the backward pass has postponed can fill that wait, so less of the all-reduce is hidden.
 		if j.Exchanges > 2 {
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}

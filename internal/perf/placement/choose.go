@@ -73,9 +73,9 @@ func (j *Job) Grow(o Offer) []Worker {
 	return members
 }
 
-// withArbiter extends a ring of two workers that verify each other by a third worker, which can outvote a faulty one.
-// The ring must be a prefix of all. It is returned unchanged if the third worker would slow a step down by a factor of
-// Margin or more.
+// withArbiter adds a third worker to a ring of two workers that verify each other's results, so that a faulty worker
+// can be outvoted. The ring must consist of the first workers in the list all. It is returned unchanged if the third
+// worker would slow a step down by a factor of Margin or more.
 func (j *Job) withArbiter(ring, all []Worker) []Worker {
 	if j.Verifies && len(ring) == 2 && len(all) > 2 && j.runsOn(all[:3]) && j.price(all[:3]).Seconds() < Margin*j.price(ring).Seconds() {
 		return all[:3]
@@ -114,8 +114,8 @@ func (j *Job) preferred(workers []Worker) int {
 	return j.Prefer
 }
 
-// prefixes returns candidate rings that consist of the first n workers, for n of at least the given minimum. It skips
-// the sizes that cannot beat their neighbors.
+// prefixes returns candidate rings that consist of the first n workers, for every n from the given minimum on. It skips
+// the sizes that are unlikely to be better than one worker more or less.
 func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	least = max(min(max(least, j.Min, j.preferred(workers)), len(workers)), 1)
 	for n := least; n <= len(workers); n++ {
@@ -129,8 +129,8 @@ func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	return rings
 }
 
-// singles returns each of the given workers as a candidate ring of its own. It returns nil if the job prefers more than
-// one of all available workers.
+// singles returns each of the given workers as a candidate ring of its own. It returns nil if the job would take
+// several of the available workers, which the list all holds, even where one is faster.
 func (j *Job) singles(all, workers []Worker) [][]Worker {
 	if j.preferred(all) > 1 {
 		return nil

@@ -23,8 +23,9 @@ const (
 	// minWaiting is the fraction of a step that workers must spend waiting for the all-reduce before the wait is a
 	// useful measure of their links.
 	minWaiting = 0.15
-	// A ring can need 50 updates to tune its all-reduce. It is judged earlier if, after hopelessUpdates updates, a step
-	// takes more than `hopeless` times as long as on its fastest worker alone.
+	// A ring of workers can need 50 optimizer updates to tune its all-reduce. A very slow ring is not given that long.
+	// It counts as hopeless if, after hopelessUpdates updates, a step takes more than `hopeless` times as long as on
+	// its fastest worker alone.
 	hopeless, hopelessUpdates = 2, 5
 	// A Meter averages over about maxReports reports, each of which covers five seconds or one step. It starts over
 	// when a report differs from the mean by more than a factor of maxNoise.
@@ -70,8 +71,8 @@ func (j *Job) Measure(ring []Worker) (fitted *Job, exact bool) {
 	for range 3 {
 		ring = m.paced(ring)
 		update := m.step(ring, nil).Update
-		// Weight the workers by throughput, so that the result is the same if lanes of texts move between workers
-		// within a step.
+		// Weight the workers by throughput. In a job on texts of different lengths, workers trade lanes (batch slices)
+		// within a step, and that must not change the result.
 		var took, priced float64
 		for _, w := range ring {
 			weight := float64(w.Lanes) / m.compute(w, w.Lanes)

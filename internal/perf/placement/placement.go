@@ -159,8 +159,8 @@ func Fit[W any](l Limits, base, others []W, n int, capacity func(W) int) []W {
 
 func capacity(w Worker) int { return w.Capacity }
 
-// runsOn reports whether a ring has enough workers and memory for the job, and includes a worker with the job's
-// training state.
+// runsOn reports whether a set of workers can run the job. They must be numerous enough and have enough memory, and one
+// of them must have the job's training state.
 func (j *Job) runsOn(ring []Worker) bool {
 	return RoomOf(ring, capacity).Holds(j.Limits) && slices.ContainsFunc(ring, hasState)
 }

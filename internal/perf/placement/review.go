@@ -13,8 +13,8 @@ import (
 const (
 	// These are the size and the timeout of the link probes that package worker sends.
 	probeBytes, probeTimeout = 256 << 10, 3 * time.Second
-	// slowLink is the factor by which a link's probe time must exceed that of other links for the link to count as
-	// slow.
+	// slowLink is the factor by which a link's probe must take longer than the probes of other links before the link
+	// counts as slow.
 	slowLink = 4
 	// maxProbedRing is the largest ring that is checked for slow links, because the check takes quadratic time.
 	maxProbedRing = 128

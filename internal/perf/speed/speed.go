@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// size is the dimension N and the dimension K of the matrix products that are timed.
+// size is the input width K and the output width N of the matrix products that are timed.
 const size = cost.ProbeWidth
 
 // Measure benchmarks an engine and returns its speeds, together with the number of threads that actually run. It takes
@@ -86,9 +86,9 @@ func (s stopwatch) seconds(p product) float64 {
 	return 0
 }
 
-// fastest returns the operations per second and thread for each product. It takes the fastest of several runs, so that
-// other programs hardly affect the result. The products are run in turns, so that a busy period slows all of them
-// alike.
+// fastest returns the speed of each product, in operations per second of one thread. It takes the fastest of several
+// runs, so that other programs hardly affect the result. The products are run in turns, so that a busy period slows all
+// of them alike.
 func (s stopwatch) fastest(budget time.Duration, products ...product) []float64 {
 	const minRounds, maxRounds = 3, 100
 	speeds := make([]float64, len(products))

@@ -35,8 +35,8 @@ type Cluster struct {
 	Slow []SlowWorker
 	// Cores is the median thread count of the workers that are not slow.
 	Cores int
-	// Speeds holds each worker's operations per second and core, the fastest first. The values are scaled as if every
-	// worker had Cores cores. Coordinators of release 0.9 leave it empty.
+	// Speeds holds each worker's speed per core in operations per second, the fastest first. The values are scaled as
+	// if every worker had the number of cores in Cores. Coordinators of release 0.9 leave the slice empty.
 	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64

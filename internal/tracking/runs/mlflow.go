@@ -91,7 +91,7 @@ func (m MLflow) experiment(r *Run) (string, error) {
 		}
 	}
 	sum := sha256.Sum256([]byte(r.Job.Name))
-	// 18 digits, like the IDs that MLflow generates
+	// Derive an ID with 18 digits, which is the length of the IDs that MLflow generates.
 	id := strconv.FormatUint(1e17+binary.LittleEndian.Uint64(sum[:])%9e17, 10)
 	dir := filepath.Join(m.Dir, id)
 	now := time.Now().UnixMilli()

@@ -176,7 +176,8 @@ func (rec *Recorder) ExamineLater(dataRoot string) { rec.run.DataRoot = dataRoot
 
 // SetJobFile writes the job file at once, so that later updates need not include it.
 func (rec *Recorder) SetJobFile(text []byte) error {
-	rec.texts[jobFile] = nil // Keep an update without a job file from overwriting this file.
+	// Record an empty text as written, so that keepJobFile skips the updates that carry no job file.
+	rec.texts[jobFile] = nil
 	return replace(filepath.Join(rec.dir, jobFile), jobtext.File(text))
 }
 

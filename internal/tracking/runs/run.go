@@ -62,8 +62,8 @@ func ThisMachine() Machine {
 func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
 
 // Result returns the metrics of the model that a job delivers. They come from the last epoch, or from the best epoch if
-// the job restores it. The best may also be the evaluation of the starting weights. Result returns nil if no epoch has
-// ended.
+// the job restores it. If no epoch beat the starting weights, such a job delivers those, and Result returns their
+// evaluation. Result returns nil if no epoch has ended.
 //
 // If the job's result field is not set, as with a leader of release 0.9, the result is derived from the history. The
 // leader itself uses this function to fill in that field.

@@ -21,7 +21,8 @@ type Summary struct {
 	Epochs        int32  `json:"epochs"`
 	Step          int64  `json:"step"`
 	StepsPerEpoch int64  `json:"steps_per_epoch"`
-	// the length of the final retraining on all records while it runs; its steps count toward the last epoch
+	// RefitSteps is the number of steps in the final retraining on all records. It is set only during that retraining,
+	// whose steps count toward the last epoch.
 	RefitSteps   int64             `json:"refit_steps,omitempty"`
 	StepFraction float64           `json:"step_fraction,omitempty"` // the progress within the current step, if steps are slow
 	SubmittedAt  *time.Time        `json:"submitted_at,omitempty"`

@@ -24,8 +24,8 @@ type Trial struct {
 	// Done is true once Result is final. Result is NaN if the metric is undefined.
 	Done   bool           `json:"done,omitempty"`
 	Result jobjson.Number `json:"result"`
-	// Stopped is the epoch after which successive halving stopped the trial, or 0 if the trial was not stopped. Result
-	// then refers to that epoch.
+	// Stopped is the epoch after which successive halving stopped the trial, or 0 if the trial was not stopped. The
+	// Result of a stopped trial is the metric of that epoch.
 	Stopped int  `json:"stopped,omitempty"`
 	Best    bool `json:"best,omitempty"` // whether the trial was the winner when the search last ended
 }

@@ -118,7 +118,8 @@ func (f *Field) keepsRecords(key string, task Task) bool {
 	// In a continuous text, these fields determine the target tokens.
 	case "tokens", "vocabulary", "lower", "tokenizer", "length":
 		return task.Format != "text"
-	case "columns", "inputs": // In a contrastive task, these determine the candidates.
+	// In a contrastive task, these fields determine the candidates against which a record is scored.
+	case "columns", "inputs":
 		return !task.Contrastive
 	case "train":
 		return !task.HeldOut

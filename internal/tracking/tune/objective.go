@@ -42,8 +42,10 @@ func (o Objective) of(e *pb.EpochResult) jobjson.Number {
 }
 
 // Follow returns a function that is fed successive states of a job, and calls the epoch callback once with the result
-// of each finished epoch. A very long job keeps only some epochs in its history, and seeing the others would depend on
-// timing. Each of the others therefore repeats the previous result.
+// of each finished epoch.
+//
+// The history of a very long job keeps only every n-th epoch, and whether Follow sees the epochs in between would
+// depend on timing. To keep searches reproducible, it reports the previous result again for those epochs.
 func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
 	reported, last := 0, math.NaN()
 	return func(j *pb.Job) {

@@ -79,8 +79,8 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
-	// Retrain a winner that was computed with an older numerics edition than this build supports. This build would not
-	// get exactly the same result from its job file.
+	// If the best trial was computed with a numerics edition that this build no longer supports, train it again.
+	// Otherwise the reported result would differ from what the winner's job file now produces.
 	for best := s.report.Best(); best != nil && best.Edition < edition.First; best = s.report.Best() {
 		if err := s.trainAlone(ctx, best); err != nil {
 			return nil, err

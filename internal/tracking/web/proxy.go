@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// maxSilence decides whether a request that the browser cancels counts as a failure of the coordinator. It does if the
-// coordinator has answered nothing for this long. An open web UI polls more often than that.
+// maxSilence is how long a coordinator may go without answering any request. After that, a request that the browser
+// cancels counts as a failure of the coordinator. An open web UI polls more often than that.
 const maxSilence = 10 * time.Second
 
 // Proxy returns a reverse proxy to the web UI of a cluster, given the host:port addresses of its coordinators. The
@@ -26,7 +26,8 @@ func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*u
 	}
 	coordinators := &failover{
 		addresses: addresses,
-		// Use HTTP/2, as browsers do. See forBrowsers in pkg/coordinator.
+		// Offer both HTTP/2 and HTTP/1.1, as browsers do. That is how the coordinator distinguishes requests for the
+		// web UI from gRPC; see forBrowsers in pkg/coordinator.
 		transport: &http.Transport{Proxy: through, TLSClientConfig: conf, ForceAttemptHTTP2: true},
 	}
 
