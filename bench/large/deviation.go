@@ -29,8 +29,8 @@ func (d deviation) String() string {
 	return fmt.Sprintf("%.4f | %.4f | %+.2f %% | %.1f %%", d.losses[0], d.losses[1], 100*(d.losses[1]/d.losses[0]-1), 100*d.gradient)
 }
 
-// deviationOf trains a job in float32 and in the precision lower, and compares the results. text is the job file, which
-// must set lanes to 1.
+// deviationOf trains a job in float32 and in the given lower precision, and compares the results. text is the job file.
+// It must set lanes to 1, so that batches are not divided into slices.
 func deviationOf(ctx context.Context, lower, text, dir string, sets ...string) (d deviation, err error) {
 	eng, err := tensor.New(tensor.Config{})
 	if err != nil {
@@ -131,8 +131,8 @@ func (r *accuracyRun) testLoss(t *nn.Trainer) (float64, error) {
 	return loss, err
 }
 
-// variant returns a trainer that starts from the given weights, for a copy of the job that the function change has
-// modified.
+// variant returns a trainer for a modified copy of the job, which starts from the given weights. The callback change
+// makes the modification.
 func (r *accuracyRun) variant(weights []nn.Tensor, change func(*nn.Spec)) (*nn.Trainer, error) {
 	spec := r.Spec.Network(r.StepsPerEpoch())
 	change(&spec)

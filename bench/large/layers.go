@@ -154,7 +154,8 @@ func (t *trainer) work(node nn.GraphNode, values []nn.Value, b *nn.Batch) (flops
 	if node.Kind == "conv2d" {
 		rows = size(out) / float64(out.Shape[0])
 	}
-	// Attention multiplies each position twice with every position that it attends to.
+	// Attention has two matrix products, queries by keys and weights by values. Both cover every pair of a position and
+	// a position that it attends to.
 	if strings.HasSuffix(node.Kind, "attention") {
 		flops = float64(12 * size(out) * rows / float64(b.Len()))
 		if node.Args.Bool("causal") {

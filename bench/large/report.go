@@ -67,8 +67,8 @@ func (r result) median(side string, of func(run) float64) float64 {
 	return bench.Median(r.values(side, of))
 }
 
-// ratios returns a metric of side a divided by the same metric of side b, for each pair of runs. A side is a program
-// with its settings, and the function of extracts the metric from a run.
+// ratios compares two sides of the benchmark, where a side is a program with its settings. For each pair of runs, it
+// returns side a's metric divided by side b's. The last parameter extracts the metric from a run.
 func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }

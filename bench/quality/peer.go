@@ -61,7 +61,8 @@ func (s *sample) peerJob() (p peerJob, err error) {
 	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
 	p = peerJob{Steps: len(s.work) - s.warmUp, Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
 		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
-	if p.Optimizer.Kind == "muon" { // PyTorch uses AdamW in place of Muon, which makes its steps cheaper.
+	// Give PyTorch AdamW instead of Muon. An AdamW step costs less, so the substitution favors PyTorch.
+	if p.Optimizer.Kind == "muon" {
 		p.Optimizer = nn.Node{Kind: "adamw", Fields: p.Optimizer.Fields}
 	}
 	if in.Variable {

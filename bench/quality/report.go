@@ -16,8 +16,9 @@ import (
 // missed is appended to the reported quality of a plan that is clearly worse than the single-machine job.
 const missed = " **missed**"
 
-// quality formats the mean test accuracy or loss of the job j, and its difference from the single-machine job one. It
-// averages over the seeds with which both jobs were trained, and returns their number.
+// quality formats the mean test accuracy or loss of the job j, and its difference from the single-machine baseline (the
+// parameter one). It averages over the seeds with which both jobs were trained, and also returns the number of those
+// seeds.
 func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	var got, want result
 	for seed := 1; seed <= maxSeeds; seed++ {

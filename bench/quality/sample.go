@@ -28,8 +28,8 @@ type sample struct {
 	warmUp int
 }
 
-// sampleSteps returns the number of steps that take roughly the given CPU time. It uses the cost model, so the result
-// is the same on every machine.
+// sampleSteps returns the number of steps that take roughly the given CPU time, within minSteps and maxSteps. The
+// result is always less than an epoch. It comes from the cost model, so it is the same on every machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
 	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)

@@ -100,7 +100,9 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 		return err
 	}
 
-	slower := float64(m.slower) // The test bed has divided its times by this factor, so multiply it back in.
+	// The links of the test bed were slowed by this factor, and the measured times were divided by it. Multiplying by
+	// it gives the real times again.
+	slower := float64(m.slower)
 	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / slower}}}, simulatedSteps)
 	if err != nil {
 		return err

@@ -63,9 +63,9 @@ func (t *timing) measurements() []*float64 {
 	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery}
 }
 
-// timings holds the measurements from a JSON Lines file. If a measurement was repeated, only the runs with the same
-// commit, CPU and number of steps as the latest run are kept. If the latest run used uncommitted code, only that run is
-// kept.
+// timings holds the measurements from a JSON Lines file. If a measurement was repeated, it uses only the runs with the
+// same commit, CPU and number of steps as the latest run. If the latest run had uncommitted code, it uses only that
+// run.
 type timings struct {
 	file string
 	all  []timing

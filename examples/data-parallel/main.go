@@ -65,8 +65,8 @@ func train(ctx context.Context, ring *allreduce.Ring) (string, error) {
 }
 
 // update runs one training step. The gradients are quantized to integers, so their sum does not depend on how the work
-// is divided among the ranks. If the integers might overflow, every rank detects that from the same all-reduced
-// statistics, and repeats the step with a coarser scale.
+// is divided among the ranks. If the quantization scales turn out not to fit the gradients, every rank detects that
+// from the same all-reduced statistics, and repeats the step with new scales.
 func update(ctx context.Context, trainer *nn.Trainer, ring *allreduce.Ring, b *nn.Batch) (nn.Outcome, error) {
 	for {
 		if err := trainer.Gradient(b, nil); err != nil {

@@ -59,7 +59,7 @@ type ClusterResult struct {
 	// counts the elections at all other times since the workers started.
 	Elections      []int `json:"elections"`
 	OtherElections int   `json:"other_elections"`
-	// Interrupted counts the jobs whose set of workers was restarted as a new generation after a leader was killed.
+	// Interrupted counts the jobs whose ring of workers a new leader replaced, instead of letting it continue to train.
 	Interrupted int    `json:"interrupted"`
 	CPUs        int    `json:"cpus"`
 	Go          string `json:"go"`

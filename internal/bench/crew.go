@@ -89,7 +89,7 @@ func (c *crew) train() (scaleSample, error) {
 	return mean, err
 }
 
-// values applies the function of to each measured run, and returns the results.
+// values returns one metric for each measured run. The callback extracts the metric from the run's sample.
 func (c *crew) values(of func(scaleSample) float64) []float64 {
 	all := make([]float64, len(c.runs))
 	for i, s := range c.runs {

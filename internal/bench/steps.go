@@ -28,7 +28,8 @@ func (s *steps) generation() (latest uint64, err error) {
 	return latest, err
 }
 
-// await waits until a worker completes a step in a generation (set of workers) that is newer than after.
+// await waits until a worker completes a step in a later generation than the given one. A job starts a new generation
+// whenever its set of workers changes.
 func (s *steps) await(ctx context.Context, after uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

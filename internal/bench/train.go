@@ -190,7 +190,7 @@ func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOpt
 		GFlops: records * flops, PeakRatio: Median(ratios), AllocsPerStep: float64(allocs / uint64(steps)), Runs: o.Runs}, nil
 }
 
-// runLoop trains until it has taken the minimum number of steps, least, and the minimum time, atLeast, has passed. It
+// runLoop trains until it has reached both a minimum number of steps (least) and a minimum duration (atLeast). It
 // returns the number of steps.
 func runLoop(ctx context.Context, loop *trainloop.Loop, least int, atLeast time.Duration) (done int, err error) {
 	for start := time.Now(); done < least || time.Since(start) < atLeast; done++ {

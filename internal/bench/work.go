@@ -44,7 +44,8 @@ type work struct {
 // gradients would be unrealistically small, because the network memorizes the single batch.
 const packedSteps = 2
 
-// measure runs three warm-up steps, followed by the given number of further steps.
+// measure runs the given number of steps, and three more to allow for the warm-up. The method step decides which of
+// them count as warm-up.
 func (w *work) measure(runs int) (err error) {
 	for run := 0; run < 3+runs && err == nil; run++ {
 		err = w.step()

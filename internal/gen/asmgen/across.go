@@ -150,8 +150,8 @@ func (a *across) threes() {
 	a.Label("kDone")
 }
 
-// three applies three horizontally adjacent filter taps, whose weights are w, to the output pixels in the range [from,
-// to). x is the address that the first tap reads for pixel 0.
+// three applies three horizontally adjacent filter taps to a range of output pixels, which includes from and excludes
+// to. w holds the weights of the taps, and x is the address that the first tap reads for pixel 0.
 func (a *across) three(w [3]reg.VecVirtual, x operand.Mem, from, to int) {
 	load := func(tap, r int) reg.VecVirtual {
 		v := a.take()

@@ -263,8 +263,9 @@ func (p *bitPacker) addGroup(right func(...operand.Op)) {
 	}
 }
 
-// transpose treats eight 64-bit words as eight 8×8 bit matrices and transposes them, in three rounds of bit swaps.
-// Before each round, it shuffles the words that exchange bits into the same position of the two vectors.
+// transpose transposes eight 8×8 bit matrices, in three rounds of bit swaps. Matrix j consists of byte j of each of the
+// eight 64-bit words in t. Before each round, transpose shuffles the words that exchange bits into the same position of
+// the two vectors.
 func (p *bitPacker) transpose(t [2]reg.VecVirtual) [2]reg.VecVirtual {
 	halves := func() {
 		a, b := p.YMM(), p.YMM()

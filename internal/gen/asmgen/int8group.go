@@ -17,7 +17,8 @@ import (
 const (
 	groupWords = 8
 	// int8NormOfB is the largest Euclidean norm that a group of weights may have, so that its dot product with a group
-	// of inputs fits in an int16. The 2 allows for rounding, which can increase the norm of the inputs by that much.
+	// of inputs fits in an int16. A tile of weights with a larger norm in any group is said to have an excess. The 2
+	// allows for rounding, which can increase the norm of the inputs by that much.
 	int8NormOfB = math.MaxInt16 / (neon.Int8NormOfA + 2)
 )
 

@@ -75,7 +75,8 @@ func units(p *prog) {
 	broken := p.notLE(bound, p.f(math.MaxFloat32))
 
 	// The Hadamard rotation turns an outlier into a block of equal magnitudes, whose rounding errors would all have the
-	// same sign. Quantizing the largest magnitude to an even integer avoids that error.
+	// same sign. To avoid that error, the largest magnitude is quantized to an even integer whenever the norm bound
+	// enlarges the step. Otherwise it is quantized to 127.
 	most := p.mul(p.div(top, bound), p.f(127))
 	nearest := p.fromInt(p.toInt(most))
 	floor := p.choose(p.gt(nearest, most), p.sub(nearest, p.f(1)), nearest)

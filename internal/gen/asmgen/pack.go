@@ -217,9 +217,9 @@ func (p *packer) block(rows []reg.GPVirtual, at, dst, step reg.GPVirtual, m *mas
 	}
 }
 
-// taps writes the kernel that copies 8 columns of a convolution's im2col matrix from the image. Two mask arguments
-// select where column j of row k comes from. For mask, its byte address is src + first + offsets[k] + 4j. For mask2,
-// second replaces first. Columns in neither mask become +0.
+// taps writes the kernel that copies 8 columns of a convolution's im2col matrix from two runs of pixels in the image.
+// If the argument mask selects column j, its element in row k is read from the byte address src + first + offsets[k] +
+// 4j. If mask2 selects it, the address is src + second + offsets[k] + 4j. Columns in neither mask become +0.
 func (p *packer) taps() {
 	p.begin("packTaps")
 	dst, src, src2, n := p.load("dst"), p.load("first"), p.load("second"), p.load("n")

@@ -31,8 +31,8 @@ func fitNoisy(s *nn.RecipeSite) nn.FittedRecipe {
 }
 
 // Step runs the forward and backward pass on noisy inputs. The noise comes from nn.Step.Normal, which depends only on
-// the seed, the step and the record's position in the batch. The noise is therefore the same whichever worker computes
-// it.
+// the seed, the step, the record's lane (a fixed slice of the batch) and its position in that lane. The noise is
+// therefore the same whichever worker computes it.
 func (r noisy) Step(s *nn.Step) {
 	x := s.X()
 	if s.Training() {

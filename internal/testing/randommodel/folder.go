@@ -65,8 +65,8 @@ func (f Family) Write(dir string) error {
 	return err
 }
 
-// makeTrainable rescales random weights to resemble a normal initialization: matrices and biases become small, and
-// normalization weights become close to 1.
+// makeTrainable rescales random weights to the sizes with which training usually begins. Matrices and biases become
+// small, and normalization weights become close to 1.
 func makeTrainable(tensors []safetensors.Tensor) {
 	for _, t := range tensors {
 		for i, x := range t.F32 {

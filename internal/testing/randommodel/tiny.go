@@ -67,7 +67,7 @@ func tinyTensors(family string, shapes map[string][]int, random *rand.Rand) (ten
 			}
 		}
 		if own := name[strings.LastIndexByte(name, '.')+1:]; own == "A_log" || own == "dt_bias" || own == "layer_scalar" {
-			// Shift the values below 0, so that recurrent states decay slowly and no layer's scale is close to 0.
+			// Make all values negative, so that recurrent states decay slowly and no layer's scale is close to 0.
 			for i := range weights {
 				weights[i] -= 2
 			}

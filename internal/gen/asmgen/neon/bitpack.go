@@ -198,7 +198,7 @@ func (p *bitPacker) add(right string) {
 	p.advance()
 }
 
-// transpose treats the eight 64-bit words in p.t as eight 8×8 bit matrices, and transposes them.
+// transpose transposes eight 8×8 bit matrices. Matrix j consists of byte j of each of the eight 64-bit words in p.t.
 func (p *bitPacker) transpose() {
 	swap := func(x, y Vec, log int) {
 		p.Shift("ushr", p.c, x, 1<<log)
