@@ -54,13 +54,21 @@
 //
 // # The life of a job
 //
-//  1. A user submits the job to any node, and a follower forwards it to the leader. The leader commits a submission, which is listed as uploading and then as preparing (internal/submissions). The leader never parses the job file or the data itself: a child process does (internal/jobcheck).
+//  1. A user submits the job to any node, and a follower forwards it to the leader. The leader commits a submission,
+//     which is listed as uploading and then as preparing (internal/submissions). The leader never parses the job file
+//     or the data itself: a child process does (internal/jobcheck).
 //  2. The prepared shards are copied to the blob stores of a quorum. The job is then committed, and is queued.
-//  3. The scheduling loop calls cluster.Plan. Once enough workers are free, the loop commits a generation, and the workers receive their assignment through their sessions (internal/sessions).
-//  4. The workers train. Unless the client feeds the batches, no training step involves the leader, so training continues during an election. A ring depends on a coordinator only if that coordinator relays between two workers that both accept no connections (tunnels.go).
-//  5. One worker reports the progress about twice per second (internal/live). When a worker is lost, joins or leaves, the loop commits the next generation.
-//  6. After the last step, one worker uploads the model. Once a quorum has synced it to disk, its hash is committed, and the job has succeeded.
-//  7. Once 1,000 later jobs have succeeded, the job is archived. The state then keeps only a few kilobytes about it, plus the model, and the leader's loops no longer read it.
+//  3. The scheduling loop calls cluster.Plan. Once enough workers are free, the loop commits a generation, and the
+//     workers receive their assignment through their sessions (internal/sessions).
+//  4. The workers train. Unless the client feeds the batches, no training step involves the leader, so training
+//     continues during an election. A ring depends on a coordinator only if that coordinator relays between two workers
+//     that both accept no connections (tunnels.go).
+//  5. One worker reports the progress about twice per second (internal/live). When a worker is lost, joins or leaves,
+//     the loop commits the next generation.
+//  6. After the last step, one worker uploads the model. Once a quorum has synced it to disk, its hash is committed,
+//     and the job has succeeded.
+//  7. Once 1,000 later jobs have succeeded, the job is archived. The state then keeps only a few kilobytes about it,
+//     plus the model, and the leader's loops no longer read it.
 //
 // # Storage
 //
@@ -97,12 +105,21 @@
 //
 // # Adding an RPC
 //
-//  1. Declare the RPC in a .proto file in proto/lockstep/v1, and run `make generate`. The comment of every service ends with its audience, "Audience: users." or "Audience: internal.". An RPC whose audience differs from its service's needs such a line too.
-//  2. Write the handler on the type that implements the service, such as jobs in jobs.go. Register a new service in openServer (coordinator.go). A handler that runs on the leader usually begins with jobs.leader, and returns its errors through toStatus (errors.go).
-//  3. If the leader must handle the RPC, check that forwards in forward.go covers it. Followers retry such RPCs, so they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go.
-//  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that changes a job must also call jobs.checkOwner, or any user could change any job.
-//  5. If the RPC changes the replicated state, add an operation to pkg/cluster (for example in ops_user.go), list it in command.go there, and commit it with propose (propose.go).
-//  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file and the role agree. For an RPC that users call, add a method to pkg/client.
+//  1. Declare the RPC in a .proto file in proto/lockstep/v1, and run `make generate`. The comment of every service ends
+//     with its audience, "Audience: users." or "Audience: internal.". An RPC whose audience differs from its service's
+//     needs such a line too.
+//  2. Write the handler on the type that implements the service, such as jobs in jobs.go. Register a new service in
+//     openServer (coordinator.go). A handler that runs on the leader usually begins with jobs.leader, and returns its
+//     errors through toStatus (errors.go).
+//  3. If the leader must handle the RPC, check that forwards in forward.go covers it. Followers retry such RPCs, so
+//     they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go.
+//  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only
+//     machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that
+//     changes a job must also call jobs.checkOwner, or any user could change any job.
+//  5. If the RPC changes the replicated state, add an operation to pkg/cluster (for example in ops_user.go), list it in
+//     command.go there, and commit it with propose (propose.go).
+//  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file
+//     and the role agree. For an RPC that users call, add a method to pkg/client.
 //
 // # Goroutines
 //

@@ -15,7 +15,8 @@
 // defined and documented in pkg/tensor, mostly in kernels.go.
 //
 //   - A matrix product computes C = A·B. Its inner dimension is k, and a step is one index along k.
-//   - A tile is the small block of C whose sums a kernel keeps in registers. In int8 products, a tile is also a 64×64 block of weights.
+//   - A tile is the small block of C whose sums a kernel keeps in registers. In int8 products, a tile is also a 64×64
+//     block of weights.
 //   - A panel is a strip of rows of A, or of columns of B, that is as tall or as wide as a tile.
 //   - A tap is one position of a convolution filter. A line is one row of an image.
 //   - A word is 32 bits, except in the bitpack kernels, where it is 64 bits.

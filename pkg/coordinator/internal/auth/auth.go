@@ -4,7 +4,8 @@
 // from the client's certificate on to gRPC. A handler can ask for two identities:
 //
 //   - [CallerOf] returns the peer that opened the connection.
-//   - [UserOf] returns the user on whose behalf the RPC is made. The two differ when a follower forwards an RPC to the leader, or when
+//   - [UserOf] returns the user on whose behalf the RPC is made. The two differ when a follower forwards an RPC to the
+//     leader, or when
 //     the web UI makes an RPC for a visitor. The coordinator then puts the user in the RPC's metadata, which is trusted only from
 //     peers with the Machine role.
 //

@@ -11,7 +11,8 @@
 // A leader that is merely slow should keep its role, so three rules prevent false alarms:
 //
 //   - Every step counts as progress, however long the whole iteration of the loop takes.
-//   - Time counts only while the checks run on schedule. A late check means that the whole process was starved of CPU time, or suspended.
+//   - Time counts only while the checks run on schedule. A late check means that the whole process was starved of CPU
+//     time, or suspended.
 //   - The timeouts double after each alarm that ends by itself.
 package watchdog
 
