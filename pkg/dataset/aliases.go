@@ -15,23 +15,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 )
 
-// Arrays is the format of named arrays of any rank, whose first axis counts the records.
+// Arrays holds the options of format arrays, which reads named arrays of any rank. The first axis of each array indexes
+// the records.
 //
 //	type Arrays struct {
-//		// Inputs names the arrays that layers read; nil means all but the target, sorted by name.
+//		// Inputs lists the arrays that the network reads. If it is nil, all arrays except the target are inputs, sorted by
+//		// name.
 //		Inputs []string
-//		// Tokens has the size of the vocabulary for each input that holds token ids.
+//		// Tokens maps each input that holds token ids to the size of its vocabulary.
 //		Tokens map[string]int
-//		// Lengths has the maximum of each input that holds the length of a record's sequences. Layers see such
-//		// an input as a sequence of that length, with a vocabulary of one token.
+//		// Lengths maps each input that holds a record's sequence length to the maximum length. The network sees such an
+//		// input as a sequence of that length, with a vocabulary of one token.
 //		Lengths map[string]int
-//		// Finite names the inputs in which -inf is an error; "input" also names the only one. A job derives it from its layers.
+//		// Finite lists the inputs in which -inf is an error. If there is only one input, the name "input" matches it too. A
+//		// job derives the list from its layers.
 //		Finite []string
-//		// Target names the array to predict; "" means that there is none.
+//		// Target is the name of the array to predict. If it is empty, there is no target.
 //		Target string
-//		// Classes is the number of classes of the target; 0 means that it holds numbers.
+//		// Classes is the number of classes of the target. Zero means that the target is numeric.
 //		Classes int
-//		// Ignore, unless it is nil, is the value of the classes that count neither in the loss nor in metrics.
+//		// Ignore, unless it is nil, is a target value that is excluded from the loss and the metrics, like ignore_index in
+//		// PyTorch.
 //		Ignore *int
 //	}
 //
@@ -47,108 +51,109 @@ type Arrays = arrays.Arrays
 //	}
 type Count = core.Count
 
-// Error is one thing that is wrong with a dataset: with what the job says about
-// it, or with a file.
+// Error describes one problem with a dataset, either in the job's data section or in a data file.
 //
 //	type Error struct {
-//		// Path is the field of the job that is wrong or names the file:
-//		// "data.train.images".
+//		// Path is the job field that is wrong, or that refers to the faulty file, such as "data.train.images".
 //		Path string
-//		// File is the file as the job names it, "" if no file is to blame.
+//		// File is the file's name as it is written in the job. It is empty if the error is not about a file.
 //		File string
-//		// Line is the line of a text file, counted from 1; 0 if there is none.
+//		// Line is the 1-based line number in a text file, or 0 if no line applies.
 //		Line int
-//		// Record is the number of the record, counted from 0; it is given if HasRecord.
+//		// Record is the 0-based record number. It is valid only if HasRecord is true.
 //		Record    int64
 //		HasRecord bool
-//		// Msg says what is wrong and what to do.
+//		// Msg describes the problem and how to fix it.
 //		Msg string
-//		// Err is the cause, or nil. Msg says it already.
+//		// Err is the underlying error, or nil. Its text is already included in Msg.
 //		Err error
 //	}
 //
-//	// Error joins the place and the message.
+//	// Error returns the message, preceded by the location of the problem.
 //	func (e *Error) Error() string
 //
-//	// FieldPath returns the field of the job and the message without it.
+//	// FieldPath returns the path of the job field and the error message separately.
 //	func (e *Error) FieldPath() (path, message string)
 //
 //	// Unwrap returns the cause.
 //	func (e *Error) Unwrap() error
 type Error = core.Error
 
-// Errors is all that is wrong with the data section of a job.
+// Errors lists all problems in the data section of a job.
 //
 //	type Errors []*Error
 //
-//	// Error lists the errors, one a line.
+//	// Error returns the errors, one per line.
 //	func (e Errors) Error() string
 //
 //	// Unwrap lets errors.As find a single Error.
 //	func (e Errors) Unwrap() []error
 type Errors = core.Errors
 
-// Files says where the records of a split are. Paths are relative to the job's
-// data root.
+// Files specifies where the records of a split come from. Paths are relative to the job's data root.
 //
 //	type Files struct {
-//		// Path is the file of a format that has one file a split. A table may be a folder or a glob pattern.
+//		// Path is the split's file, in formats that have one file per split. For a table it may also be a folder or a glob
+//		// pattern.
 //		Path string
-//		// Under is the folder within Path that holds the classes' folders, for format
-//		// images; "" is Path itself.
+//		// Under is the folder inside Path that contains one folder per class, in format images. If it is empty, the class
+//		// folders are directly in Path.
 //		Under string
 //		// Images and Labels are the two files of format idx; Labels may be empty.
 //		Images, Labels string
-//		// Skip leaves out the first records, Take all after that many; 0 takes all.
+//		// Skip is the number of records to leave out at the beginning. Take is the maximum number of records to use after
+//		// those, and 0 means no limit.
 //		Skip, Take int64
-//		// Fraction, in a test split without files, takes this fraction of the training
-//		// files' records from the training set; 0 < Fraction < 1. Tables, images and
-//		// JSON Lines are drawn at random by Seed; the other formats take the last.
+//		// Fraction holds out this fraction of the training records, for a split that has no files of its own. It must be
+//		// between 0 and 1, exclusive. Records of tables, images, arrays, tagged text and JSON Lines are drawn at random
+//		// using Seed. The other formats hold out the last records.
 //		Fraction float64
 //		Seed     uint64
-//		// Stratify takes the same fraction of each class, or of each quantile bin of a numeric target.
-//		// With or without it, a Fraction leaves each class a record for training.
+//		// Stratify holds out the same fraction of each class, or of each quantile bin of a numeric target. Even without
+//		// Stratify, every class keeps at least one record for training.
 //		Stratify bool
-//		// Group names a column of format csv. Rows with the same value in it stay in one split.
-//		// If either Test or Validation names it, it holds for both.
+//		// Group is the name of a column in format csv. Rows with the same value in that column stay in the same split.
+//		// Setting it for either the test or the validation split applies it to both.
 //		Group string
-//		// Time names a column of dates or numbers in format csv: the latest rows are held out. It holds
-//		// for both sets, as Group does.
+//		// Time is the name of a column of dates or numbers in format csv. The rows with the latest values are held out.
+//		// Like Group, it applies to both the test and the validation split.
 //		Time string
-//		// Folds replaces the Fraction of a test set in formats csv and images: it is the number of folds of
-//		// a k-fold cross-validation. Fold is the test fold, from 1 to Folds.
+//		// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
+//		// Folds. They are an alternative to Fraction in formats csv, images and arrays.
 //		Folds, Fold int
-//		// Last and From replace Fraction in format series: they take the last rows of each series, or
-//		// those from a time on.
+//		// Last and From are alternatives to Fraction in format series. Last holds out that many rows at the end of each
+//		// series, and From holds out all rows from that time on.
 //		Last int64
 //		From string
 //	}
 //
-//	// IsZero reports whether nothing is said.
+//	// IsZero reports whether no field of f is set.
 //	func (f Files) IsZero() bool
 type Files = core.Files
 
-// Forecast says what a window of a series predicts.
+// Forecast describes the future rows that are to be predicted from one input window of a time series.
 //
 //	type Forecast struct {
-//		// Key holds the values of the columns data.by, and Series the same with spaces between them.
+//		// Key identifies the series by its values in the columns that data.by lists. Series contains the same values,
+//		// joined by spaces.
 //		Key    []string
 //		Series string
-//		// FirstStep counts the rows from the end of the window to the first target. Steps rows are predicted.
+//		// FirstStep is the distance in rows from the end of the input window to the first predicted row. Steps is the
+//		// number of predicted rows.
 //		FirstStep, Steps int
-//		// Actual holds the targets and Naive the seasonal naive forecast, both as (Steps, target columns) in
-//		// the units of the file; a class is its index. What is not known is NaN.
+//		// Actual holds the true targets, and Naive holds the seasonal naive forecast. Both have the shape (Steps, target
+//		// columns) and use the units of the file. A class is stored as its index, and an unknown value as NaN.
 //		Actual, Naive []float64
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Floor returns the number below which a quantile of number i of Actual means 0. It is -Inf if the column
-//	// is negative in the training rows or in the window. It is above 0 if the window has zeros, because a
-//	// network only comes near them.
+//	// Floor returns the threshold below which a predicted quantile of Actual[i] should be treated as 0. It returns -Inf if
+//	// the column has negative values in the training rows or in the input window. If the window contains zeros, the
+//	// threshold is slightly above 0, because a network's output only approaches zero.
 //	func (f *Forecast) Floor(i int) float64
 //
-//	// Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
-//	// number. It is "" if the rows have no times, or if that of an irregular series is not known.
+//	// Time returns the time of predicted row i, where 0 <= i < Steps, as an ISO 8601 date or a number. It returns "" if the
+//	// rows have no times, or if the series is irregular and the time of that row is unknown.
 //	func (f *Forecast) Time(i int) string
 type Forecast = core.Forecast
 
@@ -160,37 +165,39 @@ type Forecast = core.Forecast
 //	}
 type Options = core.Options
 
-// Part describes one split.
+// Part is the summary of one split of a dataset.
 //
 //	type Part struct {
 //		File string `json:"file"`
-//		// Encoding is that of a file of text. Separator is between the fields of a table.
+//		// Encoding is the character encoding of a text file. Separator is the field delimiter of a table.
 //		Encoding  string `json:"encoding,omitempty"`
 //		Separator string `json:"separator,omitempty"`
 //		Records   int64  `json:"records"`
-//		// Sorted means that the training records exceed a shuffle window, and are stored sorted by a target or an input.
+//		// Sorted is true if the training records are stored sorted by a target or an input, and are too many to be shuffled
+//		// together in one window.
 //		Sorted bool `json:"sorted,omitempty"`
-//		// Skipped lists what was left out, besides the records of another split.
+//		// Skipped counts the rows or files that were left out. Records that belong to another split are not counted.
 //		Skipped []Skipped `json:"skipped,omitempty"`
-//		// Columns are those of a table, in the order of the file.
+//		// Columns describes the columns of a table, in the order of the file.
 //		Columns []PartColumn `json:"columns,omitempty"`
-//		// Classes are the records of each class, if the target is one, in the order of the
-//		// classes.
+//		// Classes holds the number of records of each class, in class order. It is empty unless the target is a class.
 //		Classes []Count `json:"classes,omitempty"`
 //		// Text is nil if no text is read.
 //		Text *PartText `json:"text,omitempty"`
 //		// Pictures is nil if the records are not image files.
 //		Pictures *PartPictures `json:"pictures,omitempty"`
-//		// BitDepth is the bit_depth that keeps the contrast of its 16-bit images. It is 0 unless they are dim.
+//		// BitDepth is the recommended data.bit_depth, which preserves the contrast of the split's 16-bit images. It is 0
+//		// unless the images are dim.
 //		BitDepth int `json:"bit_depth,omitempty"`
-//		// BlackLevel and OffsetBitDepth are the black_level and the bit_depth that keep it instead, if their values lie far from 0.
+//		// BlackLevel and OffsetBitDepth are the recommended data.black_level and data.bit_depth for 16-bit images whose
+//		// values lie far above 0. They are an alternative to BitDepth.
 //		BlackLevel     int `json:"black_level,omitempty"`
 //		OffsetBitDepth int `json:"offset_bit_depth,omitempty"`
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Sample returns the first record of format language as the model sees it, or nil. It is not part of
-//	// the JSON of a Part, which runs store.
+//	// Sample returns the first record of format language as the model sees it, or nil. The sample is omitted from the JSON
+//	// form of a Part, which is saved with each training run.
 //	func (p *Part) Sample() []Piece
 type Part = core.Part
 
@@ -198,17 +205,20 @@ type Part = core.Part
 //
 //	type PartColumn struct {
 //		Name string `json:"name"`
-//		// Type is number, category, date, list, id, text, image or ignore, which is also that of columns without
-//		// a name and of those that the training set lacks.
+//		// Type is number, category, date, list, vector, id, text, image or ignore. Unnamed columns, and columns that are
+//		// not in the training set, have the type ignore.
 //		Type string `json:"type"`
-//		// Role is target, weight or mask, or "" for others. Input is the named input that has the column.
+//		// Role is target, weight or mask, and is empty for any other column. Input is the name of the network input that
+//		// contains the column, if the inputs are named.
 //		Role    string `json:"role,omitempty"`
 //		Input   string `json:"input,omitempty"`
 //		Missing int64  `json:"missing"`
-//		// Shape is the shape of one record if the column is an array. Missing then counts the ignored targets.
+//		// Shape is the shape of one record if the column is an array of format arrays. For such a column, Missing counts
+//		// the target values that data.ignore excludes.
 //		Shape []int `json:"shape,omitempty"`
-//		// Low, High, Mean and Deviation are those of the numbers, nil without any. Unit is what
-//		// stands beside them, Decimal what is before their decimals: ".", "," or "none".
+//		// Low, High, Mean and Deviation are the minimum, maximum, mean and standard deviation of a numeric column. They are
+//		// nil if the column has no numbers. Unit is the unit that is written next to the numbers, and Decimal is the
+//		// decimal separator: ".", "," or "none".
 //		Low       *float64 `json:"low,omitempty"`
 //		High      *float64 `json:"high,omitempty"`
 //		Mean      *float64 `json:"mean,omitempty"`
@@ -218,20 +228,20 @@ type Part = core.Part
 //		// First and Last are the earliest and the latest date.
 //		First string `json:"first,omitempty"`
 //		Last  string `json:"last,omitempty"`
-//		// Different is the number of different categories, tags or ids, Words are the most frequent.
+//		// Different is the number of distinct categories, tags or ids. Words lists the most frequent ones.
 //		Different int     `json:"different,omitempty"`
 //		Words     []Count `json:"words,omitempty"`
 //	}
 type PartColumn = core.PartColumn
 
-// PartPictures describes files of images.
+// PartPictures summarizes the image files of a split.
 //
 //	type PartPictures struct {
-//		// Heights and Widths are the smallest and the largest, in pixels, of upright images.
+//		// Heights and Widths each hold the minimum and the maximum size in pixels, measured after any EXIF rotation.
 //		Heights [2]int `json:"heights"`
 //		Widths  [2]int `json:"widths"`
-//		// Turned are the images that were rotated by their EXIF orientation, Transparent those that
-//		// show the background.
+//		// Turned is the number of images that were rotated according to their EXIF orientation. Transparent is the number
+//		// of images with transparent pixels.
 //		Turned      int64 `json:"turned"`
 //		Transparent int64 `json:"transparent"`
 //	}
@@ -240,19 +250,20 @@ type PartColumn = core.PartColumn
 //	func (p *PartPictures) String() string
 type PartPictures = core.PartPictures
 
-// PartText describes the texts of a column, or a running text.
+// PartText summarizes the texts in a table column, or one continuous text.
 //
 //	type PartText struct {
 //		Texts  int64 `json:"texts"`
 //		Tokens int64 `json:"tokens"`
-//		// Targets counts the tokens that have a loss, in format language.
+//		// Targets is the number of tokens that are included in the loss, in format language.
 //		Targets int64 `json:"targets,omitempty"`
-//		// Masked counts the answers that a mark takes the loss from, by the key of that mark.
+//		// Masked counts the answers that the data marks as excluded from the loss. There is one count for each key that is
+//		// used as such a marker.
 //		Masked []Count `json:"masked,omitempty"`
-//		// Unknown are the tokens that the vocabulary lacks.
+//		// Unknown is the number of tokens that are not in the vocabulary.
 //		Unknown int64 `json:"unknown"`
-//		// Cut are the texts with more tokens than data.length, the rest of which is not read.
-//		// Longest is the length of the longest in tokens.
+//		// Cut is the number of texts that were truncated because they have more than data.length tokens. Longest is the
+//		// number of tokens in the longest text.
 //		Cut     int64   `json:"cut"`
 //		Longest int     `json:"longest"`
 //		Words   []Count `json:"words"` // the most frequent tokens
@@ -262,7 +273,7 @@ type PartPictures = core.PartPictures
 //	func (t *PartText) String() string
 type PartText = core.PartText
 
-// Piece is a run of tokens that all have a loss, or all have none.
+// Piece is a run of consecutive tokens that are either all included in the loss or all excluded from it.
 //
 //	type Piece struct {
 //		Text   string `json:"text"`
@@ -271,33 +282,36 @@ type PartText = core.PartText
 //	}
 type Piece = core.Piece
 
-// Record is one record on its way from a file into a batch, with its place in the file.
+// Record is one record that has been read from a file, together with its location in that file.
 //
 //	type Record struct {
-//		// Number counts the records of the file from 0, those that are left out too. That
-//		// of a window is the number of its first row.
+//		// Number is the 0-based position of the record in its file. Skipped records are counted too. For a window of a time
+//		// series, it is the number of the window's first row.
 //		Number int64
-//		// Line is the line of a table on which the record begins, counted from 1; 0 if the
-//		// file has no lines. That of a window is the line of its last row.
+//		// Line is the 1-based line on which the record begins in a table, or 0 if the file has no lines. For a window of a
+//		// time series, it is the line of the window's last row.
 //		Line int
-//		// File is the file of an image, within the folder or archive; or of a row, if its table has several.
+//		// File is the path of an image within its folder or archive. For a table that consists of several files, it is the
+//		// file that contains the row.
 //		File string
-//		// ID is the key of a record in JSON that is keyed by id, or its index in a frame of pandas; otherwise "".
+//		// ID is the record's key in a JSON object that is keyed by id, or its index in a pandas DataFrame. It is empty for
+//		// other records.
 //		ID string
-//		// Kept has the fields of the columns that the stream keeps, as the file has them.
+//		// Kept holds the unparsed values of the columns that Stream.Keep lists.
 //		Kept []string
-//		// Err says what is wrong with the record, which then has no values; nil if nothing is.
+//		// Err is nil if the record is valid. Otherwise it describes the problem, and the record has no values.
 //		Err *Error
-//		// Warnings name values that the training set has nothing like: numbers far outside its
-//		// range, unknown categories, texts of mostly unknown tokens.
+//		// Warnings reports values that are unlike anything in the training set: numbers far outside its range, unknown
+//		// categories, and texts that consist mostly of unknown tokens.
 //		Warnings []Warning
-//		// Forecast says what a window of a series predicts; nil for other records.
+//		// Forecast describes what is to be predicted from a window of a time series. It is nil for other records.
 //		Forecast *Forecast
-//		// Sentence has the words and the windows of a record of format tagged; nil for other records.
+//		// Sentence holds the words and the token windows of a record in format tagged. It is nil for other records.
 //		Sentence *Sentence
 //		// User is the id of the user, in format interactions.
 //		User string
-//		// Prompt has the tokens of a new record of format language, which has no other values. They stay valid.
+//		// Prompt holds the tokens of a prompt in format language. Such a record has no other values. Unlike the rest of the
+//		// record, the slice stays valid after the stream moves on.
 //		Prompt []int32
 //		// contains filtered or unexported fields
 //	}
@@ -306,13 +320,13 @@ type Piece = core.Piece
 //	func (r *Record) Clone() *Record
 type Record = core.Record
 
-// Sentence is a record of format tagged, as the network reads it.
+// Sentence is a record of format tagged, split into words and into the token windows that the network reads.
 //
 //	type Sentence struct {
 //		// Text is the text of the record, or its words joined by spaces.
 //		Text  string
 //		Words []Word
-//		// Windows cover the words, in order. There are none if no word has a token.
+//		// Windows cover all words, in order. The slice is empty if no word has a token.
 //		Windows []Window
 //	}
 type Sentence = core.Sentence
@@ -322,17 +336,17 @@ type Sentence = core.Sentence
 //	type Skipped struct {
 //		Reason string `json:"reason"`
 //		Count  int64  `json:"count"`
-//		// Line is where the first is in a file of text, counted from 1. File is the first, if
-//		// each is one.
+//		// Line is the 1-based line of the first skipped row in a text file. If whole files were skipped, File is the name
+//		// of the first one.
 //		Line int    `json:"line,omitempty"`
 //		File string `json:"file,omitempty"`
 //	}
 //
-//	// String says what was left out, and where the first is.
+//	// String describes what was skipped, and where the first occurrence is.
 //	func (s Skipped) String() string
 type Skipped = core.Skipped
 
-// Tokenizer names the tokenizer of a pretrained model for a named input.
+// Tokenizer specifies which pretrained model's tokenizer encodes one named input.
 //
 //	type Tokenizer struct {
 //		// Model is a folder, or hf://owner/name@commit.
@@ -341,66 +355,70 @@ type Skipped = core.Skipped
 //	}
 type Tokenizer = core.Tokenizer
 
-// Tokens says how text becomes integers.
+// Tokens configures the built-in tokenizer, which converts text to token ids.
 //
 //	type Tokens struct {
-//		// By is word or char. A word is a run of letters, digits and apostrophes; any
-//		// other character that is not space is a token of its own.
+//		// By is "word" or "char". A word is a run of letters, digits and apostrophes. Any other character except white
+//		// space is a token of its own.
 //		By string
 //		// Lower converts the text to lower case first.
 //		Lower bool
-//		// Vocabulary is the size of the vocabulary: the most frequent tokens of the training
-//		// text. The rest are token 1.
+//		// Vocabulary is the size of the vocabulary, which consists of the most frequent tokens of the training text. All
+//		// other tokens get the id 1.
 //		Vocabulary int
 //		// Length is the number of tokens of a record.
 //		Length int
-//		// Version is that of the rules that cut text, from 1; 0 is the newest.
+//		// Version is the version of the tokenization rules, starting at 1. Zero selects the newest version.
 //		Version int
 //	}
 type Tokens = core.Tokens
 
-// Warning is something suspicious.
+// Warning describes something suspicious in the data that does not prevent it from being read.
 //
 //	type Warning struct {
-//		// Field is the field of the job that the remedy is about, such as data.length.
+//		// Field is the job field that the suggested fix refers to, such as data.length.
 //		Field   string `json:"field"`
 //		File    string `json:"file,omitempty"`
-//		Line    int    `json:"line,omitempty"` // of a file of text, counted from 1
+//		Line    int    `json:"line,omitempty"` // the 1-based line in a text file
 //		Message string `json:"message"`
-//		// Kind names the cause, if other code reacts to it.
+//		// Kind identifies the cause of the warning. It is set only for causes that other code handles.
 //		Kind finding.Kind `json:"kind,omitempty"`
 //	}
 //
-//	// FieldPath returns the field of the job and the message without it.
+//	// FieldPath returns the path of the job field and the warning's message separately.
 //	func (w Warning) FieldPath() (path, message string)
 //
 //	// String returns the warning as a line.
 //	func (w Warning) String() string
 type Warning = core.Warning
 
-// WarningLog collects the warnings of many records. It keeps the first three of each column, ten
-// in all, and counts the rest. The zero value is empty.
+// WarningLog collects the warnings of many records. It keeps the first three warnings for each column, and at most ten
+// in total. Further warnings are only counted. The zero value is an empty log.
 //
-// A few missing values are normal. If many records lack a value that every training record had, as after
-// a failed join, one warning names the column and counts them.
+// A few missing values are normal, so they are not reported one by one. If many records lack a value that every
+// training record had, for example after a failed join, a single warning reports the column and the number of those
+// records.
 //
 //	type WarningLog struct {
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Add adds the warnings of a record. Call it once for each record, even if that has none.
+//	// Add adds the warnings of one record. Call it for every record, including those without warnings, because the log also
+//	// counts the records.
 //	func (l *WarningLog) Add(warnings ...Warning)
 //
-//	// Warnings returns the warnings of emptied columns and those that were kept, then one that counts the others, if any.
+//	// Warnings returns the warnings about frequently missing columns, followed by the other warnings that were kept. If any
+//	// warnings were omitted, a final one reports how many.
 //	func (l *WarningLog) Warnings() []Warning
 type WarningLog = core.WarningLog
 
-// Window is a run of the tokens of a Sentence, with special tokens, that the network reads at once.
+// Window is a contiguous part of a Sentence's tokens that the network reads in one forward pass. It includes the
+// special tokens.
 //
 //	type Window struct {
 //		Tokens []int32
-//		// Words has, for each token, the word whose tag it predicts, or -1. That is the first token of
-//		// a word, in just one window.
+//		// Words holds, for each token, the index of the word whose tag is predicted at that token, or -1. A word's tag is
+//		// predicted at its first token, and in only one window.
 //		Words []int
 //	}
 type Window = core.Window
@@ -409,15 +427,16 @@ type Window = core.Window
 //
 //	type Word struct {
 //		Text string
-//		// Start and End, exclusive, count the Unicode code points of the sentence's text, as Python does.
+//		// Start and End are the word's offsets in the sentence's text, and End is exclusive. They count Unicode code
+//		// points, like string indexes in Python.
 //		Start, End int
-//		// Tag is that of the data, or "".
+//		// Tag is the word's tag in the data, or "" if it has none.
 //		Tag string
 //	}
 type Word = core.Word
 
-// IDX is the format of the MNIST family: one file of images, one of labels, as
-// bytes, gzipped or not.
+// IDX holds the options of format idx, which MNIST and related datasets use. A split has one file of images and one
+// file of labels. Both hold bytes, and may be compressed.
 //
 //	type IDX struct {
 //		// Classes is the number of classes; 0 means the largest training label plus 1.
@@ -425,85 +444,88 @@ type Word = core.Word
 //		images.Pixels
 //	}
 //
-//	// Reader implements Options. It is for package dataset; programs do not call it.
+//	// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 //	func (o *IDX) Reader() core.Reader
 type IDX = idx.IDX
 
-// ImageFile is the content of an image file, as a record of Values. It is decoded as the training
-// images were.
+// ImageFile is the content of an image file, for use as a record of Values. It is decoded in the same way as the
+// training images.
 //
 //	type ImageFile []byte
 type ImageFile = images.ImageFile
 
-// Images is a folder with one folder of images for each class, or any number of tar archives of such
-// folders, WebDataset archives or Parquet files. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+// Images holds the options of format images. A split is a folder with one subfolder of images per class, or any number
+// of tar archives of such folders, WebDataset archives or Parquet files. The images may be JPEG, PNG, WebP, GIF, BMP,
+// TIFF or PNM files.
 //
 //	type Images struct {
-//		// Height and Width are what every image is brought to.
+//		// Height and Width are the size in pixels to which every image is resized.
 //		Height, Width int
-//		// Grey makes one channel of an image instead of three.
+//		// Grey converts images to grayscale, with one channel instead of three.
 //		Grey bool
-//		// Stretch brings the whole image to the size; otherwise its middle of the right
-//		// proportions is.
+//		// Stretch resizes the whole image, even if that changes its aspect ratio. Otherwise the center is cropped to the
+//		// target aspect ratio first.
 //		Stretch bool
 //		// Bicubic resizes with the bicubic filter instead of the bilinear one.
 //		Bicubic bool
-//		// CropPct, unless it is 0, resizes to the size divided by CropPct, and then crops the center.
-//		// CropDown rounds the offset of that crop down, not to the nearest even number.
+//		// CropPct, unless it is 0, resizes the image to the target size divided by CropPct, and then crops the center.
+//		// CropDown rounds the offset of that crop down, instead of rounding half to even.
 //		CropPct  float64
 //		CropDown bool
-//		// Black puts transparent images on black instead of white.
+//		// Black composites transparent images onto a black background instead of a white one.
 //		Black bool
-//		// BitDepth is how many of the low bits of 16-bit images span black to white, from 8 to 16; 0 means 16.
+//		// BitDepth is the number of bits that 16-bit images actually use, from 8 to 16. The largest value with that many
+//		// bits becomes white. Zero means 16.
 //		BitDepth int
-//		// BlackLevel is subtracted from the values of 16-bit images first.
+//		// BlackLevel is subtracted from the values of 16-bit images before BitDepth is applied.
 //		BlackLevel int
 //		// SkipUnlabeled leaves out the images whose label is -1, or null in Parquet.
 //		SkipUnlabeled bool
-//		// Broken is the largest fraction of the images of a split that may be broken. They are left
-//		// out; with 0, a broken image is an error.
+//		// Broken is the largest fraction of a split's images that may be undecodable. Such images are skipped. If Broken is
+//		// 0, any broken image is an error.
 //		Broken float64
-//		// Decoder is the version of the rules by which files become images; 0 means 2.
+//		// Decoder is the version of the rules for reading image files. Zero means version 2.
 //		Decoder int
 //		Pixels
 //	}
 //
-//	// Reader implements Options. It is for package dataset; programs do not call it.
+//	// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 //	func (o *Images) Reader() core.Reader
 type Images = images.Images
 
-// Pixels says how the bytes of images become numbers.
+// Pixels specifies how image bytes are normalized to floats.
 //
 //	type Pixels struct {
 //		// Unit divides pixels by 255.
 //		Unit bool
-//		// Normalise subtracts the mean and divides by the deviation of the training
-//		// images, for each channel.
+//		// Normalise subtracts the mean and divides by the standard deviation of the training images, for each channel.
 //		Normalise bool
-//		// Mean and Std are subtracted and divided by instead, one for all channels or
-//		// one each, after Unit. Empty means 0 and 1.
+//		// Mean and Std are a fixed mean and standard deviation to use instead of Normalise. They are applied after Unit.
+//		// Each has one value for all channels, or one value per channel. If they are empty, 0 and 1 are used.
 //		Mean, Std []float64
 //	}
 type Pixels = images.Pixels
 
-// Interactions is a table for recommendations: each row says that a user has an item.
+// Interactions holds the options of a table for recommendations. Each row records that a user has an item, for example
+// through a purchase or a rating.
 //
 //	type Interactions struct {
-//		// User and Item name the columns of ids.
+//		// User and Item are the columns that hold the user IDs and the item IDs.
 //		User, Item string
-//		// Time names the column that orders a user's items; "" takes the order of the file. Dates is the
-//		// order of day and month in dates that could have two meanings: "dmy" or "mdy".
+//		// Time is the column by which each user's items are sorted. If it is "", the file order is used. Dates is the order
+//		// of day and month in ambiguous dates: "dmy" or "mdy".
 //		Time, Dates string
-//		// Rating names a column of numbers, or is "". Items with less than MinRating are owned, but not
-//		// liked; nil takes the middle between the lowest and the highest rating.
+//		// Rating is the column of numeric ratings, or "" if there is none. An item that is rated below MinRating counts as
+//		// owned, but not as liked. If MinRating is nil, the threshold is halfway between the lowest and the highest rating.
 //		Rating    string
 //		MinRating *float64
-//		// Length is the number of a user's last items that the network reads. Stride is the number of
-//		// items from one training record to the next.
+//		// Length is the number of a user's most recent liked items that the network reads. Stride is the number of liked
+//		// items between a user's consecutive training records.
 //		Length, Stride int
-//		// Encoding, Sheet and Decimal are as in CSV, but an empty Decimal is ".".
+//		// Encoding, Sheet and Decimal have the same meaning as in the CSV options, except that an empty Decimal means ".".
 //		Encoding, Sheet, Decimal string
-//		// Repeats means that users take items again, so that an item of theirs can be recommended.
+//		// Repeats means that users choose the same items repeatedly, so that an item which a user already has may be
+//		// recommended.
 //		Repeats bool
 //	}
 //
@@ -511,48 +533,55 @@ type Pixels = images.Pixels
 //	func (o *Interactions) Reader() core.Reader
 type Interactions = interactions.Interactions
 
-// Language is data for a pretrained language model: a text file, or documents and conversations in JSON
-// or a table. A record is a sequence of tokens of variable length. Its targets are the tokens one
-// place later, with a mask that leaves out everything but the answers of a conversation.
+// Language holds the options of data for a pretrained language model. The data are a text file, or documents and
+// conversations in JSON or in a table.
+//
+// A record is a token sequence of variable length, and its targets are the same tokens shifted by one position. In a
+// conversation, a mask restricts the loss to the answers.
 //
 //	type Language struct {
-//		// Template replaces the model's chat template, unless it is "". NoTemplate uses none, and "chatml"
-//		// the built-in one.
+//		// Template, if not empty, replaces the model's chat template. It is the text of a Jinja template, "chatml" for the
+//		// built-in template, or NoTemplate for none.
 //		Template string
-//		// TemplateArguments are booleans and strings that the template gets, unless a record has its own.
+//		// TemplateArguments are boolean and string variables for the chat template. A record's own arguments override them.
 //		TemplateArguments map[string]any
-//		// Prompt and Answer name the keys or columns with the user's message and its answer; "" means prompt and completion.
+//		// Prompt and Answer are the keys or columns that hold the user's message and its answer. They default to "prompt"
+//		// and "completion".
 //		Prompt, Answer string
-//		// Table means that a CSV file has a record in each row. Otherwise it is plain text, unless Prompt or Answer is set.
+//		// Table reads a CSV file as a table with one record per row. Otherwise a CSV file is read as plain text, unless
+//		// Prompt or Answer is set.
 //		Table bool
-//		// Encoding names how bytes stand for characters; "" recognizes it.
+//		// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 //		Encoding string
-//		// Rules is the version of the rules by which conversations are formatted; 0 means 5.
+//		// Rules is the version of the rules for reading and formatting conversations. The value 0 means version 5.
 //		Rules int
-//		// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
+//		// Tokenizers specifies the model's tokenizer, including the maximum number of tokens in a record.
 //		Tokenizers []core.Tokenizer
-//		// Context is the most tokens that the model reads, or 0 if that is unknown. No warning advises a longer record.
+//		// Context is the model's context length in tokens, or 0 if it is unknown. Warnings never suggest a record length
+//		// above it.
 //		Context int
 //	}
 //
-//	// Chat returns the chat template that formats the conversations for a model's tokenizer, or nil if there
-//	// is none. TemplateArguments are defaults in its source, so they go wherever the template goes.
+//	// Chat returns the chat template that formats conversations for the tokenizer t, or nil if there is none. It writes
+//	// o.TemplateArguments into the template's source as defaults, so that they apply wherever the template is used.
 //	func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error)
 //
-//	// FittedChat is Chat for a trained model: without the default system turn if its formatted chats had none.
+//	// FittedChat returns the chat template of a trained model. It is like [Language.Chat], but removes the template's
+//	// default system turn if the model was trained on preformatted chats without that turn.
 //	func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer.Chat, error)
 //
 //	// HasExamples reports whether a file is read as documents and conversations, not as plain text.
 //	func (o *Language) HasExamples(name string) bool
 //
-//	// Prompter returns the Prompter for a manifest, of which it reads Input and Fit.
+//	// Prompter returns a Prompter for the model that m describes. It reads only m.Input and m.Fit.
 //	func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error)
 //
 //	// Reader implements Options. It is for package dataset; programs do not call it.
 //	func (o *Language) Reader() core.Reader
 type Language = language.Language
 
-// Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
+// Prompter encodes prompts for generation in the same way as the training data were encoded. It is safe for concurrent
+// use.
 //
 //	type Prompter struct {
 //		// contains filtered or unexported fields
@@ -561,8 +590,8 @@ type Language = language.Language
 //	// AnswerEnd returns the token that ends an answer in training.
 //	func (p *Prompter) AnswerEnd() int32
 //
-//	// Conversation returns the tokens after which the model generates its next answer. Without a system message, it
-//	// gets that of training.
+//	// Conversation returns the tokens from which the model generates its next answer. If the conversation has no system
+//	// message, the system message of the training data is added.
 //	func (p *Prompter) Conversation(messages []tokenizer.Message) ([]int32, error)
 //
 //	// EndTokens returns the tokens at which generation stops.
@@ -571,231 +600,259 @@ type Language = language.Language
 //	// HasTemplate reports whether there is a chat template.
 //	func (p *Prompter) HasTemplate() bool
 //
-//	// Text returns the tokens of a raw text, at least one.
+//	// Text tokenizes a prompt without applying the chat template. It always returns at least one token.
 //	func (p *Prompter) Text(text string) []int32
 //
 //	// Tokenizer returns the model's tokenizer.
 //	func (p *Prompter) Tokenizer() *tokenizer.Tokenizer
 //
-//	// With returns a Prompter that offers tools and gives the template arguments, as tokenizer.Chat.With does.
-//	// Without arguments, the template gets those of training.
+//	// With returns a Prompter that passes the given tool schemas and arguments to the chat template, as
+//	// [tokenizer.Chat.With] does. If arguments is empty, the template gets the arguments that were used in training.
 //	func (p *Prompter) With(tools, arguments tokenizer.JSON) (*Prompter, error)
 type Prompter = language.Prompter
 
-// Series is a table whose rows are points in time: a record is a window of rows, and its targets are
-// columns of later rows, as (steps, columns). The targets are inputs too.
+// Series holds the options for a table of time series, in which each row is one time step. A record's input is a window
+// of consecutive rows. Its targets are columns of later rows, with the shape (steps, columns). The target columns are
+// also inputs.
 //
-// Missing may also be "last": the last value before it. A missing target is never imputed: it does not
-// count in the loss, and a record without any is left out. With "drop", so is one that lacks an input.
+// In addition to the values that CSV allows, Missing may be "last", which repeats the previous value. A missing target
+// is never imputed. It is excluded from the loss, and a record whose targets are all missing is skipped. With "drop", a
+// record that lacks an input is skipped too.
 //
 //	type Series struct {
 //		tables.CSV
-//		// Window is the number of rows of a record; Horizon is how many rows after the
-//		// window's last one the last target is.
+//		// Window is the number of input rows in a record. Horizon is the distance, in rows, from the window's last row to
+//		// the last target row.
 //		Window, Horizon int
-//		// FirstStep, unless it is 0, makes all rows from that many after the window to Horizon targets.
+//		// FirstStep, if not 0, makes the targets a range of rows, from FirstStep to Horizon rows after the window. If it is
+//		// 0, only the row at Horizon is a target.
 //		FirstStep int
-//		// Stride is the number of rows from one record to the next; 0 is 1.
+//		// Stride is the number of rows between the starts of consecutive windows. The value 0 means 1.
 //		Stride int
-//		// Time names the column of time, or several, such as those of the date and the hour. Rows are
-//		// sorted by it, and a missing point in time is a row of missing values. Without it the
-//		// rows are taken as they are.
+//		// Time lists the columns that hold the time, such as a date and an hour. Rows are sorted by time, and a missing
+//		// time step becomes a row of missing values. If Time is empty, rows are used in file order.
 //		Time []string
-//		// Dates is the order of day and month in dates that could have two meanings: "dmy" or
-//		// "mdy".
+//		// Dates is the order of day and month in ambiguous dates: "dmy" or "mdy".
 //		Dates string
-//		// PerYear, unless it is 0, is the number of parts of a year that a column of Time counts beside that of the year.
-//		// 12 also says that a time such as 24-Jan is a month.
+//		// PerYear is the number of periods in a year, if Time consists of a year and a period number. The value 0 infers
+//		// it. The value 12 also confirms that a time such as 24-Jan means a year and a month.
 //		PerYear int
-//		// Irregular takes rows as neighbours whatever the time between them.
+//		// Irregular treats consecutive rows as consecutive time steps, regardless of the time between them.
 //		Irregular bool
-//		// By names the columns that tell the series of a file apart.
+//		// By lists the columns that identify the series, if a file holds several.
 //		By []string
-//		// Known names the input columns that are known in advance, and Calendar the features of the time:
-//		// hour, weekday, day or month. Each row of a window also has those of the row Horizon later.
+//		// Known lists the input columns whose values are known in advance. Calendar lists features that are derived from
+//		// the time: hour, weekday, day or month. Each row of a window also gets both kinds of feature for the row that lies
+//		// Horizon rows later.
 //		Known, Calendar []string
-//		// Scaling is "global" (by NormaliseTarget), "window", or "auto" or "", which let the data decide.
+//		// Scaling selects how numeric targets are scaled. "global" uses NormaliseTarget, and "window" standardizes each
+//		// window by its own statistics. "auto" and "" choose between the two based on the data.
 //		Scaling string
-//		// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
+//		// Season is the season length in rows, which is how far the seasonal naive forecast looks back. The value 0 infers
+//		// it from the data.
 //		Season int
-//		// Period, unless it is "", makes one row of those that a series has in each hour, day, week, month,
-//		// quarter, year, or step of times that are whole numbers.
+//		// Period, if not empty, resamples each series to one row per "hour", "day", "week", "month", "quarter" or "year".
+//		// For times that are integers, "step" gives one row per integer.
 //		Period string
-//		// Combine says how, by column: sum, count, mean, min, max or last. By default targets are summed,
-//		// other numbers are averaged, and a category is the last one.
+//		// Combine maps a column to the function that aggregates its values within a Period: sum, count, mean, min, max or
+//		// last. By default, targets are summed, other numbers are averaged, and categories take their last value.
 //		Combine map[string]string
-//		// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
-//		// "" is zero, with a warning.
+//		// Gaps specifies how a Period without rows is filled. With "zero", its sums and counts are 0. With "missing", its
+//		// values are missing. "" is like "zero", but causes a warning.
 //		Gaps string
-//		// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
-//		// which docs/guides/forecasting.md lists.
+//		// Smoothing appends exponential smoothing forecasts of the targets to each window. They form five blocks with one
+//		// row per forecast step, which docs/guides/forecasting.md describes.
 //		Smoothing bool
 //		// contains filtered or unexported fields
 //	}
 //
-//	// ForecastsFuture reports whether new records are histories, each of which gives one forecast of its
-//	// future. That is so with a range of steps, several targets, inputs known in advance, or smoothing. Otherwise
-//	// every window of new rows is a record.
+//	// ForecastsFuture reports whether prediction treats each series as a history, and makes a single forecast from its end.
+//	// That is the case if the job has a range of steps, several targets, inputs that are known in advance, or smoothing.
+//	// Otherwise every window of the given rows gets its own prediction.
 //	func (o *Series) ForecastsFuture() bool
 //
 //	// Reader implements Options. It is for package dataset; programs do not call it.
 //	func (o *Series) Reader() core.Reader
 type Series = series.Series
 
-// SeriesProfile describes the series of a training file, for those who choose how to forecast them.
+// SeriesProfile describes the time series in a training file. Callers use it to choose forecasting settings.
 //
 //	type SeriesProfile struct {
 //		// Lengths holds the number of rows of each series, in ascending order.
 //		Lengths []int
-//		// Interval is the time between rows in seconds; 0 if the times are not dates.
+//		// Interval is the time between rows, in seconds. It is 0 if the times are not dates or are irregular.
 //		Interval float64
 //		// Irregular reports that the rows are not evenly spaced.
 //		Irregular bool
-//		// Cycles are the days, weeks and years that the frequency allows, in rows.
+//		// Cycles lists the candidate season lengths, in rows: a day, a week and a year, as far as the interval allows them.
 //		Cycles []int
-//		// Future counts the rows of the future: those at the end of a series that have no target.
-//		// Known names the columns that have a value in all of them.
+//		// Future is the number of future rows, which are the rows at the end of a series that have no target. Known lists
+//		// the columns that have a value in every future row.
 //		Future int
 //		Known  []string
 //	}
 type SeriesProfile = series.SeriesProfile
 
-// SeriesTargets describes the numeric targets of the training rows, without those that are held out.
+// SeriesTargets describes the numeric targets of the training rows, excluding held-out rows.
 //
 //	type SeriesTargets struct {
-//		// Season is the cycle after which they repeat best, or 1.
+//		// Season is the number of rows after which the targets repeat most closely, or 1 if they are not seasonal.
 //		Season int
 //		// contains filtered or unexported fields
 //	}
 //
-//	// NaiveBeatsMean reports whether, for most targets of most series, the value of lag rows earlier is a
-//	// better forecast than the mean of a window. Series that are constant or too short to tell do not count.
+//	// NaiveBeatsMean reports whether the naive forecast, which repeats the value from lag rows earlier, is usually better
+//	// than the mean of a window. Each target of each series has one vote. Series that are constant or too short do not
+//	// vote.
 //	func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool
 type SeriesTargets = series.SeriesTargets
 
-// CSV is a table in any of the file formats of tables: one record a row, one column a feature.
+// CSV holds the options for reading a table, in which each row is a record and each column is a feature. Despite its
+// name, it applies to every supported table format, including JSON, Parquet and Excel.
 //
 //	type CSV struct {
-//		// Target is the column to predict. A column of type category gives classes, a
-//		// number gives values. It is empty for contrastive training and autoencoders.
+//		// Target is the column to predict. A column of type category makes the task a classification, and a numeric column
+//		// makes it a regression. Target is empty for contrastive training and autoencoders.
 //		Target string
-//		// Targets lists the columns to predict if there are several; Target is then the first. Without
-//		// Outputs they must be numbers, and form one vector.
+//		// Targets lists the columns to predict if there is more than one. Target must then be the first of them. Unless
+//		// Outputs is set, they must all be numeric, and are predicted as a single vector.
 //		Targets []string
-//		// Outputs, if not empty, makes each target column a named target, whose missing values are masked.
+//		// Outputs describes the outputs of a model that has a separate loss for each. If it is not empty, each target
+//		// column becomes a named target, and its missing values are masked out of the loss.
 //		Outputs []Output
-//		// Inputs names the inputs and their columns: one text, one image, ids, or the other types. Texts
-//		// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
+//		// Inputs maps the name of each model input to the columns that it consists of. An input is one text column, one
+//		// image column, any number of id columns, or any mix of the remaining types. Texts are not padded, and unlisted
+//		// columns are ignored. If Inputs is empty, all columns form a single input.
 //		Inputs map[string][]string
-//		// OtherColumns names the one of Inputs that also gets the columns that no input lists, or is "". They have OtherType,
-//		// number by default. Those that Columns gives another type are left out.
+//		// OtherColumns, if not empty, is the name of the input that also receives every column that Inputs does not list.
+//		// Those columns have the type OtherType, which defaults to number. A column to which Columns gives a different type
+//		// is left out.
 //		OtherColumns, OtherType string
-//		// Compact stores a named input of categories as their indexes, instead of one-hot.
+//		// Compact stores a named input that consists only of categories as category indexes instead of one-hot vectors.
 //		Compact bool
-//		// Columns gives columns their type: number (the default), category, date, list, vector, id, text, image
-//		// or ignore. Without Inputs they form one input: the features of numbers, categories, dates, lists and
-//		// vectors; or a token for each id; or Text.Length tokens for each text, and one for each other column.
+//		// Columns maps column names to types: number (the default), category, date, list, vector, id, text, image or
+//		// ignore.
+//		//
+//		// If Inputs is empty, the columns form a single input in one of three ways. Numbers, categories, dates, lists and
+//		// vectors are concatenated into a feature vector. Ids become one token each. If there are texts, each text becomes
+//		// Text.Length tokens and every other column becomes one token.
 //		Columns map[string]string
-//		// Header says that the first line names the columns. Names names them if not;
-//		// empty names are c1, c2, …
+//		// Header indicates that the first line holds the column names. If it is false, Names supplies the names. If Names
+//		// is empty too, the columns are called c1, c2, …
 //		Header bool
 //		Names  []string
-//		// Separator is between fields. Quotes says that a field may be put in quotes.
+//		// Separator is the character between fields. Quotes allows fields to be enclosed in double quotes.
 //		Separator rune
 //		Quotes    bool
-//		// Sheet names the sheet of an Excel workbook; "" takes the first that has the columns.
+//		// Sheet is the sheet to read from an Excel workbook. If it is empty, the first sheet that has the required columns
+//		// is read.
 //		Sheet string
-//		// HFFeatures applies the features that Hugging Face datasets store in Parquet files: a ClassLabel
-//		// is read as its name, and an Image is one column.
+//		// HFFeatures applies the feature metadata that Hugging Face datasets store in Parquet files. A ClassLabel is then
+//		// read as its class name, and an Image is read as a single column.
 //		HFFeatures bool
-//		// SkipUnlabeled takes the class -1 for a missing target, and leaves out the rows without a target.
+//		// SkipUnlabeled treats the class -1 as a missing target, and drops the rows that have no target.
 //		SkipUnlabeled bool
-//		// Encoding names how bytes stand for characters; "" recognizes it.
+//		// Encoding is the character encoding of the file. If it is empty, the encoding is detected.
 //		Encoding string
-//		// Decimal is "." or ",", whichever is before the decimals of numbers that could have
-//		// two meanings, as 3.527. With "" they are an error if nothing else tells.
+//		// Decimal is the decimal separator, "." or ",", for ambiguous numbers such as 3.527, where the point could also
+//		// separate thousands. If Decimal is empty and nothing else in the table resolves the ambiguity, such a number is an
+//		// error.
 //		Decimal string
-//		// Missing says what becomes of a field that is one of MissingWords: error,
-//		// drop (the record), mean or median (of the training set) or zero. The last three encode other
-//		// types than numbers as zeros, and skip rows without a target.
+//		// Missing selects how to handle a field that equals one of MissingWords. "error" fails, and "drop" skips the
+//		// record. "mean" and "median" impute that statistic of the training set, and "zero" imputes 0. These three imputing
+//		// modes encode a missing non-numeric value as zeros, and skip rows that have no target.
 //		Missing      string
 //		MissingWords []string
-//		// MissingIndicator adds a feature to each column that has missing values in the training set.
+//		// MissingIndicator adds a feature that flags missing values to each column that has any in the training set.
 //		MissingIndicator bool
-//		// Coerce names columns of numbers or dates in which any other field counts as missing.
+//		// Coerce lists numeric or date columns in which a field that cannot be parsed counts as missing.
 //		Coerce []string
-//		// MaxCategories, unless it is 0, limits the features of a category or list: rare words share the last.
+//		// MaxCategories limits the number of features of a category or list column. Rare values beyond the limit share the
+//		// last feature. 0 disables this pooling.
 //		MaxCategories int
 //		// Dates is the order of day and month in ambiguous dates: "dmy", "mdy" or "".
 //		Dates string
-//		// Zones says of columns of dates how their training times were written: "none" without a zone, or "utc".
+//		// Zones records how the training set wrote the timestamps of the listed date columns: "none" for local times
+//		// without a time zone, or "utc" for times with a zone.
 //		Zones map[string]string
-//		// Image says how the files of image columns become pixels; nil is 64 x 64, from 0 to 1.
+//		// Image configures how the files in image columns are decoded and resized. If it is nil, images are 64 x 64 with
+//		// pixel values from 0 to 1.
 //		Image *images.Images
-//		// Unknown says what becomes of a category that the training set has not:
-//		// error, or zero, which sets none of its inputs.
+//		// Unknown selects how to handle a category that is not in the training set: "error" fails, and "zero" encodes it as
+//		// all zeros.
 //		Unknown string
-//		// Normalise brings numbers to mean 0 and deviation 1 (standard), to the range
-//		// from 0 to 1 (minmax), or leaves them (none). NormaliseTarget does so with a
-//		// target of numbers. Inputs can also be scaled by median and interquartile range, and clipped
-//		// smoothly (robust), or mapped to their rank (quantile), which may keep outliers apart (quantile_tails).
+//		// Normalise selects how numeric inputs are scaled, and NormaliseTarget how a numeric target is scaled. "standard"
+//		// scales to mean 0 and standard deviation 1, "minmax" scales to the range 0 to 1, and "none" leaves the numbers
+//		// unchanged.
+//		//
+//		// Inputs have three more choices. "robust" scales by the median and the interquartile range, and clips smoothly.
+//		// "quantile" maps each number to its rank. "quantile_tails" is like "quantile", but keeps outliers apart.
 //		Normalise, NormaliseTarget string
-//		// Positive is the class that counts as yes, of a target with two classes; "" is the
-//		// last in alphabetical order.
+//		// Positive is the positive class of a binary target. If it is empty, the class that comes last in alphabetical
+//		// order is positive.
 //		Positive string
-//		// Weight names a column with the weight of each record in the loss; "" weighs
-//		// all alike.
+//		// Weight is the column that holds each record's weight in the loss. If it is empty, all records have the same
+//		// weight.
 //		Weight string
-//		// Text says how a text column becomes tokens.
+//		// Text configures how text columns are tokenized.
 //		Text core.Tokens
-//		// Tokenizers replace Text for the inputs that pretrained models read.
+//		// Tokenizers holds the tokenizers of pretrained models. An input that has one is tokenized by it, and ignores Text.
 //		Tokenizers []core.Tokenizer
-//		// Prompts, unless it is nil, replaces the prompts of the Tokenizers: "query" for the anchor, "document"
-//		// for the other inputs of a table without a target, and else "default".
+//		// Prompts, if not nil, overrides the prefixes that the pretrained Tokenizers put before each text. In a table
+//		// without a target, the key "query" applies to the anchor input and "document" to the other inputs. The key
+//		// "default" applies in all remaining cases.
 //		Prompts map[string]string
-//		// Roles names the inputs that are the anchor and the positive of a table without a target; by default
-//		// "anchor" and "positive". The others are hard negatives, of whose lists MaxNegatives texts are used; 0 means 7.
+//		// Roles holds the names of the anchor input and the positive input for contrastive training. They default to
+//		// "anchor" and "positive". All other inputs are hard negatives. If such an input holds lists of texts, only the
+//		// first MaxNegatives of each list are used; 0 means 7.
 //		Roles        [2]string
 //		MaxNegatives int
-//		// Negatives names columns of texts that do not match the first text of a pair. A row then becomes
-//		// several pairs, whose Target is 0 for these, and 1 for the texts of the pair's second column.
+//		// Negatives lists the columns of negative examples for a reranker, whose input is a pair of texts. Each row then
+//		// expands into several pairs that share the first text. Target is 1 for the texts from the pair's second column,
+//		// and 0 for the texts from these columns.
 //		Negatives []string
-//		// Totals says what becomes of rows that are sums of others: "keep" or "drop" them. With "" they are dropped unless they look like records.
+//		// Totals selects how to handle rows that are sums of other rows: "keep" or "drop". If it is empty, such rows are
+//		// dropped unless they look like ordinary records.
 //		Totals string
-//		// Rules is the version of the rules by which the table is read; 0 is the newest.
+//		// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
+//		// trained. 0 selects the default version.
 //		Rules int
 //		// contains filtered or unexported fields
 //	}
 //
-//	// IsText reports whether a named input is one text column or a pair, as a pretrained model reads.
+//	// IsText reports whether the named input consists of one or two text columns, which is the form that a pretrained model
+//	// can read.
 //	func (o *CSV) IsText(input string) bool
 //
-//	// Reader implements Options. It is for package dataset; programs do not call it.
+//	// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 //	func (o *CSV) Reader() core.Reader
 type CSV = tables.CSV
 
-// Output says how an output of a job uses a target column.
+// Output describes how one output of a model uses a target column.
 //
 //	type Output struct {
-//		// Target is the column; it may be empty if there is only one.
+//		// Target is the name of the target column. It may be empty if the table has only one target.
 //		Target string
-//		// Mask names a column with the weight of the target in each row, usually 0 or 1; or is empty.
+//		// Mask, if not empty, is the name of a column that holds the target's loss weight in each row, usually 0 or 1.
 //		Mask string
-//		// Unscaled leaves the numbers of the target as they are, as probabilities must be.
+//		// Unscaled disables normalization of the target, which is necessary if its values are probabilities.
 //		Unscaled bool
 //	}
 type Output = tables.Output
 
-// Tagged is data for token classification with a pretrained text encoder: words with a tag each.
+// Tagged holds the options of data for token classification with a pretrained text encoder. The data are sentences in
+// which each word has a tag.
 //
 //	type Tagged struct {
-//		// Words and Target name the columns with the words and with their tags; "" takes the usual ones.
+//		// Words and Target are the columns that hold the words and their tags. If one is "", a column with a conventional
+//		// name is used.
 //		Words, Target string
-//		// Tags names the classes in order, and so the tags that are given as numbers; nil takes them from the data.
+//		// Tags lists the class names in order. A numeric tag in the data is an index into this list. If Tags is nil, the
+//		// names are taken from the data.
 //		Tags []string
-//		// Encoding names how bytes stand for characters; "" recognizes it.
+//		// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 //		Encoding string
-//		// Tokenizers has the model's tokenizer, with the maximum number of tokens of a window.
+//		// Tokenizers specifies the model's tokenizer, including the maximum number of tokens in a window.
 //		Tokenizers []core.Tokenizer
 //	}
 //
@@ -803,38 +860,38 @@ type Output = tables.Output
 //	func (o *Tagged) Reader() core.Reader
 type Tagged = tagged.Tagged
 
-// Coder turns text into tokens and tokens into text, as a fit's vocabulary says.
+// Coder converts between text and tokens, using the vocabulary that was built from the training text.
 //
 //	type Coder struct {
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Beginning returns the token after which a text most naturally begins: the end of a
-//	// line or a sentence, or else the most frequent token.
+//	// Beginning returns a token from which to generate when there is no prompt. It prefers a line break, then a period, and
+//	// falls back to the most frequent token.
 //	func (c *Coder) Beginning() int32
 //
-//	// Encode returns the tokens of a text. One that the vocabulary lacks is an error.
+//	// Encode tokenizes text. It returns an error if the text contains a word or character that is not in the vocabulary.
 //	func (c *Coder) Encode(text string) ([]int32, error)
 //
-//	// Text returns what a token adds to a text that ends in before: what it stands for, and
-//	// between words a space.
+//	// Text returns the string that a generated token adds to the text so far, whose end is passed as before. The string
+//	// starts with a space if one is needed between words.
 //	func (c *Coder) Text(before string, token int32) string
 type Coder = text.Coder
 
-// Text is a running text for a language model: a record is a window of tokens,
-// and its targets are the tokens one place later.
+// Text holds the options for training a language model on a continuous text. A record is a window of tokens, and its
+// targets are the same tokens shifted by one position.
 //
 //	type Text struct {
 //		core.Tokens
-//		// Encoding names how bytes stand for characters; "" recognizes it.
+//		// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 //		Encoding string
-//		// Stride is the number of tokens from one window to the next; 0 is Length, so
-//		// that windows do not overlap.
+//		// Stride is the number of tokens between the starts of consecutive windows. The value 0 means Length, so that
+//		// windows do not overlap.
 //		Stride int
 //	}
 //
-//	// Coder returns the Coder for a manifest, of which it reads Input and Fit. These
-//	// must be of text that is cut as o says.
+//	// Coder returns a Coder for the vocabulary in m. It reads only m.Input and m.Fit, which must come from a text that was
+//	// tokenized with the options o.
 //	func (o *Text) Coder(m *shard.Manifest) (*Coder, error)
 //
 //	// Reader implements Options. It is for package dataset; programs do not call it.

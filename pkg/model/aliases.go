@@ -6,16 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// Anomaly says how unusual a row is, and why.
+// Anomaly describes how unusual a row is, and why.
 //
 //	type Anomaly struct {
-//		// Score is higher for more unusual rows. One in twenty training rows has more than 1.
+//		// Score is higher for more unusual rows. It is scaled so that 5% of the training rows score above 1.
 //		Score float64
-//		// Residual and Distance are the two reasons, whose squares add up to that of Score. Residual is above 0 if a
-//		// value contradicts the rest of the row, or was constant in training. Distance is how far the row is from the most
-//		// similar training rows. Both are 0 in models of release 0.4, and in those of unfinished jobs.
+//		// Residual and Distance are the two components of the score: Score² = Residual² + Distance². Residual is above 0 if
+//		// a value contradicts the rest of the row, or differs in a column that was constant in training. Distance measures
+//		// how far the row lies from most training rows. Both are 0 for models of release 0.4 and for models of unfinished
+//		// jobs.
 //		Residual, Distance float64
-//		// Columns are up to three that contribute most to the score, the largest first.
+//		// Columns lists up to three columns that contribute most to the score, in descending order.
 //		Columns []UnusualColumn
 //	}
 type Anomaly = answer.Anomaly
@@ -31,10 +32,12 @@ type Class = answer.Class
 // ForecastStep is the forecast for one time step of a series.
 //
 //	type ForecastStep struct {
-//		// Step counts the rows from the end of the window. Time is as dataset.Forecast.Time gives it.
+//		// Step is the number of rows between the end of the input window and this forecast. Time is the forecast's time,
+//		// formatted by dataset.Forecast.Time.
 //		Step int
 //		Time string
-//		// Columns are in the order of Output.Columns. There are none for a target of classes.
+//		// Columns holds the forecast of each target column, in the order of Output.Columns. It is empty if the target is a
+//		// class.
 //		Columns []ForecastValue
 //	}
 type ForecastStep = answer.ForecastStep
@@ -42,11 +45,12 @@ type ForecastStep = answer.ForecastStep
 // ForecastValue is the forecast of one column, in the units of the data.
 //
 //	type ForecastValue struct {
-//		// Value is the point forecast: of quantiles, the one nearest to the median.
+//		// Value is the point forecast. For a model that predicts quantiles, it is the quantile nearest to the median.
 //		Value float64
-//		// Quantiles are the values at the levels of Output.Quantiles, ascending; nil without any.
+//		// Quantiles holds the forecasts at the levels in Output.Quantiles, in ascending order. It is nil if the model
+//		// predicts no quantiles.
 //		Quantiles []float64
-//		// Actual is the value in the file and Naive the seasonal naive forecast; NaN if they are not known.
+//		// Actual is the true value from the file, and Naive is the seasonal naive forecast. Each is NaN if it is not known.
 //		Actual, Naive float64
 //		// Mean is the expected value, or NaN unless the model predicts it beside the quantiles. Unlike
 //		// medians, means can be added up over steps and series.
@@ -57,33 +61,36 @@ type ForecastValue = answer.ForecastValue
 // Output describes one output of a model.
 //
 //	type Output struct {
-//		// Name is that of its layer, or "" if the job lists no outputs.
+//		// Name is the name of the layer that produces the output. It is empty if the job has no field outputs.
 //		Name string
-//		// Columns names the target columns of a table that it predicts, if the model file has them. For a list
-//		// that was trained as a regression, it names the labels.
+//		// Columns holds the names of the table columns that the output predicts, if the model file records them. If a list
+//		// of labels was trained as a regression, it holds the names of the labels.
 //		Columns []string
-//		// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
+//		// Classes holds the class names if the output predicts one class per record. Otherwise the output predicts Size
+//		// numbers.
 //		Classes []string
 //		Size    int
-//		// Labels names these numbers if they are the probabilities of the labels of a multi-label target.
+//		// Labels holds the label names if the predicted numbers are the probabilities of a multi-label target.
 //		Labels []string
-//		// Quantiles are the levels that it predicts for every number of the target, or nil. Size counts them all.
+//		// Quantiles holds the quantile levels that are predicted for each target value, or nil. Size includes all
+//		// quantiles.
 //		Quantiles []float64
-//		// Means reports that it also predicts the mean of every number of the target. Size does not count them.
+//		// Means is true if the output also predicts the mean of each target value. Size does not include the means.
 //		Means bool
-//		// Tags names the classes if it predicts one for each word; Size is then 0.
+//		// Tags holds the class names if the output predicts a class for each word. Size is then 0.
 //		Tags []string
-//		// Recommends means that it ranks items for a user; Size is then 0.
+//		// Recommends is true if the output ranks items for a user. Size is then 0.
 //		Recommends bool
-//		// Positions is the shape of the target if it predicts a class for each position or pixel, or nil. Size counts them.
+//		// Positions is the shape of the target if the output predicts a class for each position or pixel, and otherwise
+//		// nil. Size is then the number of positions.
 //		Positions []int
 //	}
 type Output = answer.Output
 
-// OutputPrediction is what one output predicts. Its fields are those of Prediction.
+// OutputPrediction is the prediction of one output of a model. Its fields have the same meaning as in [Prediction].
 //
 //	type OutputPrediction struct {
-//		// Name is that of the output's layer.
+//		// Name is the name of the layer that produces the output.
 //		Name        string
 //		Class       string
 //		Probability float64
@@ -101,84 +108,92 @@ type Output = answer.Output
 //	func (p OutputPrediction) Top(n int) []Class
 type OutputPrediction = answer.OutputPrediction
 
-// Prediction holds the output of a model for a record. A classifier gives Class, Probability and
-// Classes, a token classifier Words and Entities, any other model Values.
+// Prediction holds a model's output for one record. A classifier sets Class, Probability and Classes. A token
+// classifier sets Words and Entities. Most other models set Values.
 //
 //	type Prediction struct {
-//		// Record is the number of the record in its file, or among the given values, from 0.
+//		// Record is the index of the record in its file or among the given values, counted from 0.
 //		Record int64
-//		// Line is its line in a table, counted from 1; 0 if it is not from a table. A window
-//		// of a time series counts as its last line.
+//		// Line is the record's line in a table, counted from 1, or 0 if the record is not from a table. For a window of a
+//		// time series, it is the window's last line.
 //		Line int
-//		// File is the file of an image that has one of its own.
+//		// File is the name of the image file, if the record is an image stored in a separate file. If the records come from
+//		// several tables, it is the name of the record's table.
 //		File string
-//		// ID is the key of a record in JSON that is keyed by id, or its index in a frame of pandas; otherwise "".
+//		// ID is the record's key in a JSON file that is keyed by id, or its index in a pandas DataFrame. Otherwise it is
+//		// empty.
 //		ID string
-//		// Kept has the fields of the columns that were asked for.
+//		// Kept holds the record's values in the input columns that the caller asked to copy to the output.
 //		Kept []string
-//		// Warnings name values of the record that the training set has nothing like, so that the
-//		// prediction is unreliable. dataset.WarningLog collects those of many records.
+//		// Warnings point out values in the record that are unlike anything in the training set, which makes the prediction
+//		// unreliable. Use dataset.WarningLog to collect the warnings of many records.
 //		Warnings []dataset.Warning
-//		// Forecast names the series and the times that the window of a series predicts; Values are then
-//		// (steps, target columns). It is nil for other records.
+//		// Forecast identifies the series and the times that a forecast is for. Values then has the shape (forecast steps,
+//		// target columns). Forecast is nil for other records.
 //		Forecast *dataset.Forecast
 //
-//		// Class is the likeliest class, or that of Options.Threshold, and Probability what the model gives it.
+//		// Class is the predicted class, and Probability is its probability. It is the most likely class, unless
+//		// Options.Threshold selects another.
 //		Class       string
 //		Probability float64
-//		// Classes are all classes, in the order of Model.Classes.
+//		// Classes holds the probability of every class, in the order of Model.Classes.
 //		Classes []Class
-//		// Values are numbers in the units of the data, or an embedding.
+//		// Values holds the predicted numbers in the units of the data, or an embedding.
 //		Values []float64
-//		// Probabilities is nil unless the output has Positions. Values then has the number of the likeliest class at
-//		// each, in row-major order, and Probabilities what the model gives it. Ignored TargetValues are NaN.
+//		// Probabilities is nil unless the model predicts a class for each position or pixel (see Output.Positions). Values
+//		// then holds the index of the most likely class at each position, in row-major order, and Probabilities holds the
+//		// probability of that class. In TargetValues, ignored positions are NaN.
 //		Probabilities []float64
-//		// Labels are those of a multi-label target with a probability above one half, the likeliest
-//		// first; nil for other targets. Values has all probabilities, in the order of Output.Labels or,
-//		// if each label is a target column, of Output.Columns.
+//		// Labels holds the labels of a multi-label target whose probability is above 0.5, the most likely first. It is nil
+//		// for other targets. Values holds the probabilities of all labels, in the order of Output.Labels or, if each label
+//		// is a target column, of Output.Columns.
 //		Labels []Class
-//		// Quantiles are the levels of a model of quantiles, or nil. Values has them in a row, ascending, for
-//		// every number of the target. The slice belongs to the model.
+//		// Quantiles holds the quantile levels of a quantile regression model, or nil. For each target value in turn, Values
+//		// holds the predictions at these levels in ascending order. The slice belongs to the model and must not be
+//		// modified.
 //		Quantiles []float64
-//		// Means has the mean of every number of the target if the model predicts it beside the quantiles, or is nil.
+//		// Means holds the predicted mean of each target value, if the model predicts means in addition to quantiles.
+//		// Otherwise it is nil.
 //		Means []float64
 //
-//		// Words has the tag of each word, if the model TagsWords. Entities are what these tags mark; nil if they
-//		// are of another kind, such as parts of speech.
+//		// Words holds the tag of each word if the model is a token classifier. Entities holds the named entities that those
+//		// tags mark. It is nil if the tags are of another kind, such as parts of speech.
 //		Words, Entities []Span
 //
-//		// Items are the best items for User, the best first, if the model Recommends: MaxItems, or
-//		// all that are left. Popular says that they are the most popular ones, as the user has no liked item.
+//		// Items holds a recommender's best items for User, the best first. There are MaxItems of them, unless fewer are
+//		// available. Popular is true if the user has not liked any item, and therefore got the most popular items.
 //		Items   []Class
 //		User    string
 //		Popular bool
 //
-//		// Anomaly is the score of a row, if the model FindsAnomalies; otherwise nil.
+//		// Anomaly holds the row's anomaly score if the model is an anomaly detector, and is otherwise nil.
 //		Anomaly *Anomaly
 //
-//		// Text is the answer of a language model. It has Tokens tokens, the last of which is an end token if the model Stopped.
+//		// Text is the answer that a language model generated, and Tokens is its length in tokens. Stopped is true if the
+//		// model finished with an end token, which is included in Tokens.
 //		Text    string
 //		Tokens  int
 //		Stopped bool
-//		// Tools has the tools of its prompt as JSON, if model.ParseToolCallsOf needs them for the Text.
+//		// Tools holds the tool definitions from the prompt as JSON. It is set only if model.ParseToolCallsOf needs them to
+//		// parse Text.
 //		Tools string
 //
-//		// TargetClass or TargetValues is what should come out, if the records say it.
+//		// TargetClass or TargetValues holds the true answer, if the record includes it.
 //		TargetClass  string
 //		TargetValues []float64
 //
-//		// Outputs holds a prediction for each of the job's outputs, in order; the fields above repeat the
-//		// first. It is nil if the job lists no outputs.
+//		// Outputs holds a prediction for each of the job's outputs, in order. The fields above repeat the first of them.
+//		// Outputs is nil if the job has no field outputs.
 //		Outputs []OutputPrediction
 //	}
 //
-//	// Output returns the prediction of the output with a name; "" names the first or only one.
+//	// Output returns the prediction of the named output. An empty name selects the first or only output.
 //	func (p *Prediction) Output(name string) (o OutputPrediction, ok bool)
 //
 //	// Spans returns the entities or, if the tags mark none, the words.
 //	func (p *Prediction) Spans() []Span
 //
-//	// Steps returns the prediction of a series row by row, or nil for other predictions.
+//	// Steps splits a time series forecast into its time steps. It returns nil for other predictions.
 //	func (p *Prediction) Steps() []ForecastStep
 //
 //	// Top returns the n likeliest classes, the likeliest first.
@@ -191,22 +206,22 @@ type Prediction = answer.Prediction
 //		Text string `json:"text"`
 //		// Tag is "" for a word that has no token, such as an invisible character.
 //		Tag string `json:"tag"`
-//		// Start and End, exclusive, count Unicode code points as Python does: in the text of the record, or in
-//		// its words joined by spaces.
+//		// Start and End are the span's offsets in Unicode code points, as in a Python slice, so End is exclusive. They
+//		// refer to the record's text or, if it is a list of words, to those words joined by spaces.
 //		Start int `json:"start"`
 //		End   int `json:"end"`
-//		// Probability is that of the tag; for an entity, the mean over its words.
+//		// Probability is the probability of the tag. For an entity, it is the mean over the entity's words.
 //		Probability float64 `json:"probability"`
-//		// Target is the tag that a word should get, if the record says it.
+//		// Target is the word's true tag, if the record includes it.
 //		Target string `json:"target,omitempty"`
 //	}
 type Span = answer.Span
 
-// ToolCall is a call of a function in an answer.
+// ToolCall is a function call that a language model has written in its answer.
 //
 //	type ToolCall struct {
 //		Name string `json:"name"`
-//		// Arguments is an object.
+//		// Arguments holds the call's arguments as a JSON object.
 //		Arguments tokenizer.JSON `json:"arguments"`
 //	}
 type ToolCall = answer.ToolCall
@@ -215,7 +230,7 @@ type ToolCall = answer.ToolCall
 //
 //	type UnusualColumn struct {
 //		Name string
-//		// Fraction is its part of the squared score, from 0 to 1.
+//		// Fraction is the column's contribution to the squared score, from 0 to 1.
 //		Fraction float64
 //		// Expected is the value that suits the rest of the row: a float64 for a number, a string for a category, a
 //		// date or a weekday, and otherwise nil.

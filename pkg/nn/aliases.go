@@ -31,7 +31,8 @@ import (
 //		//
 //		// Deprecated: use Inputs[0].F32.
 //		X []float32
-//		// Tokens is like X, for tokens.
+//		// Tokens holds a second reference to the token ids of an unnamed input. If it is set, networks read it instead of
+//		// Inputs[0].
 //		//
 //		// Deprecated: use Inputs[0].I32.
 //		Tokens []int32
@@ -40,7 +41,8 @@ import (
 //		//
 //		// Deprecated: use Targets[0].I32.
 //		Classes []int32
-//		// Y is like Classes, for numbers.
+//		// Y holds a second reference to the values of an unnamed regression target. If it is set, losses read it instead of
+//		// Targets[0].
 //		//
 //		// Deprecated: use Targets[0].F32.
 //		Y []float32
@@ -54,8 +56,8 @@ import (
 //		// Scaling holds a scale and a shift for each column of each record's target, with the shape (rows, Target.Scaled,
 //		// 2). Metrics are computed on y*scale + shift. The loss does not use Scaling.
 //		Scaling []float32
-//		// Records holds the record ids, for audits and for KeepFeatures. The network does not
-//		// read them.
+//		// Records holds the id of each record. The network does not read the ids. They are used for audits and by
+//		// Trainer.KeepFeatures.
 //		Records []int64
 //
 //		// Inputs holds one column per feature in Input.AllFeatures. Targets holds one column per target in
@@ -86,8 +88,9 @@ type Batch = record.Batch
 //		// Offsets holds the record boundaries of an input of variable length. Record r has the positions from Offsets[r] up
 //		// to, but not including, Offsets[r+1]. Offsets[0] is 0.
 //		Offsets []int
-//		// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. With
-//		// Target.Along there is one per position, and an Incomplete class target has one per class label.
+//		// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. If
+//		// Target.Along is set, there is one per sequence position. For a class target with Target.Incomplete set, there is
+//		// one per class label.
 //		//
 //		// A weight of 0 excludes the target, but the target must still be a finite number or a valid class. If Mask is nil,
 //		// all weights are 1.
@@ -858,8 +861,9 @@ type Site = layer.Site
 // a target.
 //
 //	type Loss interface {
-//		// Rows returns the number of rows per record, and Count returns the number of terms in the loss of one row. The
-//		// loss of a batch is the weighted sum over its rows, divided by the weighted sum of Count.
+//		// Rows returns the number of predictions (rows) per record for which the loss is computed. Count returns the number
+//		// of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows' losses,
+//		// divided by the weighted sum of Count.
 //		Rows() int
 //		Count() int
 //		// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
@@ -874,13 +878,13 @@ type Loss = objective.Loss
 //
 //	type LossPass struct {
 //		*layer.Pass
-//		X      []float32 // (n, columns), output of the network
+//		X      []float32 // X is the output of the network, with the shape (rows, columns).
 //		DX     []float32 // DX receives the gradient of X. It is nil if only the loss is needed.
-//		Loss   []float32 // (n), not weighted
-//		Weight []float32 // (n), the weights of the records; 1 without weights
+//		Loss   []float32 // Loss receives the unweighted loss of each row.
+//		Weight []float32 // Weight holds each row's weight, which comes from its record. It is 1 if the data has no weights.
 //		Counts []float32 // Counts holds the weight of each row in the metrics. It starts as a copy of Weight.
-//		// Classes holds the targets of classification, and Y holds the targets of regression. Shares and Others describe
-//		// mixup, as in Batch.
+//		// Classes holds the targets of classification, and Y holds the targets of regression. With mixup, Others holds the
+//		// second class of each target, and Shares holds the fraction of the mixture that belongs to the first class.
 //		Classes []int32
 //		Y       []float32
 //		Shares  []float32
