@@ -127,8 +127,8 @@ func (s *State) find(id string) *Job {
 	return s.archive[i]
 }
 
-// rearchive replaces the archived job that has the same number as j with zero or more other jobs (by). If no archived
-// job has that number, the jobs are inserted at its position.
+// rearchive replaces the archived job that has the same sequence number as j. The argument by lists zero or more
+// replacements. If no archived job has that number, the replacements are inserted where such a job would stand.
 //
 // Clones of the state share the archive's backing array, so every change except an append makes a copy.
 func (s *State) rearchive(j *Job, by ...*Job) {

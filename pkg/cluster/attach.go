@@ -12,8 +12,8 @@ func (s *State) Twins(o *Submit) []*Job {
 	return twins
 }
 
-// OfCaller returns the jobs with the given owner and attach key (see Job.AttachKey), oldest first. It skips archived
-// jobs, and returns nothing for an empty key.
+// OfCaller returns the jobs with the given owner and attach key, oldest first. The attach key lets a repeated request
+// take over an existing job (see Job.AttachKey). OfCaller skips archived jobs, and returns nothing for an empty key.
 func (s *State) OfCaller(owner, attachKey string) (jobs []*Job) {
 	for _, j := range s.Recent() {
 		if attachKey != "" && j.AttachKey == attachKey && j.Owner == owner {

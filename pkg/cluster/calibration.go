@@ -58,8 +58,9 @@ func (o *Calibrate) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// calibrate returns a decision that records new measurements of j, or nil if they are not worth a log entry. slowdown
-// is the ratio of measured to estimated compute time. rate is the network bandwidth, or 0 if it is unknown.
+// calibrate returns a decision that records new speed measurements of a job, or nil if they are not worth a log entry.
+// The argument slowdown is the ratio of measured to estimated compute time. The argument rate is the network bandwidth,
+// or 0 if it is unknown.
 //
 // If the job's workers are about to change, the measurements are always recorded. Otherwise they are recorded at most
 // once a minute, and only if they differ noticeably from the recorded ones or the recorded bandwidth is getting old.

@@ -59,9 +59,9 @@ func (c Call) OwnersLease() uint64 {
 // Replaced reports whether the client that holds the given lease has lost the job to a newer client.
 func (c Call) Replaced(lease uint64) bool { return lease != c.OwnersLease() && lease <= c.Lease }
 
-// after returns a copy of the call with a lease (fencing token) for a new client. The new lease is higher than the
-// previous lease, last, and is at least the command's Unix time in milliseconds. No lease is assigned if no client of
-// the job has ever supported leases.
+// after returns a copy of the Call with a lease (fencing token) for a client that takes the job over. The new lease is
+// higher than the previous one, which the argument last gives, and is at least the command's Unix time in milliseconds.
+// No lease is assigned if no client of the job has ever supported leases.
 func (c Call) after(last uint64, cmd Command) Call {
 	if c.Leased || last > 0 {
 		c.Lease = max(last+1, uint64(max(cmd.At.UnixMilli(), 0)))

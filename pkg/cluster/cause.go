@@ -46,8 +46,8 @@ func (j *Job) Why() Cause {
 	return causeOfOldReason(j)
 }
 
-// continues reports whether the job is still waiting for the same thing as under an earlier cause. It compares all
-// fields except Fault.
+// continues reports whether two causes mean that a job is still waiting for the same thing. It compares all fields
+// except Fault.
 func (c Cause) continues(earlier Cause) bool {
 	c.Fault = earlier.Fault
 	return c == earlier

@@ -44,12 +44,12 @@ type ClientWait struct {
 	For time.Duration
 	// Silent is the time since the client's last request, or 0 if the client is connected.
 	Silent time.Duration
-	// NoAttachKey is true if no new client can take the job over, so that repeating the request would queue another
-	// job.
+	// NoAttachKey is true if the job was submitted without the key that lets a new client take it over. Repeating the
+	// request would then queue another job.
 	NoAttachKey bool
 }
 
-// Cause returns the part of w that is recorded in the replicated state.
+// Cause returns the machine-readable reason for the wait, which is the part of w that the replicated state records.
 func (w ClientWait) Cause() Cause {
 	c := Cause{Kind: w.Kind, Epoch: w.Epoch, Step: w.Step, ClientLost: w.Silent > 0}
 	if c.Kind == "" && c.Step > 0 || c.Kind == AwaitsStore && c.ClientLost {

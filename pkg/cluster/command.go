@@ -28,8 +28,8 @@ type Command struct {
 	Op   Op
 
 	version1 bool // version1 is true if the command was decoded from an entry in version 1 of the log format.
-	// submission is set while a Submit is applied whose request was first recorded as a [Submission]. It points to that
-	// record.
+	// submission points to the record that tracked a job while its data were uploaded and checked. It is set only while
+	// the Submit operation of such a job is being applied.
 	submission *Submission
 }
 
@@ -50,7 +50,7 @@ func operations() []Op {
 	}
 }
 
-// newOp returns an empty operation of this kind, or nil if there is none.
+// newOp returns an empty operation of the type that kind names, such as "start", or nil if there is no such type.
 func newOp(kind string) Op {
 	for _, op := range operations() {
 		if op.kind() == kind {

@@ -47,9 +47,9 @@ const (
 type Crashes struct {
 	// Victims holds one crashed worker for each crash. Only Worker and Incarnation are set.
 	Victims []Member `json:"victims,omitempty"`
-	// Ring is the largest number of workers that the job had during the streak.
+	// Ring is the largest number of workers that the job had during this streak of crashes.
 	Ring int `json:"ring"`
-	// Overcome is the length of the longest earlier streak from which the job recovered.
+	// Overcome is the number of crashes in the longest earlier streak from which the job recovered.
 	Overcome int `json:"overcome,omitempty"`
 	// Survivors and Followers detect a wave of preemptions that takes a job's workers one after another. Survivors
 	// lists the workers that outlived the first crash of the latest wave. Followers counts the crashes of such
@@ -87,7 +87,7 @@ func (c *Crashes) limit() int {
 	return base + min(c.Followers, c.Ring-1) + 2*c.Overcome
 }
 
-// extend adds a crash of j to the streak.
+// extend adds the crash of one of j's workers to the job's streak of consecutive crashes.
 func (c *Crashes) extend(j *Job, victim Member, survivors []Member) {
 	c.Victims = append(c.Victims, victim)
 	if slices.ContainsFunc(c.Survivors, func(m Member) bool { return m.Worker == victim.Worker && m.Incarnation == victim.Incarnation }) {
@@ -127,8 +127,8 @@ func (j *Job) streakWarning() string {
 	return fmt.Sprintf("%s; they may be out of memory, or preempted between checkpoints. The job fails at %d deaths", c.describe(), c.limit())
 }
 
-// crashed stores the job's updated crash streak, and logs a warning if the streak is long. It does nothing if streak is
-// nil.
+// crashed stores the job's updated record of consecutive worker crashes, and logs a warning if there have been many. It
+// does nothing if that record, streak, is nil.
 func (j *Job) crashed(c Command, streak *Crashes) {
 	if streak == nil {
 		return
@@ -162,8 +162,8 @@ func (p *planner) died(j *Job, m Member) bool {
 	return p.stopped[m.Worker] != m.Incarnation && !slices.Contains(p.draining, m.Worker) && !slices.Contains(p.faulty, m.Worker)
 }
 
-// surviving returns the training position from which a job can continue after a crash. That is the most advanced
-// position among the job's connected workers, but at least the position floor.
+// surviving returns the training position from which a job can continue after a worker has crashed. That is the most
+// advanced position among the job's connected workers. The argument floor is a lower bound for the result.
 func (p *planner) surviving(j *Job, floor Cursor) Cursor {
 	kept := floor
 	for _, m := range j.Members {
@@ -174,8 +174,8 @@ func (p *planner) surviving(j *Job, floor Cursor) Cursor {
 	return kept
 }
 
-// crashes returns j's crash streak, updated for the crash that has just occurred among its members. It returns nil if j
-// is not running or no member has died.
+// crashes returns the job's record of consecutive worker crashes, updated for the crash that has just occurred. It
+// returns nil if the job is not running or none of its workers has died.
 func (p *planner) crashes(j *Job) *Crashes {
 	if j.Phase != Running {
 		return nil

@@ -43,7 +43,8 @@ func (s *State) lastDataNumber(name string) int {
 	return last
 }
 
-// skipTo advances the dataset's highest version number to last, and records the numbers that it passes over as skipped.
+// skipTo advances the dataset's highest version number to the given number, and records the numbers that it passes over
+// as skipped.
 func (d *DataSet) skipTo(last int) {
 	if last > d.Last {
 		d.Skipped = append(slices.Clip(d.Skipped), numberRange{d.Last + 1, last})

@@ -20,7 +20,8 @@ import (
 // a member.
 
 const (
-	// deathsVersion is the version of the Raft log format that introduced Start.Died.
+	// deathsVersion is the version of the Raft log format that introduced Start.Died, the list of a job's workers whose
+	// processes have died.
 	deathsVersion = 7
 	// warnDeaths is the number of times that a worker's process must die before the worker is kept out of the job and
 	// the job gets a warning.
@@ -33,7 +34,8 @@ const (
 	longSurvival, longSurvivalSteps = 10 * time.Minute, 3
 )
 
-// guestDied reports whether the worker process that received invitation i has ended without notice.
+// guestDied reports whether a worker that was invited to join the job has died: the process that received the
+// invitation has ended without notice.
 func (p *planner) guestDied(j *Job, i Invitation) bool {
 	return p.alive[i.Worker].Incarnation != i.Incarnation && p.died(j, Member{Worker: i.Worker, Incarnation: i.Incarnation})
 }
@@ -73,8 +75,8 @@ func (j *Job) survived(id string) bool {
 	return j.Phase.Holds() && j.Member(id) != nil && trained >= enough
 }
 
-// recordDeaths counts one more death for each worker in died, and extends the time for which the worker stays out of
-// the job.
+// recordDeaths counts one more process death for each of the given workers, and extends the time for which that worker
+// stays out of the job.
 func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 	// Carry over only the earlier deaths that still count.
 	deaths, warn := map[string]Suspension{}, false

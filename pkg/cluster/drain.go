@@ -40,7 +40,7 @@ func (o *Drain) apply(s *State, _ Command) (string, error) {
 func (s *State) Drained() []string { return slices.Sorted(maps.Keys(s.drained)) }
 
 // Serves reports whether a worker may receive the data of a job. The worker must not be drained, and must have all
-// labels that the job requires. The argument has lists the worker's labels, and required lists the job's.
+// labels that the job requires. The arguments are the worker's id, the worker's labels and the job's required labels.
 func (s *State) Serves(worker, has, required string) bool {
 	return !s.drained[worker] && labels.Contains(has, required)
 }
@@ -65,8 +65,8 @@ func (p *planner) requirements(j *Job) requirements {
 // selective reports whether j can use only some of the workers, because it requires labels or a newer numerics version.
 func (p *planner) selective(j *Job) bool { return p.requirements(j) != requirements{} }
 
-// exceed reports whether r is strictly more demanding than other: it includes all of other's requirements, and adds at
-// least one.
+// exceed reports whether r is strictly more demanding than another set of worker requirements: r includes all of them,
+// and adds at least one.
 func (r requirements) exceed(other requirements) bool {
 	return r != other && labels.Contains(r.labels, other.labels) && r.edition >= other.edition
 }

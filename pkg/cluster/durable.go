@@ -82,8 +82,8 @@ func (p *planner) mayRewind(j *Job) bool {
 	return j.Edition == p.editionOf(j) || slices.ContainsFunc(j.Checkpoints, Checkpoint.durable)
 }
 
-// handingOver returns the id of a member that is shutting down and still uploading j's training state, provided that no
-// live member has that state. Otherwise it returns "".
+// handingOver returns the id of one of j's workers that is shutting down and is still uploading the job's training
+// state. It returns "" if there is no such worker, or if a live worker of the job has that state too.
 func (p *planner) handingOver(j *Job) (worker string) {
 	for _, m := range j.Members {
 		if w, ok := p.alive[m.Worker]; ok && w.Incarnation == m.Incarnation && p.holds(j, w) {

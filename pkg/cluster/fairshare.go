@@ -12,7 +12,7 @@ import (
 // job.
 const preemptAfter = 5 * time.Second
 
-// division is the working state of planner.shares while it divides the workers among the jobs.
+// division counts the workers that have been allotted so far, while planner.shares computes each job's fair share.
 type division struct {
 	left  int
 	jobs  map[string]int       // job id -> the number of workers allotted to the job
@@ -95,7 +95,8 @@ func (p *planner) divide(jobs []*Job, d *division) {
 	}
 }
 
-// claimsOf returns a heap with one claim for each user who owns any of the jobs.
+// claimsOf returns a heap with one entry for each user who owns any of the jobs. The entry represents that user's
+// demand for workers.
 func (p *planner) claimsOf(jobs []*Job, d *division) (users claims) {
 	byName := map[string]*claim{}
 	for _, j := range jobs {
@@ -122,16 +123,19 @@ func (p *planner) claimOf(j *Job, d *division) *claim {
 // claim is the demand of a user, or of a single job, for more workers during the fair-share computation.
 type claim struct {
 	job *Job // For a user's claim, this is any one of the user's jobs.
-	// share is the number of workers that have been allotted to the user or job so far. The field has is the number of
-	// workers that it currently holds. place is its position in the queue. most is the largest number of workers that
-	// it can use.
+	// These fields describe the user or job that wants more workers:
+	//
+	//   - share is the number of workers allotted to it so far.
+	//   - has is the number of workers that it currently holds.
+	//   - place is its position in the queue.
+	//   - most is the largest number of workers that it can use.
 	share, has, place, most int
 	jobs                    claims // the user's jobs that have been allotted workers
 	pending                 []*Job // the user's other jobs, in queue order
 }
 
-// allow reports whether the user with the claim u may be allotted n more workers at once, out of the left workers that
-// are still unallotted.
+// allow reports whether a user may be allotted n more workers at once. The argument u is the user's entry in the heap,
+// and left is the number of workers that are still unallotted.
 //
 // For the user's first job, it is enough that n workers remain. For a later job, enough workers must also remain to
 // give every other user nearly as many as this user would then have.
@@ -144,8 +148,9 @@ func (c claims) allow(u *claim, n, left int) bool {
 	return left >= n
 }
 
-// claims is a heap whose top is the claim that has been allotted the fewest workers. If two claims have the same
-// nonzero share, the one that currently holds more workers comes first, so that workers do not move needlessly.
+// claims is a heap of the users or jobs that want more workers. On top is the one that has been allotted the fewest. If
+// two have been allotted the same nonzero number, the one that currently holds more workers comes first, so that
+// workers do not move needlessly.
 type claims []*claim
 
 func (c claims) Len() int      { return len(c) }
@@ -194,9 +199,10 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	return out
 }
 
-// surplus returns how many workers the running job donor may be asked to give to the job recipient. Normally these are
-// the workers beyond the donor's fair share. If the recipient has stricter requirements (labels or numerics version)
-// and at least the same priority, it may take any of the workers, because the donor can replace them with others.
+// surplus returns how many workers a running job (the donor) may be asked to give to another job (the recipient).
+// Normally these are the workers beyond the donor's fair share. If the recipient has stricter requirements (labels or
+// numerics version) and at least the same priority, it may take any of the workers, because the donor can replace them
+// with others.
 func (p *planner) surplus(donor, recipient *Job) int {
 	if p.requirements(recipient).exceed(p.requirements(donor)) && p.byPriority(recipient, donor) <= 0 {
 		return len(p.owned[donor.ID])
@@ -204,11 +210,11 @@ func (p *planner) surplus(donor, recipient *Job) int {
 	return len(p.owned[donor.ID]) - p.share[donor.ID]
 }
 
-// spare returns up to n workers that the running job donor can give to the job recipient.
+// spare returns up to n workers that a running job (the donor) can give to another job (the recipient).
 //
-// It first picks workers that are only invited. If mayGiveMembers is set, it then picks members that hold the
-// recipient's training state, and then the slowest members. The donor keeps the workers that it needs for their memory
-// or for its own training state.
+// It first picks workers that are invited to the donor but have not joined it yet. If mayGiveMembers is set, it then
+// picks members that hold the recipient's training state, and then the slowest members. The donor keeps the workers
+// that it needs for their memory or for its own training state.
 func (p *planner) spare(donor, recipient *Job, n int, mayGiveMembers bool) (given []Worker) {
 	if !mayGiveMembers && len(donor.Invited) == 0 {
 		return nil
@@ -266,8 +272,8 @@ func (p *planner) take(j *Job, chosen []Worker) {
 	}
 }
 
-// shrink decides that j continues with only the kept members. If j gives workers to several jobs in one call of Plan,
-// shrink amends its first decision, so that the job's ring changes only once.
+// shrink decides that the job j continues on a subset of its workers, which kept lists. If j gives workers to several
+// jobs in one call of Plan, shrink amends its first decision, so that the job's ring changes only once.
 func (p *planner) shrink(j *Job, kept []Worker, reason string) {
 	first, again := p.giving[j.ID]
 	if !again {

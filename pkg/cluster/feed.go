@@ -55,7 +55,7 @@ type FeedShard struct {
 	Blob  Blob  `json:"blob"`
 }
 
-// Shard returns the shard with the batch of a step, or nil.
+// Shard returns the buffered file that holds the training batch for the given step, or nil.
 func (f Feed) Shard(step int64) *FeedShard {
 	if i := slices.IndexFunc(f.Shards, func(s FeedShard) bool { return s.First <= step && step < s.End }); i >= 0 {
 		return &f.Shards[i]

@@ -16,7 +16,7 @@ type Follows struct {
 	// Job identifies the earlier job. It is a [Reference] in a Submit operation, and a plain id once it is stored in a
 	// Job.
 	Job string `json:"job"`
-	// Epochs and Steps count the epochs and steps that were trained before this job.
+	// Epochs and Steps count the epochs and steps that the model had been trained for before this job began.
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 
@@ -59,8 +59,8 @@ func (s *State) linkSuccessor(j *Job, f Follows, c Command) {
 	j.log(c.At, c.Node, "continues %s after step %d", id, j.Follows.Steps)
 }
 
-// place returns the key that orders jobs in a queue. It is the job's own number, unless the job has inherited the place
-// of a job that it continues.
+// place returns the key that orders jobs in the queue. Normally it is the job's sequence number. A job that continues
+// the training of an earlier job may inherit that job's key instead.
 func (j *Job) place() uint64 { return cmp.Or(j.Follows.Place, j.Number) }
 
 // lastTurn returns the approximate time at which the job last got workers after waiting for them. If the job continues
@@ -73,8 +73,8 @@ func (j *Job) lastTurn() time.Time {
 	return j.GenerationAt
 }
 
-// continuesTurn reports whether j has not started yet, and may use the rest of the time slice of the job that it
-// continues.
+// continuesTurn reports whether j may use the rest of the time slice of an earlier job whose training it continues.
+// This is possible only before j has started.
 func (p *planner) continuesTurn(j *Job) bool {
 	return j.Generation == 0 && !j.Follows.Turn.IsZero() && since(p.now, j.Follows.Turn) < p.slice
 }

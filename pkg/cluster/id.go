@@ -41,7 +41,8 @@ func (o *SetID) apply(s *State, _ Command) (string, error) {
 // IDs lists the id of a cluster, followed by the ids of the clusters from whose backups it was restored.
 type IDs []string
 
-// IDs returns the ids of the cluster, or none before SetID. The caller must not change them.
+// IDs returns the cluster's own id, followed by the ids of the clusters from whose backups it was restored. The list is
+// empty until SetID has been applied. The caller must not change it.
 func (s *State) IDs() IDs { return s.ids }
 
 // Own returns the id of the cluster itself, or "".
@@ -67,7 +68,8 @@ func (ids IDs) share(other IDs) bool {
 	return slices.ContainsFunc(other, func(id string) bool { return id != anyID && id != unnamedID && slices.Contains(ids, id) })
 }
 
-// inherit returns the ids that the cluster has after restoring a backup: its own ids, followed by the backup's.
+// inherit returns the list of cluster ids that results from restoring a backup: the cluster's current ids, followed by
+// those in the backup.
 func (ids IDs) inherit(backup IDs) IDs {
 	if len(ids) == 0 {
 		return backup

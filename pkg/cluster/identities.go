@@ -28,7 +28,7 @@ type Identity struct {
 	Joined time.Time `json:"joined"`
 	// Token is the ID of the join token that was used. It is empty if no token was needed, or if the token is unknown.
 	Token string `json:"token,omitempty"`
-	// Spare lists the IDs of other join tokens that a worker has held.
+	// Spare lists the IDs of the join tokens that a worker has held besides the one in Token.
 	Spare []string `json:"spare,omitempty"`
 	// Expires is when the identity's newest certificate expires.
 	Expires time.Time `json:"expires"`
@@ -110,8 +110,8 @@ func (o *PutIdentity) apply(s *State, c Command) (string, error) {
 	return "", nil
 }
 
-// Standing is an identity together with the time at which it was revoked. Revoked is zero if the identity is not
-// revoked.
+// Standing is a user or worker that has joined the cluster, together with the time at which its access was revoked.
+// Revoked is zero if it has not been revoked.
 type Standing struct {
 	Identity
 	Revoked time.Time

@@ -53,7 +53,7 @@ func (j *Job) Invitation(id string) *Invitation {
 	return nil
 }
 
-// Invite replaces the invitations of a job.
+// Invite is the operation that replaces the list of workers that are invited to join a job.
 type Invite struct {
 	Job     string       `json:"job"`
 	Workers []Invitation `json:"workers,omitempty"`
@@ -93,12 +93,13 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// uninvite withdraws the job's invitations to the given workers.
+// uninvite withdraws the invitations that reserve the given workers for the job.
 func (j *Job) uninvite(workers map[string]bool) {
 	j.Invited = append([]Invitation(nil), slices.DeleteFunc(slices.Clone(j.Invited), func(i Invitation) bool { return workers[i.Worker] })...)
 }
 
-// invitation returns j's invitation to w, or nil if there is none or the worker has restarted since it was invited.
+// invitation returns the invitation that reserves worker w for job j. It returns nil if there is none, or if the worker
+// has restarted since it was invited.
 func invitation(j *Job, w Worker) *Invitation {
 	if i := j.Invitation(w.ID); i != nil && i.Incarnation == w.Incarnation {
 		return i
@@ -106,7 +107,7 @@ func invitation(j *Job, w Worker) *Invitation {
 	return nil
 }
 
-// ready reports whether w is invited to j and has finished preparing the job.
+// ready reports whether worker w is invited to join job j, and has finished preparing to train it.
 func ready(j *Job, w Worker) bool { return w.Ready == j.Key && invitation(j, w) != nil }
 
 // isMember reports whether w is a member of the running or waiting job j, and has not restarted since it joined.
@@ -134,8 +135,9 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 	})
 }
 
-// starters returns those of the chosen workers with which a job can start right now. The caller invites the others to
-// join later. The result is nil if the job has to wait for workers that are still finishing a step of another job.
+// starters takes the workers that the scheduler has chosen for a job, and returns those with which the job can start
+// right now. The caller invites the others to join later. The result is nil if the job has to wait for workers that are
+// still finishing a step of another job.
 //
 // starters must not be called for a job that is running with an intact ring.
 func (p *planner) starters(j *Job, chosen []Worker) []Worker {

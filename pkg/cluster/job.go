@@ -51,7 +51,7 @@ type Job struct {
 
 	// The following fields describe what the user asked for. They are set by Submit.
 
-	Spec []byte `json:"spec"` // canonical YAML
+	Spec []byte `json:"spec"` // the job file, as canonical YAML
 	// Settings lists the overrides that were applied to the job file, each in the form "path=value".
 	Settings []string `json:"settings,omitempty"`
 
@@ -72,7 +72,8 @@ type Job struct {
 	// Baseline holds the metrics of a trivial predictor, for comparison with the model. For time series, the field
 	// Naive is set instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
-	// Naive holds the metrics of the naive forecast if the data is a time series.
+	// Naive holds the metrics of the naive forecast, a baseline for comparison with the model. It is set only for time
+	// series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 	// About is a JSON description of the network and the data, for display to users. It is empty for jobs of earlier
 	// releases.
@@ -214,7 +215,8 @@ func (j *Job) Member(id string) *Member {
 	return nil
 }
 
-// Floor returns the newest complete checkpoint, or nil. The job must not restart from an earlier training state.
+// Floor returns the job's newest complete checkpoint, or nil. The job must never restart from a training state that is
+// older than this checkpoint.
 func (j *Job) Floor() *Checkpoint {
 	for i := len(j.Checkpoints) - 1; i >= 0; i-- {
 		if j.Checkpoints[i].Complete {

@@ -27,7 +27,7 @@ type Limit struct {
 	Priority *int `json:"priority,omitempty"`
 }
 
-// Lifted is the value for a field of Restrict.Limit that removes the limit.
+// Lifted is a special value for the fields of Restrict.Limit. Setting a field to Lifted removes that limit.
 const Lifted = -1
 
 // Restrict changes the limits of a user. If User is empty, it changes the default limits, which apply to users without
@@ -65,7 +65,7 @@ func (o *Restrict) apply(s *State, _ Command) (string, error) {
 	return "", nil
 }
 
-// or returns l with its nil fields filled in from other.
+// or returns a copy of l in which each unset (nil) limit is taken from a second set of limits.
 func (l Limit) or(other Limit) Limit {
 	if l.Workers == nil {
 		l.Workers = other.Workers

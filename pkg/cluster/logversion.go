@@ -90,8 +90,8 @@ func (s *State) Trim(op Op) {
 // version that introduced the operation.
 type newerOp interface{ logVersion() uint32 }
 
-// versionOf returns the oldest log version that can represent value, which is an operation or a snapshot. The result is
-// at least the base version.
+// versionOf returns the oldest version of the Raft log format that can represent the given operation or snapshot. The
+// result is at least buildinfo.BaseLogVersion.
 func versionOf(value any) uint32 {
 	needed := uint32(buildinfo.BaseLogVersion)
 	if op, ok := value.(newerOp); ok {

@@ -59,7 +59,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	if roomy := placement.Fit(j.limits(), holder, from, n, j.freeCapacity); roomy != nil && len(roomy) <= n {
 		chosen = roomy
 	}
-	// Let package placement pick the subset that trains fastest.
+	// Let package placement pick the subset of the workers on which the job trains fastest.
 	members, others := split(chosen, func(w Worker) bool { return isMember(j, w) })
 	ring := p.describeRing(j, slices.Concat(members, others))
 	o := placement.Offer{Members: ring[:len(members)], Others: ring[len(members):], Most: len(chosen)}
@@ -190,7 +190,8 @@ func barred(j *Job, w Worker) bool {
 	return j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" || j.capacity(w) == 0
 }
 
-// borrowed reports whether w is reserved by another job that is waiting rather than running.
+// borrowed reports whether worker w is reserved by a job other than j, and that other job is waiting rather than
+// running.
 func (p *planner) borrowed(j *Job, w Worker) bool {
 	owner := p.owner[w.ID]
 	return owner != nil && owner != j && !p.active[owner.ID]

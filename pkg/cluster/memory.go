@@ -38,9 +38,9 @@ func (j *Job) limits() placement.Limits {
 	return placement.Limits{Lanes: j.Lanes, Min: j.MinWorkers, Max: j.maxMembers(), Verifies: j.Verifies}
 }
 
-// fit returns a set of workers with enough memory for the job, or nil if there is none. It starts with the workers in
-// base, and adds workers from the second list until there are n. If those have too little memory, it prefers larger
-// workers, and may return fewer or more than n. See [placement.Fit].
+// fit returns a set of workers with enough memory for the job, or nil if there is none. It starts with the first list
+// of workers, and adds workers from the second list until there are n. If those have too little memory, it prefers
+// workers with more memory, and may return fewer or more than n. See [placement.Fit].
 func (j *Job) fit(base, others []Worker, n int) []Worker {
 	return placement.Fit(j.limits(), base, others, n, j.capacity)
 }

@@ -41,9 +41,9 @@ func firstOf(all []string, separator string) string {
 	return strings.Join(all, separator)
 }
 
-// WithOccupants returns the job's Reason for display. If the job is waiting for workers that other jobs hold, it
-// includes the summary that occupants returns. For a running job it omits how many workers were free at the start,
-// because that number soon becomes outdated.
+// WithOccupants returns the job's Reason for display. If the job is waiting for workers that other jobs hold, the text
+// includes a summary of those jobs and their users, which the given function supplies. For a running job it omits how
+// many workers were free at the start, because that number soon becomes outdated.
 func (j *Job) WithOccupants(occupants func() string) string {
 	why := j.Why()
 	if j.Phase == Running && why.Kind == workersReady {
