@@ -128,8 +128,8 @@ func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train[b].Count, train[a].Count) })
-	// scores returns a slice whose element n is the micro F1 of always predicting the n+1 most frequent training
-	// labels.
+	// scores returns the micro F1 of each candidate baseline. Element n is the score of always predicting the n+1 most
+	// frequent training labels.
 	scores := func(counts []Count, records int64) (byLabels []float64) {
 		var all, hits int64
 		for _, c := range counts {

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// decode is a function that converts one record's stored bytes of a column, and writes them to the given row of a
-// batch.
+// decode is a function that converts the stored bytes of one column of one record, and writes the values to the given
+// row of a batch.
 type decode func(b *nn.Batch, row int, raw []byte)
 
 // newDecode returns the decoder for the stored column p, or nil if the column's role and type are not supported.
@@ -95,7 +95,8 @@ func decodedCount(m *shard.Manifest, p shard.Plane) int {
 }
 
 // decodeAlong returns the decoder for a target that has a class or a mask value at each position of a variable-length
-// input. The decoder uses that input's offsets, so the input must be decoded first.
+// input, such as a tag for each token. The decoder uses the offsets at which the input's records begin in the batch, so
+// the input must be decoded first.
 func decodeAlong(m *shard.Manifest, p shard.Plane, s slot) decode {
 	input := slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Variable && f.Name == m.Input.Targets[s.index].Along })
 	if input < 0 {
@@ -206,7 +207,8 @@ type batcher struct {
 	counts  []int // the number of values per record that each column has in a batch
 }
 
-// newBatcher returns a batcher for m, which must have passed checkPlanes.
+// newBatcher returns a batcher for the records that the manifest m describes. checkPlanes must already have confirmed
+// that all of its columns can be decoded.
 func newBatcher(m *shard.Manifest) *batcher {
 	d := &batcher{m: m}
 	for _, p := range m.Planes {

@@ -76,8 +76,8 @@ type preparation struct {
 	tokenizers []shard.Tokenizer
 	adapt      []func(*shard.Manifest) error
 
-	// fitted is the training manifest as JSON before the adapt functions ran, and adapted is the manifest afterwards.
-	// Both are nil until the functions have run.
+	// fitted is the training manifest, as JSON, before the adapt functions passed to Inspect modified it. adapted is
+	// the modified manifest. Both are nil until those functions have run.
 	fitted  json.RawMessage
 	adapted *shard.Manifest
 	stored  []string           // the names of the shards that have been written to the cache so far
@@ -116,8 +116,9 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	if err := p.complete(ctx, train, t, all.Train, spec.Preshuffle); err != nil {
 		return all, nil, err
 	}
-	// The other splits are encoded with the training split's fit. Held-out splits keep the order of their files. The
-	// split for refitting is preshuffled if the training split is.
+	// The other splits are encoded with the preprocessing that was fitted on the training split. Held-out splits keep
+	// the order of their files. The split for the final retraining on all records (see Spec.Refit) is preshuffled if
+	// the training split is.
 	of := func(from core.Split, name shard.Split) (*shard.Manifest, *Part, error) {
 		m := fitted
 		m.Split, m.Fit = name, withoutHistories(m.Fit)
@@ -169,8 +170,8 @@ func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.T
 	return t, err
 }
 
-// complete divides a split into shards, and fills in the rest of its manifest m. t holds the split's encoded records.
-// If it is nil, complete loads them first. It closes the table before it returns.
+// complete divides a split into shards, and fills in the rest of the split's manifest m. The table t holds the split's
+// encoded records. If t is nil, complete loads the records first. It closes the table before it returns.
 func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) (err error) {
 	if t == nil {
 		announce(ctx, from)
@@ -251,8 +252,9 @@ func checkPlanes(m *shard.Manifest) error {
 	return nil
 }
 
-// watch installs a callback on t that collects statistics for the split summary p while the shards are being hashed. It
-// counts the records of each class, and fingerprints the inputs so that duplicates between splits can be found.
+// watch installs a callback on the table t that collects statistics while the shards are being hashed, and stores them
+// in p, the split's summary. The callback counts the records of each class, and fingerprints the inputs so that
+// duplicates between splits can be found.
 func watch(p *Part, t *core.Table, m *shard.Manifest) {
 	if d := m.Input.Shape; m.Format == idx.Format().Name && len(d) == 3 {
 		// All images of an IDX file have the same size.

@@ -90,8 +90,8 @@ func joinCategories(old, now []string) []string {
 	}))
 }
 
-// continueColumns gives the input columns of fit the order, the scaling and the categories that they had in the earlier
-// model.
+// continueColumns gives the newly fitted input columns the order, the scaling and the categories that they had in the
+// earlier model, whose weights the job starts from.
 func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	if s.hooks().FixedScales {
 		return nil
@@ -135,8 +135,8 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	return nil
 }
 
-// continueUnit keeps the earlier model's unit for a column of quantities. Durations in the new data are then converted
-// to that unit, and other units are rejected.
+// continueUnit makes a column of numbers with a unit, such as durations, keep the unit that it had in the earlier
+// model. Durations in the new data are then converted to that unit, and other units are rejected.
 func continueUnit(c *shard.Column, old shard.Column) {
 	if cell.IsMeasure(c.Unit) && cell.IsMeasure(old.Unit) {
 		c.Unit = old.Unit

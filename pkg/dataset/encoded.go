@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// Encoded returns a Stream over records that are already encoded. The records must be clones (see Record.Clone) of
-// unlabelled records from any streams for the same model as v.
+// Encoded returns a Stream over records that are already encoded. The records must be unlabelled, and must have been
+// copied with Record.Clone. They may come from any Stream that encodes for the same model as v does.
 func (v *Values) Encoded(records []*Record) *Stream {
 	return newStream(v.m, func(_ context.Context, _ []string, f func(*Record) error) error {
 		for _, r := range records {

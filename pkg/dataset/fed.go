@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// FedReader decodes the batches that a client sends to a job with the field feed. The records of a batch are assigned
-// to the lanes (the fixed slices of a global batch) in the same way as with "shuffle: none". FedReader is intended only
-// for lockstep's own workers.
+// FedReader decodes the batches that a client sends to a job that sets the field "feed". The records of a batch are
+// assigned to the lanes (the fixed slices of a global batch) in the same way as with "shuffle: none". FedReader is
+// intended only for lockstep's own workers.
 type FedReader struct {
 	lanes, globalBatch int
 
@@ -25,8 +25,8 @@ type FedReader struct {
 	firsts  []uint32
 }
 
-// NewFedReader returns a reader for batches whose records have the same layout as the records that the manifest sample
-// describes.
+// NewFedReader returns a reader for the batches that a client sends. The argument sample is a manifest that describes
+// the layout of their records.
 func NewFedReader(data Spec, sample *shard.Manifest, lanes, globalBatch int) (*FedReader, error) {
 	options, ok := data.Options.(*arrays.Arrays)
 	if !ok {

@@ -43,8 +43,8 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 }
 
 // checkSplitColumn validates the column by which the test and validation splits are held out. key is the name of the
-// setting, either "group" or "time". The arguments test and validation are its values in the two splits. Both must
-// refer to the same column, and neither split may be stratified.
+// setting, either "group" or "time". The arguments test and validation are the setting's values in the two splits. Both
+// values must refer to the same column, and neither split may be stratified.
 func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
 	const conflict = "cannot be combined with %s, which keeps the rows of a %[1]s together; remove one of them"
 	switch {
@@ -192,8 +192,8 @@ func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name s
 	return append(files, named...), err
 }
 
-// parts returns the paths of the archives or Parquet files that a split consists of, using the format's Parts hook. It
-// returns nil if the format has no such hook.
+// parts returns the paths of the archives or Parquet files that a split consists of. It returns nil if the format has
+// no Parts hook to list such files.
 func (s *Spec) parts(ctx context.Context, e *core.Env, from core.Split) ([]string, error) {
 	if parts := s.hooks().Parts; parts != nil {
 		return parts(ctx, e, from)

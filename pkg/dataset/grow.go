@@ -10,9 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Grow is like [Spec.Continue], for a job with start.grow, which lets the network gain input features. The input
-// columns of a table with a target keep their old features. They get additional features for new values that the old
-// ones cannot represent. [Spec.NewValues] lists the columns that need them.
+// Grow is like [Spec.Continue], but for a job that sets start.grow, which lets the network gain input features. In a
+// table with a target, each input column keeps the features that it had in the earlier model. A column gets additional
+// features if the old ones cannot represent its new values. [Spec.NewValues] lists those columns.
 func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	fresh := m.Fit
 	o, ok := s.Options.(*CSV)
@@ -34,8 +34,8 @@ func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	return tables.LayOut(o, m)
 }
 
-// WithColumnsOf returns a copy of s in which data.other_columns applies only to the columns that the earlier model old
-// was trained on.
+// WithColumnsOf returns a copy of s in which data.other_columns applies only to the columns that an earlier model was
+// trained on. old is that model's manifest.
 func (s Spec) WithColumnsOf(old *shard.Manifest) Spec {
 	if o, ok := s.Options.(*CSV); ok && o.OtherColumns != "" {
 		s.Options = tables.WithOthers(*o, old.Fit)
@@ -83,8 +83,8 @@ func columnsByName(columns []shard.Column) map[string]*shard.Column {
 }
 
 // addFeatures extends the input column c with the features that the new data needs and the earlier model lacks. It
-// reports whether it added any. The argument then describes the column in the earlier model, and now describes it as
-// fitted on the new data.
+// reports whether it added any. The last two arguments describe the same column: first as it was in the earlier model,
+// and then as it was fitted on the new data.
 func addFeatures(c, then, now *shard.Column) (added bool) {
 	if now.Indicator && !then.Indicator {
 		c.Indicator, added = true, true
@@ -117,8 +117,8 @@ func extension(then, now *shard.Column) []float64 {
 		}
 	case then.Clip != 0 && exceeds(now.Low, now.High, then.Low, then.High):
 		return []float64{now.Low, now.High}
-	// Let the new feature reach as far into the future as all data so far spans. Otherwise every further day of data
-	// would need another feature.
+	// Let the new date feature extend into the future by the time span of all data so far. Otherwise every further day
+	// of data would need another feature.
 	case outlasts(now, then):
 		return []float64{now.Low, now.High + (now.High - then.Low)}
 	}
@@ -129,13 +129,13 @@ const (
 	// chanceQuantiles is how many of the lowest and of the highest quantiles may fall outside the old range by chance,
 	// if the new data comes from the same distribution.
 	chanceQuantiles = 3
-	// maxRankChange is the largest Kolmogorov-Smirnov distance between the old and the new distribution at which the
-	// old rank feature is still good enough.
+	// maxRankChange is the largest Kolmogorov-Smirnov distance between a column's old and new distributions at which
+	// the column can keep encoding values by their rank among the old quantiles.
 	maxRankChange = 0.2
 )
 
-// resolves reports whether a feature that ranks values among the old quantiles can still distinguish the values of the
-// new data. The argument now holds the quantiles of the new data.
+// resolves reports whether a feature that ranks values among the earlier model's quantiles can still distinguish the
+// values of the new data. The arguments are the quantiles of the old and of the new data.
 func resolves(old, now []float64) bool {
 	low, high := old[0], old[len(old)-1]
 	chance := min(chanceQuantiles, len(now)/2)

@@ -28,7 +28,8 @@ func CountImages(ctx context.Context, spec Spec, root string) (int64, error) {
 	return int64(n), core.Public(err)
 }
 
-// NeededByLabels examines the class labels of format images, without decoding any image.
+// NeededByLabels examines the class labels of an image dataset to find out which settings they need. It does not decode
+// any image.
 //
 // decoder is the value of data.decoder that normalizes all class names to one Unicode form, or 0 if they are normalized
 // already. twoForms is true if some class occurs in two Unicode forms, and unlabeled is true if some images have no

@@ -35,8 +35,9 @@ func FitInteractions(ctx context.Context, spec Spec, root string) (*shard.Fit, e
 	})
 }
 
-// withoutHistories returns fit without the users' interaction histories, for use in the manifest of a held-out split.
-// The histories take megabytes, so only the training manifest has them. The model file gets them from there.
+// withoutHistories returns a copy of the fitted preprocessing without the users' interaction histories, for use in the
+// manifest of a held-out split. The histories take megabytes, so only the training manifest has them. The model file
+// gets them from there.
 func withoutHistories(fit shard.Fit) shard.Fit {
 	if x := fit.Interactions; x != nil {
 		fit.Interactions = &shard.Interactions{MinRating: x.MinRating, Likes: x.Likes}

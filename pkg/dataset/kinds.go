@@ -12,12 +12,12 @@ import (
 //go:generate go run ../../internal/gen/aliasgen internal/arrays:Arrays internal/core:Count,Error,Errors,Files,Forecast,Options,Part,PartColumn,PartPictures,PartText,Piece,Record,Sentence,Skipped,Tokenizer,Tokens,Warning,WarningLog,Window,Word internal/idx:IDX internal/images:ImageFile,Images,Pixels internal/interactions:Interactions internal/language:Language,Prompter internal/series:Series,SeriesProfile,SeriesTargets internal/tables:CSV,Output internal/tagged:Tagged internal/text:Coder,Text
 
 const (
-	// FirstText is the lowest token id of a Coder that represents text. Lower ids are special tokens.
+	// FirstText is the lowest token id that a [Coder] uses for ordinary text. Lower ids are special tokens.
 	FirstText = text.FirstText
 	// NoTemplate is the value of Language.Template that disables the chat template, so that a completion directly
 	// follows its prompt.
 	NoTemplate = language.NoTemplate
-	// LanguageInput is the name of the input of format language.
+	// LanguageInput is the name of the network's input in the data format "language".
 	LanguageInput = language.LanguageInput
 )
 
@@ -31,8 +31,8 @@ func IsJSONLines(name string) bool { return filekind.Holds(name, filekind.AnyJSO
 // regardless of its options. For CSV files the answer depends on the options, so use Language.HasExamples.
 func HasExamples(name string) bool { return new(Language).HasExamples(name) }
 
-// Frequent formats the first five words and their counts as a list. exist is the total number of distinct words, which
-// may exceed len(words). If it is more than five, the list ends with an ellipsis.
+// Frequent formats the first five words and their counts as a list. The second argument is the total number of distinct
+// words, which may exceed len(words). If that total is more than five, the list ends with an ellipsis.
 func Frequent(words []Count, exist int) string { return core.Frequent(words, exist) }
 
 // HoldsChats reports whether the training file of format language is a CSV file with conversation columns, such as

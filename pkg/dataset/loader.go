@@ -27,12 +27,13 @@ type Loader struct {
 
 // feed holds the state of reading successive batches. It belongs to a Loader's goroutine or to a BatchReader.
 type feed struct {
-	loader    *Loader
-	reader    *reader
-	sampler   *shard.Sampler
-	lanes     []int
-	choose    func(tokens []float64) []int // if not nil, selects the lanes to read in every step
-	tokens    []float64                    // the number of tokens of each lane in the current step
+	loader  *Loader
+	reader  *reader
+	sampler *shard.Sampler
+	lanes   []int
+	// choose, if not nil, selects the lanes to read in each step, given the number of tokens in every lane.
+	choose    func(tokens []float64) []int
+	tokens    []float64 // the number of tokens of each lane in the current step
 	epoch     int
 	step      int
 	ids       []int64
@@ -58,7 +59,8 @@ func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Sampler, choose fun
 	return s.start(ctx, &feed{sampler: sampler, choose: choose, epoch: epoch, step: step}, room, depth)
 }
 
-// start allocates batches that can each hold maxLanes lanes, and starts the goroutine that fills them from f.
+// start returns a running Loader. It allocates batches that can each hold maxLanes lanes, and starts the goroutine that
+// fills them with the records that f reads.
 func (s *Set) start(ctx context.Context, f *feed, maxLanes, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -119,8 +121,8 @@ func (l *Loader) Close() {
 	l.done.Wait()
 }
 
-// check returns an error if the sampler does not match the set, or if the lanes, the epoch or the step are out of
-// range.
+// check returns an error if the sampler does not match the dataset being read, or if the lanes, the epoch or the step
+// are out of range.
 func (f *feed) check() error {
 	if f.sampler.Records() != f.reader.set.m.Records {
 		return fmt.Errorf("dataset: the sampler has %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)

@@ -75,8 +75,8 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	return tableSet(m, t, err != nil), nil
 }
 
-// openCached returns a set that reads the shards of m from the cache dir, or nil if the cache lacks any of them. If a
-// shard turns out to be damaged later, the set reads the data files instead.
+// openCached returns a Set that reads the shards of the manifest m from the cache directory, or nil if the cache lacks
+// any of them. If a shard turns out to be damaged later, the Set reads the data files instead.
 func (s Spec) openCached(opening context.Context, dir datacache.Dir, root string, m *shard.Manifest) *Set {
 	shards := recordstore.Held(dir, m, func(reading context.Context) (*recordstore.Table, error) {
 		// Keep the values of Open's context, so that progress is reported to its caller, but take the cancellation from

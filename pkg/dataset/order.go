@@ -86,8 +86,8 @@ func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m
 	}
 
 	for k := range count {
-		// The nearby record won far more often. In unsorted data, this happens by chance for fewer than one in ten
-		// million columns.
+		// The nearby record was more similar to the sampled one far more often than the random record was. In unsorted
+		// data, this happens by chance for fewer than one in ten million columns.
 		if nearer[k] >= 3*farther[k]+32 {
 			return true
 		}

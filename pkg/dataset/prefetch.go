@@ -2,10 +2,12 @@ package dataset
 
 import "slices"
 
-// expected records the lanes and the range of steps for which a feed has already requested shards. The feed requests
-// shards again only when it leaves that range or its lanes change.
+// expected records the lanes and the range of steps for which a Loader or BatchReader has already requested shards.
+// Shards are requested again only when reading leaves that range or the lanes change.
 type expected struct {
-	allLanes           bool // true if the feed reads the record lengths of all lanes, not only of its own
+	// allLanes is true if record lengths are read for all lanes of the global batch, and not only for the lanes being
+	// loaded.
+	allLanes           bool
 	lanes              []int
 	epoch, first, last int // the range covers steps first to last-1 of this epoch
 }

@@ -14,15 +14,15 @@ import (
 type Summary struct {
 	Format string `json:"format"`
 	Train  *Part  `json:"train"`
-	// Validation and Test are nil without such data.
+	// Validation and Test summarize the held-out splits. Each is nil if the dataset has no such split.
 	Validation *Part `json:"validation,omitempty"`
 	Test       *Part `json:"test,omitempty"`
-	// Baseline is the result that a model has to beat, or nil.
+	// Baseline is the score of a trivial prediction, which a model has to beat. It may be nil.
 	Baseline *Baseline `json:"baseline,omitempty"`
 	// Baselines has one baseline per target column. It is used instead of Baseline if the targets are named, or if
 	// there are several.
 	Baselines []*Baseline `json:"baselines,omitempty"`
-	// Forecast is nil unless the data is a series.
+	// Forecast describes how a time series is prepared. It is nil for other data.
 	Forecast *ForecastSummary `json:"forecast,omitempty"`
 	// Warnings lists anything suspicious in the data. Each warning suggests a fix.
 	Warnings []Warning `json:"warnings"`
@@ -67,7 +67,7 @@ func summarizeForecast(m *shard.Manifest) *ForecastSummary {
 	return s
 }
 
-// String describes the windows in a line.
+// String returns a one-line description of how the input windows of the time series are prepared.
 func (s *ForecastSummary) String() string {
 	text := "no season"
 	if s.Season > 1 {

@@ -42,8 +42,8 @@ func (d Decoding) spill() string {
 	return d.Cache
 }
 
-// withSpill calls read. If that fails because a table could not be written to the cache directory, it disables the
-// cache in spec and calls read again.
+// withSpill calls the function read, which may spill a large table to temporary files in the cache directory. If
+// writing them fails, withSpill disables the cache in spec and calls the function again.
 func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 	result, err := read()
 	if !errors.Is(err, recordstore.ErrWrite) || spec.Decoding.Cache == "" {
@@ -78,8 +78,8 @@ func (s *Spec) cachedContent(ctx context.Context, root string) *content {
 	return c
 }
 
-// remember memoizes compute in the cache directory. The key consists of kind, the contents of the data files and the
-// spec's settings. T must survive a round trip through JSON.
+// remember calls compute, and memoizes its result in the cache directory. The cache key consists of the string kind,
+// the contents of the data files and the spec's settings. T must survive a round trip through JSON.
 func remember[T any](ctx context.Context, spec Spec, root, kind string, compute func() (*T, error)) (*T, error) {
 	c := spec.cachedContent(ctx, root)
 	if c == nil {
@@ -108,8 +108,8 @@ type prepared struct {
 }
 
 // withColumns returns a copy of r in which every manifest has the given fitted columns. The columns are removed before
-// an entry is stored, and restored after it is loaded. They can take megabytes, are the same for all splits, and are
-// already in the fit's own cache entry.
+// r is cached, and restored after it is loaded. They can take megabytes, are the same for all splits, and are already
+// cached with the fitted preprocessing.
 func (r prepared) withColumns(columns []shard.Column) prepared {
 	for _, m := range []**shard.Manifest{&r.Manifests.Train, &r.Manifests.Test, &r.Manifests.Validation} {
 		if *m != nil {
@@ -178,8 +178,9 @@ func (p *preparation) find(key string) (*prepared, error) {
 	if err := p.adaptFit(&fitted); err != nil {
 		return nil, err
 	}
-	// Whether the records are preshuffled can depend on their number, which is only known from the entry. So try both
-	// keys, and accept the entry that agrees with the spec.
+	// Whether the records are preshuffled is part of the cache key. But it can depend on the number of records, which
+	// is only known from the cache entry. So try the key with and without preshuffling, and accept the entry that
+	// agrees with the spec.
 	var found prepared
 	has := func(preshuffled bool) bool {
 		found = prepared{}
@@ -210,8 +211,8 @@ func (p *preparation) attachTokenizers(manifests ...*shard.Manifest) {
 	}
 }
 
-// adaptFit applies the adapt functions to the fitted manifest m. If they have already been applied to an identical
-// manifest, it reuses that result.
+// adaptFit lets the adapt functions that were passed to Inspect modify the fitted manifest m. If they have already been
+// applied to an identical manifest, it reuses that result.
 func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 	before, _ := json.Marshal(m) // before is nil if the manifest cannot be encoded as JSON.
 	if before != nil && bytes.Equal(before, p.fitted) {
@@ -229,8 +230,8 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 // store computes the checksums of a split's shards, and writes the shards to the cache if there is enough disk space.
 // Afterwards the table can only be closed.
 func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) error {
-	// copies is how many times the size of the data must be free on the disk: once for the shuffle buckets, once for
-	// the shards, and once for other users of the disk.
+	// The free disk space must be three times the size of the data: once for the temporary files used in shuffling,
+	// once for the shards, and once for other users of the disk.
 	const copies = 3
 
 	dir := p.spec.Decoding.dir()

@@ -24,7 +24,7 @@ func (s Spec) Rules() int {
 }
 
 // NeededRules chooses data.rules, the version of the parsing rules, for a new job. It returns the newest version that
-// would read the job's files differently. If there is none, it returns the default version, which older releases
+// changes how the job's files are read. If no version does, it returns the default version, which older releases
 // support too.
 //
 // It reads only the keys of a JSON table. Errors are ignored here, because Build reports them later.
@@ -85,18 +85,18 @@ func (s Spec) TrainedBy(edition int) Spec {
 	return s
 }
 
-// readKey returns the key of a cache marker which confirms that the spec's parsing rules produce the records and the
-// fit of m.
+// readKey returns the key of a marker in the cache. The marker confirms that reading the data files with the spec's
+// parsing rules produces both the records and the fitted preprocessing of the manifest m.
 //
 // Matching shards alone do not prove that. For example, durations that are read in two different units are identical
-// after normalization, but a model can only use the unit of its own fit.
+// after normalization, but a model can only use the unit that it was fitted with.
 func (s Spec) readKey(m *shard.Manifest) string {
 	return datacache.Key("read", s.Rules(), recordstore.Names(m), m.Fit.Columns, m.Fit.Target)
 }
 
-// needsNote reports whether cached shards of m may be used only if the cache also confirms, under readKey, that the
-// spec's parsing rules produce them. That is the case if the parsing rules are versioned and m has fitted columns,
-// which the rules can affect.
+// needsNote reports whether the cached shards of the manifest m may be used only if the cache also has a marker (see
+// readKey) that the spec's parsing rules produce them. The marker is needed if the parsing rules are versioned and m
+// has fitted columns, which the rules can affect.
 func (s Spec) needsNote(m *shard.Manifest) bool {
 	return s.Rules() != 0 && len(m.Fit.Columns)+len(m.Fit.Target) > 0
 }

@@ -107,7 +107,7 @@ func (s *Set) newReader() *reader {
 	return r
 }
 
-// read puts record number id into row of b.
+// read decodes the record with the given id into the given row of the batch b.
 func (r *reader) read(b *nn.Batch, row int, id int64) error {
 	t, at, err := r.cursor.Find(r.ctx, id)
 	if err != nil {
@@ -136,8 +136,8 @@ func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
 // Augmentations lists the data augmentations that a job can use, in the order of the documentation.
 func Augmentations() []nn.Entry { return augment.Catalogue() }
 
-// CheckAugment validates a list of augmentations for records with the inputs and targets in, and returns any problems
-// as nn.Errors. mixed is true if the list includes mixup, which blends pairs of records.
+// CheckAugment validates a list of augmentations against a dataset's inputs and targets, and returns any problems as
+// nn.Errors. mixed is true if the list includes mixup, which blends pairs of records.
 func CheckAugment(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 	return augment.Check(nodes, in)
 }

@@ -68,8 +68,8 @@ func formats() []core.Format {
 	return []core.Format{arrays.Format(), tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
 
-// sharedFormats caches the result of formats, because decoding a single job looks up formats several times. The result
-// must not be modified, so functions that return parts of it to their callers use formats instead.
+// sharedFormats caches the list of all data formats, because decoding a single job looks up a format several times. The
+// cached list must not be modified, so a function that returns parts of it calls formats() to get a fresh list.
 var sharedFormats = sync.OnceValue(formats)
 
 // Catalogue lists the formats and the augmentations that a job file can name, in
@@ -107,8 +107,8 @@ func Decode(section map[string]any) (Spec, error) {
 	return NewSpec(args.Node(data.Name))
 }
 
-// NewSpec converts a node to a Spec. The node's kind must be one of the formats in the Catalogue. All problems are
-// returned together as Errors.
+// NewSpec converts a data section that is given as an nn.Node to a Spec. The node's kind must be one of the formats in
+// the Catalogue. All problems are returned together as Errors.
 func NewSpec(n nn.Node) (Spec, error) {
 	all := sharedFormats()
 	i := slices.IndexFunc(all, func(f core.Format) bool { return f.Name == n.Kind })

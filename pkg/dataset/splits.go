@@ -52,8 +52,8 @@ func (s *Spec) splits() (train, test core.Split, ok bool) {
 	return train, test, true
 }
 
-// splitOf returns the split that m describes. It uses the version of the random split that m records, so that the same
-// records are selected again.
+// splitOf returns the dataset split that the manifest m describes. It uses the version of the random split algorithm
+// that is recorded in m, so that the same records are selected again.
 func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
 	s.Splitter = max(m.Fit.Splitter, core.FirstSplitter)
 	train, test, hasTest := s.splits()
@@ -102,7 +102,8 @@ func (s *Spec) splitter() int {
 	return core.ExactSplitter
 }
 
-// needsExactSplit reports whether the spec requests a kind of split that core.FirstSplitter does not support.
+// needsExactSplit reports whether the spec requests a kind of split that the first version of the random split
+// algorithm (core.FirstSplitter) does not support.
 func (s *Spec) needsExactSplit() bool {
 	numeric := s.hooks().NumericStrata
 	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify || s.Test.Stratify && numeric != nil && numeric()

@@ -58,7 +58,7 @@ func (s *Set) Stream() *Stream {
 	})
 }
 
-// StreamRecords is like [OpenRecords], but returns the records to predict as a Stream.
+// StreamRecords is like [OpenRecords], but returns a Stream instead of a Set.
 func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -77,8 +77,8 @@ func StreamLabelled(spec Spec, files Files, fitted *shard.Manifest) (*Stream, er
 }
 
 // StreamHeldOut returns a Stream over the test records of a time series, or over its validation records if there is no
-// test set. They are encoded with the preprocessing in fitted. Unlike StreamSplit, it does not need the split's own
-// manifest.
+// test set. They are encoded with the preprocessing that the given manifest records. Unlike StreamSplit, it does not
+// need the held-out split's own manifest.
 func StreamHeldOut(spec Spec, root string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, true)
 	if err != nil {
@@ -94,8 +94,8 @@ func StreamHeldOut(spec Spec, root string, fitted *shard.Manifest) (*Stream, err
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }
 
-// StreamInput returns a Stream over the records to predict in r, which has the same format as a data file. name is used
-// as the file name in errors. The Stream can be read only once.
+// StreamInput returns a Stream that reads records for prediction from r, which has the same format as a data file.
+// Errors use the given name as the file name. The Stream can be read only once.
 func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -210,11 +210,11 @@ func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 }
 
 // OpenRecords opens a file of records for prediction. The file has the format of spec, and its path is relative to the
-// working directory. The records are encoded with the Input and the Fit of fitted, like the model's training records.
-// The file need not contain targets, and they are not read. The caller must close the Set.
+// working directory. The records are encoded like the model's training records, using the Input and the Fit of the
+// given manifest. The file need not contain targets, and they are not read. The caller must close the Set.
 //
 // An invalid record is an error, except that an empty row that cannot be encoded is skipped with a warning. Use
-// StreamRecords to get an entry for every record, including those two kinds.
+// StreamRecords to get an entry for every record, including invalid records and empty rows.
 func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
 	return openNew(ctx, spec, unlabelled(spec, file), fitted)
 }
@@ -252,8 +252,8 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 	return set, nil
 }
 
-// newRecords returns a manifest for reading new data with the preprocessing in fitted. The manifest has no records or
-// shards yet.
+// newRecords returns a manifest for reading new data with the same preprocessing as the given manifest. The result has
+// no records or shards yet.
 func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manifest, error) {
 	if spec.Options == nil {
 		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}

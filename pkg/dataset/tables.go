@@ -117,8 +117,8 @@ func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.T
 	})
 }
 
-// review runs a statistical test on the training split of a table. The test updates the profile t, and the table is
-// read with the column types in t. The updated profile is cached, and kind distinguishes the different tests in the
+// review runs a statistical test on the training split of a table. The table is read with the column types in its
+// profile t, and the test updates that profile. The updated profile is cached. The string kind names the test in the
 // cache key.
 func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tagged"
 )
 
-// TaggedInput is the name of the input of format tagged.
+// TaggedInput is the name of the network's input in the data format "tagged", which has a tag for each word.
 const TaggedInput = tagged.Input
 
 // IsCoNLL reports whether a file has the name of a CoNLL file, such as train.conll or train.conllu.gz.

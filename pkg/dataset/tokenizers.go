@@ -16,8 +16,8 @@ import (
 func (s *Spec) Tokenizers() []Tokenizer { return s.hooks().Tokenizers }
 
 // LoadTokenizers loads the spec's pretrained tokenizers from their files below root, and returns them in the form of
-// shard.Fit.Tokenizers. known holds the tokenizers of an earlier fit, or is nil. The files must match the checksums in
-// known.
+// shard.Fit.Tokenizers. The last argument holds the tokenizers that were recorded when the data was fitted earlier, or
+// is nil. The files must match their recorded checksums.
 func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tokenizer, error) {
 	var all []shard.Tokenizer
 	loaded := map[string]*tokenizer.Tokenizer{}

@@ -20,8 +20,8 @@ type Values struct {
 	members bool // true if the members of nested objects become separate columns
 }
 
-// NewValues returns a Values that encodes records with the preprocessing in fitted. The Go type of a record depends on
-// the format:
+// NewValues returns a Values that encodes records with the preprocessing in the given manifest. The Go type of a record
+// depends on the format:
 //
 //	csv          A map[string]any from column name to a number, a string, a bool, or nil for
 //	             a missing value. A date may be a time.Time, and a list a []string or []any.

@@ -166,8 +166,10 @@ func warnFew(s *Summary, once *core.SplitWarnings) {
 
 // These thresholds control the warning about held-out records that also occur in the training set.
 const (
-	minShared         = 0.01 // the smallest fraction of shared records that gets a warning
-	minSharedByChance = 0.05 // replaces minShared if inputs can repeat by chance
+	// minShared is the smallest fraction of held-out records that must also occur in the training set to get a warning.
+	minShared = 0.01
+	// minSharedByChance is the higher threshold that applies if different records can have identical inputs by chance.
+	minSharedByChance = 0.05
 	// Identical inputs are unlikely to occur by chance if the columns allow at least sparseInputs distinct inputs per
 	// training record.
 	sparseInputs = 100

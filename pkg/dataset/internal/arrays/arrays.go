@@ -44,7 +44,8 @@ func (o *Arrays) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values,
 		Hooks: core.Hooks{
 			Ignored: func(string) func(string) bool { return isIgnored },
-			// The estimate is low because 8-byte numbers shrink when they are encoded, and padding is not stored.
+			// Estimate the shards at only a quarter of the files' size, because 8-byte numbers shrink when they are
+			// encoded, and padding is not stored.
 			ShardBytes: func(_, bytes int64) int64 { return bytes / 4 },
 			Splitter:   func(string, int) int { return core.ExactSplitter }, // This format supports only the exact splitter.
 		}}

@@ -22,7 +22,8 @@ type encoder struct {
 	integers bool // true if the source array holds integers, which float32 must represent exactly
 	finite   bool // true if -inf is an error, like NaN and +inf
 	longest  int  // longest is the maximum length if the input holds sequence lengths (see Arrays.Lengths), and 0 otherwise.
-	// plane points to the record's stored column. An input of sequence lengths truncates it to the record's length.
+	// plane points to the buffer that holds this column of the encoded record. For an input of sequence lengths, the
+	// encoder truncates the buffer to the record's length.
 	plane *[]byte
 
 	out, mask []byte // the encoded values of the latest record; mask is nil if ignore is nil
@@ -85,8 +86,8 @@ func (e *encoder) numbers(values []float64) int {
 	return -1
 }
 
-// length stores a sequence length as a run of that many zero tokens. Like numbers, it returns the index of the first
-// invalid value, which can only be 0, or -1 if the length is valid.
+// length encodes a sequence length n as n tokens with id 0. It returns -1 if the length is valid. Otherwise it returns
+// 0, the index of the invalid value.
 func (e *encoder) length(values []float64) int {
 	if v := values[0]; v < 1 || v > float64(e.longest) || v != math.Trunc(v) {
 		return 0

@@ -24,7 +24,7 @@ type Fed struct {
 	values   []float64
 
 	// The following fields describe the current batch.
-	arrays  []*array // one for each encoder
+	arrays  []*array // arrays holds the batch's array for each input or target, in the order of the encoders.
 	offsets map[string]int
 }
 
@@ -82,7 +82,8 @@ func (f *Fed) Encode(record []byte) ([][]byte, error) {
 	return f.result, nil
 }
 
-// storesAsIs reports whether raw is valid and already in the stored form, so that encoding can be skipped.
+// storesAsIs reports whether the raw bytes of one record of the array x are valid and already in the form that shards
+// store, so that encoding can be skipped.
 func (e *encoder) storesAsIs(x *array, raw []byte) bool {
 	if e.Type == shard.U8 {
 		return e.Role == shard.RoleX && x.Kind == 'u' && x.Size == 1

@@ -29,12 +29,13 @@ const (
 	bfloat = 'B'
 )
 
-// array is one array of a file.
+// array describes one array in a NumPy or safetensors file. Its first axis indexes the records.
 type array struct {
 	npy.Header
 	name string
 	file *datafile.File
-	// The array's elements are read from data, or from the zip file member entry if the array is in an .npz file.
+	// data gives access to the array's elements. If the array is in an .npz file, they are read from the zip member in
+	// the field entry instead.
 	data  *io.SectionReader
 	entry *zip.File
 	// err is the reason why the array cannot be read, or nil. It is reported only if the job uses the array.
@@ -45,7 +46,7 @@ type array struct {
 	count   int   // the number of elements in one record
 }
 
-// archive holds the arrays of a split.
+// archive holds the named arrays of one dataset split, such as the training set.
 type archive struct {
 	at     *datafile.File // the location to report in errors, which may be a folder
 	arrays map[string]*array
@@ -59,7 +60,7 @@ func isIgnored(name string) bool {
 	return !strings.HasSuffix(name, filekind.Array.Extension()) || filekind.IsHidden(name) || strings.Contains(name, "/")
 }
 
-// open reads the headers of the arrays of a split. The archive must be closed.
+// open reads the headers of all arrays of one dataset split. The caller must close the returned archive.
 func open(ctx context.Context, e *core.Env, s core.Split) (*archive, error) {
 	a := &archive{at: &datafile.File{Field: s.Path, Name: s.Files.Path}, arrays: map[string]*array{}}
 	var err error

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// loneName is the name of the input in a single .npy file, unless the job gives it one.
+// loneName is the default name of the input if the data is a single .npy file, whose array has no name.
 const loneName = "input"
 
 // fit derives the inputs, the target and the stored columns of m from the headers of the training arrays. It reads no
@@ -132,7 +132,7 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 			if x.count != 1 {
 				return nil, x.file.Errorf("%v has the shape %s, but data.lengths needs one number for each record", x, x.shapeText())
 			}
-		// Classes of shape (N) and of shape (N, 1) are equivalent.
+		// If each record has one class, it does not matter whether the N labels have the shape (N) or (N, 1).
 		case i == len(inputs) && o.Classes > 0 && x.count == 1 && shapes.Size(want) == 1:
 		case !slices.Equal(got, want):
 			return nil, x.file.Errorf("%v has the shape %s, but its training records have %s; reshape it, so that axis 0 counts records of that shape",

@@ -28,7 +28,7 @@ type reader struct {
 	values []float64
 }
 
-// newReader returns a reader that starts at record first. The caller must close it.
+// newReader returns a reader whose first record is the one with the given index. The caller must close it.
 func (x *array) newReader(e *core.Env, first int64) (r *reader, err error) {
 	r = &reader{array: x, next: first, raw: make([]byte, x.stride()), values: make([]float64, x.count)}
 	var from io.Reader
@@ -195,7 +195,7 @@ type transposer struct {
 	*array
 	data   io.ReaderAt
 	next   int64  // the first record of the next block
-	column []byte // column is a buffer for one element position, with that element's value in every record of the block.
+	column []byte // column buffers the values that one element of the array has in all records of the current block.
 	block  []byte
 	unread []byte
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// summary accumulates the statistics of a split. Each array becomes one column of the split's core.Part.
+// summary accumulates the statistics of one dataset split. Each array is reported as one column in the split's
+// description, a core.Part.
 type summary struct {
 	part     *core.Part
 	encoders []*encoder
