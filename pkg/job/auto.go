@@ -19,8 +19,8 @@ type Auto struct {
 	// because they would change the meaning of existing job files.
 	OneLine bool
 	// Finetune is the name of the pretrained model to fine-tune, as given by the flag --model. It is "" if there is
-	// none. Package prepare makes this model the text encoder or the image encoder, unless it already is one of them,
-	// and gives the job the default settings for that model.
+	// none. Package prepare uses this model as TextEncoder or ImageEncoder, unless one of those fields already names
+	// it. It also gives the job the default settings for that model.
 	Finetune string
 }
 
@@ -33,8 +33,8 @@ func autoFields() []nn.Field {
 	}}}
 }
 
-// isAuto reports whether the job leaves the choice of layers to lockstep. That is the case if the field model is "auto"
-// or {auto: …}, or if the field is absent and the data format has a default model.
+// isAuto reports whether the job leaves the choice of layers to lockstep. That is the case if the job's "model" field
+// is "auto" or {auto: …}. It is also the case if that field is absent and the data format has a default model.
 func isAuto(root *node) bool {
 	if model := root.field("model"); model != nil {
 		return model.value == kindAuto || model.field(kindAuto) != nil
@@ -78,9 +78,9 @@ func autoFormat(root *node) {
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }
 
-// splitAuto removes "model" from the fields of a job with an automatic model, and returns the options that were given
-// there. Required data fields that can only be chosen after reading the files get placeholder values, so that the job
-// passes validation.
+// splitAuto removes the "model" field from a job whose model is chosen automatically, and returns the options that this
+// field held. Some required data fields can only be chosen after reading the data files. splitAuto gives them
+// placeholder values, so that the job passes validation.
 func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	model, _ := fields["model"].(map[string]any)
 	delete(fields, "model")

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// render formats the tree as YAML that parse reads back as the same tree. Top-level fields keep their order and get one
-// line each. A top-level list gets one line per element, and everything deeper is written in flow style.
+// render formats a parsed job file as YAML text, such that parsing the text gives the same tree again. Top-level fields
+// keep their order and get one line each. A top-level list gets one line per element, and everything deeper is written
+// in flow style.
 func render(root *node) []byte {
 	var b strings.Builder
 	for _, e := range root.entries {
@@ -105,7 +106,7 @@ func (s *Spec) Commented(comments map[string]string) []byte {
 	return []byte(strings.TrimLeft(b.String(), "\n"))
 }
 
-// block writes the fields of a mapping, one per line.
+// block writes a mapping in YAML block style, with one field per line.
 func block(b *strings.Builder, n *node, path, indent string, comments map[string]string) {
 	for _, e := range n.entries {
 		var line strings.Builder

@@ -74,7 +74,8 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		}
 	}
 	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
-	// Keys that are paths are overrides that will be applied later, so the schema must not see them.
+	// A top-level key that is a path, such as "data.header", is an override that will be applied later. Hide such keys
+	// from schema validation.
 	maps.DeleteFunc(fields, func(key string, _ any) bool { return isPath(key) })
 	if takesStartModel(root) {
 		onlyFiles(fields)
@@ -180,8 +181,8 @@ func (d *decoder) spec() *Spec {
 	if local := d.Mapping("local_steps"); local != nil {
 		s.Net.LocalSteps = &nn.Node{Kind: "local_steps", Path: "local_steps", Fields: local}
 	}
-	// A job that raises workers.verify prefers three workers. Two workers can detect that their results differ, but it
-	// takes a third to decide which of them is wrong.
+	// A job that sets workers.verify above its default prefers three workers. Two workers can detect that their results
+	// differ, but it takes a third to decide which of them is wrong.
 	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify {
 		s.Workers.Prefer = 3
 	}

@@ -17,8 +17,8 @@ import (
 // Spec.With applies a deferred override as soon as the default has been written. The resolver rejects a job that still
 // has a deferred override at the end.
 
-// applyDeferred applies each deferred override whose target now exists. Overrides that still wait for a default are
-// appended to the tree as top-level entries.
+// applyDeferred applies each deferred override whose target field now exists in the job. The other overrides still wait
+// for a default to be chosen, and are appended to the job's YAML tree as top-level entries.
 func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	var waiting []entry
 	for _, e := range deferred {
@@ -79,8 +79,8 @@ func isPretrainedOption(name string) bool {
 	return slices.ContainsFunc(pretrainedEntry().Fields, func(f nn.Field) bool { return f.Name == name })
 }
 
-// isRefinement reports whether path points to a field that only refines its section, and is not a valid section by
-// itself. For example, data.test.seed is incomplete without the size of the split, and the options of local_steps are
+// isRefinement reports whether path points to an option that cannot be the only field in its section of the job file.
+// For example, data.test.seed is incomplete without the size of the split, and the options of local_steps are
 // incomplete without the number of steps.
 func isRefinement(path []seg) bool {
 	switch field := path[len(path)-1].key; joinPath(path[:len(path)-1]) {
@@ -92,8 +92,8 @@ func isRefinement(path []seg) bool {
 	return false
 }
 
-// lacksSection reports whether path points to a refining field, such as data.test.seed, of a section that the job does
-// not have.
+// lacksSection reports whether path points to an option that cannot stand alone, such as data.test.seed, while the job
+// lacks the enclosing section (here data.test).
 func lacksSection(root *node, path []seg) bool {
 	return isRefinement(path) && root.descend(path[:len(path)-1]) == nil
 }
@@ -126,8 +126,9 @@ func takeIncomplete(root *node) (deferred []entry) {
 	return deferred
 }
 
-// withoutReplaced removes the deferred overrides that a later override makes obsolete, because it sets the same path or
-// a parent of their path. Overrides that remove list elements are cumulative, so one removal does not replace another.
+// withoutReplaced filters a list of deferred overrides. It drops each one that the later override makes obsolete by
+// setting the same path or a parent of that path. Overrides that remove list elements are cumulative, so one removal
+// does not replace another.
 func withoutReplaced(deferred []entry, later entry) []entry {
 	for i, e := range slices.Backward(deferred) {
 		rest, below := strings.CutPrefix(e.key, later.key)

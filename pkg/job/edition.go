@@ -42,8 +42,8 @@ func (d *decoder) edition() int {
 	if stated == edition.First {
 		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
-	// The job may state a lower edition than its fields need. Using the higher one is safe, because editions 10 to 12
-	// compute the same results.
+	// The job may state a lower edition (numerics version) than its fields need. It is safe to use the edition that the
+	// fields need, because editions 10 to 12 compute the same results.
 	return max(stated, needed)
 }
 

@@ -9,8 +9,8 @@ func feedFields() []nn.Field {
 	return []nn.Field{{Name: "steps_per_epoch", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1e9), Summary: "the number of batches in an epoch"}}
 }
 
-// checkFeed validates a job whose client sends the batches during training (the field feed). It rejects settings that
-// need the training records before the job starts.
+// checkFeed validates a job that has the "feed" field, which means that a client sends the batches during training. It
+// rejects settings that would need the training records before the job starts.
 func (d *decoder) checkFeed(s *Spec) {
 	if s.FeedSteps == 0 {
 		return

@@ -181,8 +181,8 @@ func (g *schemaGenerator) mapping(fields []nn.Field, value func(nn.Field) jsonSc
 	return s
 }
 
-// forms returns a schema for each way to write a group of fields. The fields can be written as a mapping. If one of
-// them is marked Short, its value can also stand alone, as in "adam: 0.01".
+// forms returns a schema for each way to write a group of fields. The fields can be written as a mapping. If one field
+// is marked Short, that field's value can also stand in place of the whole mapping, as in "adam: 0.01".
 func (g *schemaGenerator) forms(fields []nn.Field, value func(nn.Field) jsonSchema) []jsonSchema {
 	forms := []jsonSchema{g.mapping(fields, value)}
 	for _, f := range fields {
@@ -236,7 +236,7 @@ func (g *schemaGenerator) class(class string) jsonSchema {
 	return ref
 }
 
-// model returns the schema of the field "model", which holds a list of layers, "auto", or a pretrained model.
+// model returns the schema of a job's "model" field. That field holds a list of layers, "auto", or a pretrained model.
 func (g *schemaGenerator) model() jsonSchema {
 	fields := slices.Concat(pretrainedEntry().Fields, nn.LayerFields())
 	// inline describes the form "model: {pretrained: NAME, mode: lora}", in which the options stand next to the name.
@@ -290,7 +290,7 @@ func formatIs(name string) jsonSchema { return fieldIs("format", jsonSchema{"con
 
 // withoutDefaults returns a schema with the extra requirements for a job that lists its own layers and uses no
 // pretrained model. Such a job must state its loss and its data format. It must also state its training settings,
-// unless it has the field scale.
+// unless it has a "scale" field.
 func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
 	var formats []jsonSchema
 	for _, e := range g.entries(nn.TypeFormat) {

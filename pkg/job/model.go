@@ -8,14 +8,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Model formats layers as the "model" section of a job file, from which Decode reads the same layers back. The values
-// of the layers' fields must have the types that nn.Node documents.
+// Model formats layers as the "model" section of a job file. Decode reads that section back as the same layers. The
+// values of the layers' fields must have the types that nn.Node documents.
 func Model(layers []nn.Node) []byte {
 	return render(&node{kind: mappingKind, entries: []entry{{key: "model", value: listTree(layers)}}})
 }
 
 // layerTree converts a layer to a YAML tree. A layer without fields becomes just the name of its kind. Otherwise the
-// fields are listed in alphabetical order, followed by name and from.
+// fields are listed in alphabetical order, followed by the keys "name" and "from".
 func layerTree(l nn.Node) *node {
 	body := &node{kind: mappingKind}
 	add := func(key string, value any) {

@@ -85,8 +85,8 @@ func onlyFiles(fields map[string]any) {
 	fields["data"] = data
 }
 
-// checkModelFile validates a pretrained entry that refers to a model file of lockstep. Such a file must be the whole
-// model, and the job must have start.weights.
+// checkModelFile validates a "pretrained" entry in the list of layers that refers to a model file written by lockstep.
+// The entry must be the job's whole model, and the job must have start.weights.
 func (d *decoder) checkModelFile(n nn.Node, model string) {
 	switch whole := takesStartModel(d.root); {
 	case !whole && (model == startModel || strings.HasSuffix(model, ".safetensors")):

@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Model files contain their job in normal form. The normal form of a job that any release has accepted must therefore
-// never change.
+// Model files contain their job in normal form, the standardized spelling that [Spec.Normalized] produces. The normal
+// form of a job that any release has accepted must therefore never change.
 
 // Normalized returns the job in normal form, in which jobs with equal settings have the same [Spec.Canonical] text.
 // Keys are sorted in a fixed order, and numbers are converted to the type of their field. Values that can be written in
@@ -130,8 +130,8 @@ func (z normalizer) mustKeepSpelling(path string, n *node) bool {
 	return false
 }
 
-// component normalizes one use of a catalogue entry, such as a layer or a loss. An entry without fields is reduced to
-// its name.
+// component normalizes one layer, loss or similar component of a job. A component without fields is reduced to its
+// name.
 func (z normalizer) component(path string, n *node, fieldType string, short bool) {
 	if len(n.entries) != 1 {
 		return
@@ -187,9 +187,9 @@ func (z normalizer) mapping(path string, n *node, fields []nn.Field) {
 	n.entries = kept
 }
 
-// keyOrder returns the order of keys in the normal form of the mapping at path. "*" stands for all unlisted keys, in
-// alphabetical order. Keys such as edition and sha256 come last, so that appending them to a normalized job leaves it
-// in normal form.
+// keyOrder returns the order in which a normalized job lists the keys of the mapping at path. "*" stands for all
+// unlisted keys, in alphabetical order. Keys such as edition and sha256 come last, so that a normalized job stays
+// normalized when they are appended to it.
 func keyOrder(path string) []string {
 	switch path {
 	case "":

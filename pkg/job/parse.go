@@ -32,10 +32,10 @@ func CheckSyntax(file string, text []byte) error {
 	return ps.err()
 }
 
-// parse parses one YAML document into a tree. On failure it adds the error to ps and returns nil.
+// parse parses one YAML document into a tree. On failure it adds the error to the problem list ps and returns nil.
 //
-// When the text is the value of a "path=value" override, the argument set holds the whole override for use in error
-// messages. It is empty when the text is the job file.
+// If the text is the value of a "path=value" override, the caller passes the whole override as the second argument, for
+// use in error messages. That argument is empty if the text is the job file.
 func parse(text []byte, set string, ps *problems) *node {
 	return (&yamlParser{set: set, problems: ps}).parse(text)
 }
@@ -70,8 +70,9 @@ type yamlParser struct {
 	set      string
 	problems *problems
 	refused  bool // true if the document uses an unsupported YAML feature
-	// cut is the number of lines that parseJob removed from the text, starting after line number cutAt. The parser adds
-	// cut to later line numbers, so that they match the original file.
+	// cut is the number of lines that parseJob removed from the text, in order to parse a long list of layers
+	// separately. cutAt is the number of the last line before them. The parser adds the removed lines to later line
+	// numbers, so that these match the original file.
 	cutAt, cut int
 }
 

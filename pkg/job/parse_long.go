@@ -168,8 +168,8 @@ func (r *flowReader) value(depth int) *node {
 	return n
 }
 
-// elements calls read for each element of a comma-separated sequence, up to the closing delimiter end. It reports
-// whether the whole sequence was valid.
+// elements parses a comma-separated sequence up to the given closing delimiter, and calls the callback to read each
+// element. It reports whether the whole sequence was valid.
 func (r *flowReader) elements(end string, read func() bool) bool {
 	for first := true; !r.take(end); first = false {
 		if !first && !r.take(",") || !read() {

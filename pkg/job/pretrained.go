@@ -74,7 +74,8 @@ func (s *Spec) Pinned() bool {
 }
 
 // Models yields the field path and the model name for each reference to a pretrained model or tokenizer in the job. It
-// yields nothing if the file in start.weights contains these models, because their own files are then not read.
+// yields nothing if the file in start.weights already contains the pretrained models, because their original files are
+// then not read.
 func (s *Spec) Models() iter.Seq2[string, string] {
 	return func(yield func(field, model string) bool) {
 		if s.Start.Standalone || len(s.Pretrained) == 1 && s.Pretrained[0].Model == startModel {
@@ -229,9 +230,9 @@ func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 	return layers, entries
 }
 
-// freeName returns an unused name for a layer, such as dense or dense_1, following the same scheme as blocks. The name
-// cannot be based on the layer's position, because the number of layers in a pretrained model depends on the
-// fine-tuning mode.
+// freeName returns an unused name for a layer, such as dense or dense_1, in the same way as layers inside a block are
+// named. The name cannot be based on the layer's position, because the number of layers in a pretrained model depends
+// on the fine-tuning mode.
 func freeName(kind string, others []nn.Node) string {
 	name := kind
 	for i := 1; slices.ContainsFunc(others, func(n nn.Node) bool { return n.Name == name }); i++ {

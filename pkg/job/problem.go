@@ -88,7 +88,7 @@ type problems struct {
 	file  string
 	lines []string
 	list  Problems
-	more  int // problems found after the list was full
+	more  int // the number of problems that were only counted, because maxProblems were already listed
 }
 
 // maxProblems is the number of problems that are listed; further ones are counted.
@@ -118,7 +118,8 @@ func (ps *problems) addFinding(at place, f finding.Finding, message string) {
 	}
 }
 
-// err returns the problems in the order of the file, overrides last, or nil.
+// err returns the collected problems as an error, or nil if there are none. They are sorted by their position in the
+// job file, and problems in overrides come last.
 func (ps *problems) err() error {
 	if len(ps.list) == 0 {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Scale describes the cluster that a job's settings, such as its batch size, are planned for. Package prepare makes
-// that plan. The planned job still runs on any other cluster, with the same result.
+// Scale describes a cluster. Package prepare chooses a job's settings, such as its batch size, to suit that cluster,
+// which is called planning the job. The planned job still runs on any other cluster, with the same result.
 type Scale struct {
 	// Machines is the number of machines, and Cores is the number of cores per machine.
 	Machines, Cores int
@@ -38,8 +38,7 @@ func AdjustableSettings() []string {
 	return []string{"global_batch", "lanes", "lr", "warmup", "epochs", "optimizer"}
 }
 
-// NeedsPlan reports whether the job asks, through the field scale, to be planned for a cluster and has not been planned
-// yet.
+// NeedsPlan reports whether the job's settings have yet to be chosen for the cluster that its "scale" field describes.
 func (s *Spec) NeedsPlan() bool { return s.Scale != nil && s.Scale.Planned == 0 }
 
 // allMachines is the value of scale.machines that means all machines of the cluster to which the job is submitted.

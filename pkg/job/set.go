@@ -60,7 +60,7 @@ func (n *node) holds(s seg) bool {
 }
 
 // put sets the child of n that the path segment s selects. A null value removes that child. The caller must ensure that
-// n is a list if s is an index, and a mapping if s is a key (see open).
+// n is a list if s is an index, and a mapping if s is a key (see [node.open]).
 func (n *node) put(s seg, at place, value *node) {
 	remove := value.isNull()
 	if s.index >= 0 {

@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// open expands an abbreviated value so that a path can lead into it. n is the value of field f, and s is the next
-// segment of the path. open reports whether n now has the kind that s needs: a list for an index, or a mapping for a
-// key. These are the expansions:
+// open expands an abbreviated value in place, so that the path of an override can address what is inside it. f is the
+// schema's description of the value, and s is the next segment of the path. open reports whether the value now has the
+// kind that the segment needs: a list for an index, or a mapping for a key. These are the expansions:
 //
 //	optimizer: adam     optimizer: {adam: {}}
 //	adam: 0.01          adam: {lr: 0.01}
@@ -36,8 +36,8 @@ func (n *node) open(s seg, f nn.Field) bool {
 	return n.kind == mappingKind
 }
 
-// shortField returns the nested field of f whose name may be omitted. For example, that field is lr for the optimizer
-// adam, which allows "adam: 0.01". shortField returns the zero Field if f has no such field.
+// shortField returns the one nested field of f that can be written without its name. For the optimizer adam it is lr,
+// because "adam: 0.01" is short for "adam: {lr: 0.01}". shortField returns the zero Field if there is no such field.
 func shortField(f nn.Field) nn.Field {
 	if i := slices.IndexFunc(f.Fields, func(f nn.Field) bool { return f.Short }); i >= 0 && f.Type == nn.TypeMapping {
 		return f.Fields[i]

@@ -36,12 +36,12 @@ type Spec struct {
 	// Steps is the number of updates after which the job ends, even in the middle of an epoch. It is 0 if only Epochs
 	// limits the length of the job.
 	Steps int
-	// GlobalBatch is the number of records per step, at least Lanes.
+	// GlobalBatch is the number of records per training step, summed over all workers. It is at least Lanes.
 	GlobalBatch int
 	// Lanes is the number of fixed slices into which each global batch is divided. Each worker computes whole lanes, so
 	// a job cannot use more workers than it has lanes.
 	Lanes int
-	// Scale describes the cluster that the job's settings are planned for. It is nil if the job has no field scale.
+	// Scale describes the cluster that the job's settings are chosen for. It is nil if the job has no "scale" field.
 	Scale *Scale
 	// ShuffleInLane is true for "shuffle: lane". Each record then stays in the same lane (slice of the global batch) in
 	// all epochs.
@@ -50,8 +50,8 @@ type Spec struct {
 	InOrder bool
 	// DropLast skips the last batch of an epoch if it is short.
 	DropLast bool
-	// Draws is the number of epochs' worth of records that the training data contains, stored one epoch after another.
-	// Each is typically a differently augmented copy of the dataset. 0 means 1.
+	// Draws is the number of copies of the dataset that the training data contains. They are stored one after another,
+	// and each supplies one epoch. Typically, each copy is augmented differently. 0 means 1.
 	Draws int
 	// FeedSteps is the number of steps per epoch for a job whose client sends the batches during training. It is 0 for
 	// other jobs.
@@ -98,8 +98,8 @@ type Workers struct {
 	Labels string
 }
 
-// Rows returns the number of records that a worker computes at once, given the number of lanes (slices of the global
-// batch) that it has and the maximum number of records per lane.
+// Rows returns the number of records that a worker computes at once. lanes is the number of lanes (slices of the global
+// batch) assigned to the worker, and perLane is the maximum number of records in a lane.
 func (w Workers) Rows(perLane, lanes int) int {
 	if w.Records == 0 {
 		return perLane * lanes

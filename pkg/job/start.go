@@ -16,17 +16,17 @@ import (
 type Start struct {
 	// Weights is the path of the file, relative to the job's data root.
 	Weights string
-	// Vocabulary is the path of a file that lists the token of each row of the embedding in
-	// Weights; empty if Weights has its own vocabulary or needs none.
+	// Vocabulary is the path of a file that lists one token for each row of the embedding matrix in the Weights file.
+	// It is empty if the Weights file has its own vocabulary or needs none.
 	Vocabulary string
-	// SHA256 is the expected hex checksum of the Weights file, followed by the Vocabulary file if there is one. If it
-	// is empty, any content is accepted.
+	// SHA256 is the expected checksum, in hex, of the concatenated contents of the Weights file and the Vocabulary
+	// file, if there is one. If SHA256 is empty, any content is accepted.
 	SHA256 string
 	// Standalone is true if the Weights file also contains the weights and tokenizers of the job's pretrained models.
 	// The original files of those models are then not read.
 	Standalone bool
-	// Grow adds input features for values in a table that the model in Weights cannot distinguish, such as new words
-	// and categories.
+	// Grow extends the model in the Weights file with input features for table values that it cannot yet distinguish,
+	// such as new words and categories.
 	Grow bool
 	// Rename lists rules that rename the file's tensors. They are applied in order.
 	Rename []Rename

@@ -40,9 +40,11 @@ type entry struct {
 
 // place is a position in the job file, or in an override.
 type place struct {
-	line, column int    // both start at 1; columns count characters
-	set          string // set is the text of the override that contains the position. It is empty for a position in the file.
-	whole        bool   // whole is true if the position refers to the whole file, so that there is no line to show.
+	line, column int // both start at 1; columns count characters
+	// set is the text of the "path=value" override that contains the position. It is empty for a position in the job
+	// file.
+	set   string
+	whole bool // whole is true if the position refers to the whole file, so that there is no line to show.
 }
 
 // wholeFile returns the position for errors that do not belong to any one line, such as a missing field.

@@ -10,9 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// recordOf returns the initial record of which version of the defaults a job file uses. It takes the version from a "#
-// lockstep: defaults N" comment, if the file has one. If the job also has the field "version", readVersion later
-// overrides the comment.
+// recordOf determines which version of lockstep's default settings a job file uses. It takes the version from the
+// file's comment "# lockstep: defaults N", if there is one. If the job also has a "version" field, readVersion later
+// overrides the result.
 func recordOf(text []byte, root *node) defaults.Record {
 	record := defaults.Record{Mark: defaults.MarkOf(text)}
 	if record.Version != 0 || root.field("version") != nil {

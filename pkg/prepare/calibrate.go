@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// Calibrates reports whether the job calibrates its prediction intervals. It does if it sets calibrate, has a single
-// output that predicts several quantiles, and has validation or test records.
+// Calibrates reports whether the job calibrates its prediction intervals. That requires the job's "calibrate" setting,
+// a model with a single output that predicts several quantiles, and validation or test records.
 func (j *Job) Calibrates() bool {
 	outputs := j.Plan.Outputs()
 	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
@@ -23,7 +23,7 @@ func (j *Job) scaling() *heldout.Job {
 	return of
 }
 
-// calibrationWarnings returns a warning if the job sets calibrate but has nothing that can be calibrated.
+// calibrationWarnings returns a warning if the job's "calibrate" setting is on, but nothing can be calibrated.
 func (j *Job) calibrationWarnings() []dataset.Warning {
 	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
 		return nil

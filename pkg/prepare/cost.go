@@ -26,8 +26,8 @@ func (j *Job) Cost() cost.Job {
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
-		// Compute the fractions of the work that run in int8. Only the per-record work counts toward them, because int8
-		// products do not speed up the fixed work per lane (PerLane).
+		// Compute the fractions of the work that run in int8. Only the work per record counts toward them. int8
+		// products do not speed up PerLane, the fixed work for each lane (slice of the global batch).
 		work := float64(records*(net.Forward+net.Backward)) + cached
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)

@@ -23,8 +23,8 @@ type folderCheck struct {
 }
 
 // checkFolders inspects the files of the job's pretrained models, and collects warnings about settings in them that
-// lockstep does not apply. Generation settings are only considered if generates is true, which means that the models
-// will generate text.
+// lockstep does not apply. The generates flag says whether the models will generate text. Settings for text generation
+// are only checked in that case.
 func checkFolders(of *Job, generates bool) *folderCheck {
 	j := &folderCheck{Job: of}
 	for _, p := range j.Spec.Pretrained {

@@ -19,9 +19,9 @@ func (j *Job) Isolated(name shard.Split) bool {
 	return name != "" && slices.Contains(j.isolated[:], name)
 }
 
-// isolate determines which splits are free of data leakage from the training of the start model, and sets FairStart.
-// The start model, passed as old, is the model in start.weights. If it comes from another program or was trained on
-// another data format, it is assumed to have seen none of this job's records.
+// isolate determines which splits are free of data leakage from an earlier training run, and sets FairStart. That run
+// produced the model in start.weights, which is the argument. If that model comes from another program or was trained
+// on a data format other than this job's, it is assumed to have seen none of this job's records.
 func (j *Job) isolate(old *startmodel.Model) {
 	if j.Spec.Start.Weights == "" {
 		return
@@ -40,8 +40,8 @@ func (j *Job) isolate(old *startmodel.Model) {
 	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
 }
 
-// leaks returns warnings about validation and test splits that may have been part of the training data of old, the
-// model in start.weights. Splits that need the same fix are combined into one warning.
+// leaks returns warnings about validation and test splits on which the given model may have been trained. That model is
+// the one in start.weights. Splits that need the same fix are combined into one warning.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 	var drawn, ownFiles []string
 	for name := range j.Splits() {

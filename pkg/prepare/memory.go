@@ -12,14 +12,14 @@ import (
 
 // These constants are used to estimate a worker's memory. Sizes are in bytes.
 const (
-	// maxActivations is the default limit on the memory for activations. Computing more records at once than fit into
-	// this limit would hardly be faster.
+	// maxActivations is the default limit on the memory for activations. Using more memory, in order to compute more
+	// records at once, would hardly be faster.
 	maxActivations = 768 << 20
 	// processBytes is the memory that a worker needs in addition to its trainer. It covers the program, the buffers and
 	// shared-memory regions of the all-reduce, and uncollected garbage.
 	processBytes = 128 << 20
-	// The kernels' scratch buffers grow with the size of the layers. They are estimated as a fraction of the trainer's
-	// memory, up to maxScratch.
+	// The kernels' scratch buffers grow with the size of the layers. Their size is estimated as this fraction of the
+	// trainer's memory, but at most maxScratch bytes.
 	scratchFraction = 0.125
 	maxScratch      = 160 << 20
 	// Each thread has its own buffers for packing matrix operands. They are also estimated with scratchFraction, up to
@@ -51,11 +51,12 @@ func (j *Job) Rows(lanes int) int {
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
 
-// RowsWithin is like [Job.Rows], but for a worker whose memory is limited to the given number of bytes. It reduces the
-// number of rows until a tenth of that memory remains for the data, but never below the size of one lane.
+// RowsWithin returns the number of records that a worker computes at once if its memory is limited to the given number
+// of bytes. It reduces the result of [Job.Rows] until a tenth of that memory remains for the data, but never below the
+// size of one lane (a slice of the global batch).
 //
-// With exact arithmetic, the number of rows does not affect the result. With fast arithmetic it would, so RowsWithin
-// does not reduce it.
+// With exact arithmetic, the number of records computed at once does not affect the result. With fast arithmetic it
+// would, so RowsWithin does not reduce it.
 func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	rows, lane := j.Rows(lanes), j.laneRows()
 	if !j.Spec.Exact || j.Plan.WholeBatch() != "" || j.MemoryFor(rows, lanes) <= 0.9*bytes {
@@ -66,8 +67,8 @@ func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	return min(lane*evenGroup(lanes, int(fit)), rows)
 }
 
-// evenGroup divides lanes as evenly as possible into the fewest groups of at most size lanes, and returns the size of
-// the largest group. A size below 1 is treated as 1.
+// evenGroup divides a number of lanes (slices of the global batch) as evenly as possible into the fewest groups that do
+// not exceed the given size. It returns the size of the largest group. A size below 1 is treated as 1.
 func evenGroup(lanes, size int) int {
 	size = max(size, 1)
 	groups := max((lanes+size-1)/size, 1)
@@ -114,7 +115,8 @@ func (j *Job) ThreadMemory(threads int) float64 {
 	return float64(float64(threads-1)*packed) + float64(float64(threads)*j.Plan.ThreadMemory())
 }
 
-// MinMemory estimates the minimum memory, in bytes, that a worker needs to train the given number of lanes.
+// MinMemory estimates the minimum memory, in bytes, that a worker needs to train the given number of lanes (slices of
+// the global batch).
 func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lanes, 0), lanes) }
 
 // MemoryAdvice returns a suggestion for the user on how to reduce the memory that the job needs on a worker.

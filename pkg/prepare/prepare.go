@@ -72,8 +72,8 @@ type Job struct {
 	// Start reports which tensors are loaded from the file in start.weights. It is nil if the job has no such file.
 	Start *weights.Report
 	// FairStart is true if the metrics of the initial weights can be compared fairly with the metrics after each epoch.
-	// It is false if the evaluation records were split off from training data that may have changed since the start
-	// model was trained. The start model has then seen most of those records.
+	// It is false if the evaluation records were split off from training data that may have changed since the model in
+	// start.weights was trained. That model has then seen most of the evaluation records.
 	FairStart bool
 	// Data summarizes the data that [New] read. It is nil for a job created by [Fit].
 	Data *dataset.Summary
@@ -82,11 +82,11 @@ type Job struct {
 
 	// folders holds the warnings about the files of pretrained models. It is nil for a job created by Fit.
 	folders *folderCheck
-	// planned records the settings that Resolve chose for the cluster in the job's field scale. It is zero if Resolve
-	// did not plan the job for a cluster.
+	// planned records the settings that Resolve chose to suit the cluster that the job's "scale" field describes. It is
+	// zero if Resolve did not plan the job for a cluster.
 	planned resolve.Scaling
-	// isolated lists the splits for which Isolated returns true. It is an array rather than a slice so that Job stays
-	// comparable.
+	// isolated lists the splits that are free of data leakage from the model in start.weights (see [Job.Isolated]). It
+	// is an array rather than a slice so that Job stays comparable.
 	isolated [3]shard.Split
 
 	resolution // resolution records the outcome of filling in the job's open settings. It is zero for a job created by Fit.
@@ -249,9 +249,9 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return j, nil
 }
 
-// shortened returns a plan that is sized for the longest text in the data, rather than for the configured maximum
-// length. This saves memory, because the maximum is often ten times longer and a worker's memory grows with it. The
-// training result is the same.
+// shortened returns a network plan that is sized for the longest text in the data, rather than for the configured
+// maximum length. This saves memory, because the maximum is often ten times longer and a worker's memory grows with it.
+// Both plans give the same training result.
 func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	variable := map[string]bool{}
 	for _, f := range data.Train.Input.Features {

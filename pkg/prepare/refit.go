@@ -21,8 +21,8 @@ func (j *Job) addRefit() error {
 }
 
 // RefitSteps returns the number of steps in the refit, which retrains the model on all records including the held-out
-// ones. steps is the length of the main training. The refit has as many steps, but at least one pass over its records.
-// RefitSteps returns 0 if the job has no refit.
+// ones. The argument is the number of steps in the main training. The refit takes the same number of steps, or one full
+// pass over its records if that is longer. RefitSteps returns 0 if the job has no refit.
 func (j *Job) RefitSteps(steps int) int {
 	if j.Refit == nil {
 		return 0

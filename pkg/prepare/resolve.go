@@ -52,15 +52,15 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	return resolve.ModelFiles(spec, root)
 }
 
-// ReadData reads the data of a job that [Pin] has returned, and returns the manifests that describe the data. They keep
-// the classes, vocabulary and scaling of the model that the job starts from. Unlike [Resolve], ReadData does not
-// require the network to fit the data.
+// ReadData reads the data of a job that [Pin] has returned, and returns the manifests that describe the data. The
+// manifests reuse the classes, vocabulary and scaling of the model that the job starts from. Unlike [Resolve], ReadData
+// does not require the network to fit the data.
 func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
 	return resolve.ReadData(ctx, spec, root)
 }
 
-// Resolve is like [New], but does not load the initial weights. In the Spec of the result, all settings that a job with
-// pretrained models left open are filled in.
+// Resolve is like [New], but does not load the initial weights. If the job uses pretrained models, the Spec of the
+// result has values for all settings that the job left open.
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	r, err := resolve.Job(ctx, spec, root, fitVariant)
 	if err != nil {
@@ -106,13 +106,13 @@ func (j *Job) fitted() *resolve.Fitted {
 // Otherwise it returns "".
 func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Plan) }
 
-// ScaleNote returns a message about the settings that were chosen for the cluster in the job's field scale. It returns
-// "" if the job has no such field, or had already been planned.
+// ScaleNote returns a message about the settings that were chosen to suit the cluster that the job's "scale" field
+// describes. It returns "" if the job has no such field, or if those settings had already been chosen earlier.
 func (j *Job) ScaleNote() string { return j.planned.Note() }
 
-// SuggestScale returns a message that suggests a value for the job field scale, if that would make the job finish much
-// sooner on a cluster. Otherwise it returns nil. The argument given is the job as the user wrote it, before defaults
-// were filled in. cluster may be nil.
+// SuggestScale returns a message that suggests a value for the job's "scale" field, if that would make the job finish
+// much sooner on a cluster. Otherwise it returns nil. The first argument is the job as the user wrote it, before
+// defaults were filled in. cluster may be nil.
 func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	return j.fitted().SuggestScale(given, cluster)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// trainingSampler returns the sampler that assigns the records in m to training steps. It is used for the main
-// training, and also for the retraining on all records that data.refit requests.
+// trainingSampler returns the sampler that assigns records to training steps. The manifest m describes those records.
+// The sampler is used for the main training, and also for the retraining on all records that data.refit requests.
 func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) {
 	d, err := shard.NewSampler(m, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// A batch_norm layer causes a warning if it computes its mean and variance from too few records: at most fewInLane if
-// it normalizes each lane (a slice of the global batch), or at most fewInBatch if it normalizes the whole batch.
+// A batch_norm layer causes a warning if it computes its mean and variance from too few records. For a layer that
+// normalizes each lane (a slice of the global batch), that means at most fewInLane records. For a layer that normalizes
+// the whole batch, it means at most fewInBatch.
 //
 // The threshold for lanes is higher because the problem is easy to avoid there. Lanes of 16 records lose several points
 // of accuracy, and larger lanes cost nothing. A whole batch, in contrast, may have to be small to fit into memory.
@@ -34,8 +35,8 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.Table != nil {
 		for _, w := range TableWarnings(j.Table) {
 			repeats := func(d dataset.Warning) bool { return resolve.SameWarning(w, d) }
-			// The table's warning about similarly spelled classes summarizes the dataset's warnings about individual
-			// pairs of classes, so drop those.
+			// Profiling the table produced one warning about all similarly spelled classes. Drop the dataset's warnings
+			// about individual pairs of such classes, which repeat it.
 			if w.Kind == finding.Spellings {
 				ofData = slices.DeleteFunc(ofData, repeats)
 			}
@@ -98,7 +99,8 @@ func (j *Job) batchNormWarnings() []dataset.Warning {
 }
 
 // TableWarnings returns the warnings from profiling the table of a job with "model: auto". Such a job already treats
-// invalid values as missing, so the warnings about those values state that instead of suggesting a fix.
+// invalid values as missing. A warning about invalid values therefore says that they count as missing, and suggests no
+// fix.
 func TableWarnings(t *profile.Table) (warnings []profile.Warning) {
 	for _, w := range t.Warnings {
 		if w.Kind == finding.Invalid {

@@ -17,7 +17,7 @@ func (j *Job) WithWeights() (*Job, error) {
 	return &loaded, nil
 }
 
-// loadWeights reads the job's initial weights, and makes both of its plans start from them.
+// loadWeights reads the job's initial weights, and makes both j.Plan and j.Inference start from them.
 func (j *Job) loadWeights() error {
 	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
 	j.Start = report
@@ -27,8 +27,8 @@ func (j *Job) loadWeights() error {
 	return j.startWith((*nn.Plan).StartFrom, tensors)
 }
 
-// outlineWeights validates the job's initial weights, and records their data types in the plans. It does not keep their
-// values in memory.
+// outlineWeights validates the job's initial weights, and records their data types in j.Plan and j.Inference. It does
+// not keep their values in memory.
 func (j *Job) outlineWeights() error {
 	tensors, report, err := weights.Outline(j.Spec, j.Root, j.Plan, j.Train.Manifest)
 	j.Start = report

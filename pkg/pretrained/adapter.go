@@ -32,7 +32,7 @@ type adapter struct {
 	alpha, dropout float64
 	stabilized     bool // rsLoRA: the scale is alpha/√rank instead of alpha/rank
 	alphas         []alphaPattern
-	shapes         map[string][]int // the shapes of the adapter's tensors, keyed by adapterKey
+	shapes         map[string][]int // the shapes of the adapter's tensors, keyed by their names in the adapted model
 }
 
 type alphaPattern struct {
@@ -190,8 +190,8 @@ func (a *adapter) headConfig(base Config, task any) Config {
 	return nil
 }
 
-// AdapterOptions returns the LoRA options with which training continues the folder's PEFT adapter. ok is false if the
-// folder has no adapter.
+// AdapterOptions returns the LoRA options that a job needs in order to continue training the folder's PEFT adapter. ok
+// is false if the folder has no adapter.
 func (f *Folder) AdapterOptions() (o Options, ok bool) {
 	a := f.adapter
 	if a == nil {

@@ -25,8 +25,8 @@ func adapterKey(name string) string {
 	return textName(strings.Replace(strings.TrimPrefix(name, "base_model.model."), ".base_layer.", ".", 1))
 }
 
-// key returns the name under which the adapter stores a tensor, which is a key of a.shapes. The argument name
-// identifies the tensor as Source.Name does. key returns "" if the adapter has no such tensor.
+// key converts a tensor's name in the base model (Source.Name) to the key under which a.shapes lists the adapter's
+// tensor. It returns "" if the adapter has no such tensor.
 func (a *adapter) key(n *Network, name string) string {
 	for _, key := range []string{n.prefix + name, name, n.prefix + n.ModuleName(name), n.ModuleName(name)} {
 		if _, ok := a.shapes[key]; ok {
@@ -36,11 +36,12 @@ func (a *adapter) key(n *Network, name string) string {
 	return ""
 }
 
-// applyAdapter applies the folder's PEFT adapter to the base model's tensors, which it modifies in the map stored.
+// applyAdapter applies the folder's PEFT adapter to the base model's tensors. The last argument holds those tensors,
+// and is modified in place.
 //
-// If the network gives a layer a LoRA adapter with the same rank and scale, the saved matrices become that adapter's
-// initial values. For any other layer they are merged into the layer's weight. Complete tensors in the adapter, such as
-// those of modules_to_save, replace the base model's tensors.
+// If the network gives a layer a LoRA adapter with the same rank and scale as the saved adapter, the saved matrices
+// become the initial values of the network's adapter. For any other layer they are merged into the layer's weight.
+// Complete tensors in the saved adapter, such as those of modules_to_save, replace the base model's tensors.
 func (f *Folder) applyAdapter(n *Network, want []nn.Tensor, hash io.Writer, stored map[string]safetensors.Tensor) error {
 	config, err := fs.ReadFile(f.files, AdapterConfig)
 	if err != nil {

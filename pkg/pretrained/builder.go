@@ -22,7 +22,7 @@ type builder struct {
 
 	input      string  // the name of the layer that outputs the tokens or pixels
 	tokenTable string  // the name of the token embedding layer
-	tiedHead   bool    // true if the language model head shares its weights with tokenTable
+	tiedHead   bool    // true if the language model head shares its weights with the token embedding layer
 	softcap    float64 // the soft cap on a language model's logits; 0 means none
 	transposed bool    // true if the files store dense weights as (inputs, outputs)
 	inHead     bool    // true once the backbone is complete and the head is being built
@@ -80,8 +80,8 @@ func (b *builder) weighted(kind, name string, f fields, from ...string) string {
 	return b.layer(kind, name, f, from...)
 }
 
-// source calls change to modify the Source of the most recent layer. The Source describes how the model's files store
-// that layer's tensors.
+// source lets the callback modify the Source of the most recently appended layer. A Source describes how the model's
+// weight files store a layer's tensors.
 func (b *builder) source(change func(s *Source)) {
 	name := qualify(b.options.Name, b.last)
 	s := b.sources[name]
@@ -104,8 +104,9 @@ func (b *builder) embedding(name string) string {
 	return b.tokenTable
 }
 
-// positions appends learned position embeddings with the given number of rows. The first position uses row offset. In
-// models with a nonzero offset, such as RoBERTa, row offset-1 belongs to the padding token, whose ID is also offset-1.
+// positions appends a table of learned position embeddings with the given number of rows. offset is the index of the
+// row for the first position. In models with a nonzero offset, such as RoBERTa, the row before it belongs to the
+// padding token, whose ID is offset-1.
 func (b *builder) positions(name string, rows, offset int) string {
 	b.MaxLength = rows - offset
 	f := fields{"size": rows, "offset": offset}
@@ -146,9 +147,9 @@ func (b *builder) pool(kind string) {
 	b.layer("sequence_pool", "pooling", fields{"kind": kind})
 }
 
-// hiddenHead appends a hidden dense layer to the classification head, with as many outputs as inputs. Even for a new
-// head, this layer is loaded from the model's files if they contain it. Otherwise it is initialized randomly.
-// inBackbone is true if the files store the layer under the backbone's prefix.
+// hiddenHead appends a hidden dense layer to the classification head, with as many outputs as inputs. The layer is
+// loaded from the model's files if they contain it, even if the rest of the head is newly initialized. Otherwise it is
+// initialized randomly. inBackbone is true if the layer's name in the files has the backbone's prefix, such as "bert.".
 func (b *builder) hiddenHead(name string, inBackbone bool) {
 	b.weighted("dense", name, fields{"units": b.Width, "init": "normal"})
 	b.source(func(s *Source) {

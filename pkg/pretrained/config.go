@@ -115,11 +115,12 @@ func (v values) depth(key string) int {
 	return n
 }
 
-// maxStages bounds the length of a list of sizes.
+// maxStages is the maximum length of a list of sizes in a model's configuration, such as the depths of a ResNet's
+// stages.
 const maxStages = 8
 
-// sizes returns the value of a key that holds a list of integers from 1 to limit. If the key is absent, sizes returns
-// def, or records an error if def is nil.
+// sizes reads a setting that holds a list of integers from 1 to limit. If the setting is absent, sizes returns the
+// default, def. If there is no default either, it records an error.
 func (v values) sizes(key string, limit int, def []int) []int {
 	if v.get(key) == nil && def != nil {
 		return def
@@ -164,8 +165,8 @@ func valueOf[T any](v values, key string, def T, expected string) T {
 	return def
 }
 
-// only checks that the setting key has one of the values that lockstep implements, and records an error otherwise. An
-// absent key is always accepted.
+// only checks that the named setting has one of the values that lockstep implements, and records an error otherwise. An
+// absent setting is always accepted.
 func (v values) only(key string, implemented ...any) {
 	given := v.get(key)
 	if given == nil {

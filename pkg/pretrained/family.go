@@ -37,7 +37,8 @@ type family struct {
 	// skipsPadding is true if padding tokens do not count toward positions, as in RoBERTa. Open then sets
 	// hfconfig.SkipsPadding in the configuration.
 	skipsPadding bool
-	// prefix is the prefix of the backbone's tensor names, such as "bert.", in a weight file that also contains a head.
+	// prefix is the prefix of the backbone's tensor names, such as "bert.". Only weight files that also contain a head
+	// use it.
 	prefix string
 	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.
 	backbone func(b *builder)

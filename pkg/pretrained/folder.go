@@ -61,8 +61,8 @@ const (
 var ErrNoSafetensors = errors.New("the model has neither model.safetensors nor pytorch_model.bin; " +
 	"choose a revision with one of them, or convert its weights with save_pretrained of transformers")
 
-// Open reads the configuration of the model in files, and of its PEFT adapter if there is one. It does not read the
-// weights.
+// Open reads the configuration of a model from the given file system, and also the configuration of its PEFT adapter if
+// there is one. It does not read the weights.
 func Open(files fs.FS) (*Folder, error) {
 	f := &Folder{files: files, settings: map[string]values{}}
 	if found, err := f.readJSON("config.json", &f.Config); err != nil {
@@ -93,8 +93,8 @@ func Open(files fs.FS) (*Folder, error) {
 // maxJSONBytes is the maximum size of a configuration file.
 const maxJSONBytes = 64 << 20
 
-// readJSON decodes the named JSON file into the value that the pointer to refers to. If the file does not exist, it
-// returns false and no error.
+// readJSON decodes the named JSON file into its second argument, which must be a pointer. If the file does not exist,
+// it returns false and no error.
 func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	file, err := f.files.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {

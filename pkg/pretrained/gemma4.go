@@ -33,8 +33,8 @@ type gemma4 struct {
 	*builder
 	activation    string
 	perLayerWidth int // the width of the per-layer embeddings; 0 if there are none
-	// shared holds the names of the layers that most recently computed keys and values, so that later layers can reuse
-	// them. The map key is true for sliding-window attention and false for full attention.
+	// shared holds the names of the two layers that most recently computed attention keys and values, so that later
+	// layers can reuse them. shared[true] is for sliding-window attention, and shared[false] is for full attention.
 	shared map[bool][2]string
 }
 

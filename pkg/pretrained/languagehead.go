@@ -73,12 +73,13 @@ func (f *Folder) UntieHead(n *Network) error {
 	return nil
 }
 
-// twinDistance is the distance between two rows of a language model head, relative to the row's norm, below which the
-// head gives both tokens nearly the same score.
+// twinDistance is the threshold below which two rows of a language model head count as nearly equal, so that their
+// tokens get nearly the same score. It applies to the distance between the rows, relative to a row's norm.
 const twinDistance = 0.05
 
-// Twins returns the number of other tokens whose rows in the language model head are nearly equal to the row of token.
-// Tokens that never occurred in pretraining have such rows, and no hidden state can distinguish them.
+// Twins compares the given token's row in the language model head with the rows of all other tokens, and returns how
+// many are nearly equal to it. Tokens that never occurred in pretraining have such rows, and no hidden state can
+// distinguish them.
 func (f *Folder) Twins(n *Network, token int) (twins int, err error) {
 	matrices, at := append(slices.Clip(n.tiedTo), headMatrix), 0
 	var own []float32

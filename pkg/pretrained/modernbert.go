@@ -13,8 +13,8 @@ func modernBERTFamily() family {
 		}}
 }
 
-// modernBERTHead appends ModernBERT's classification head. The pretraining head has the same hidden layer, so that
-// layer is loaded from the model's files even for a new head.
+// modernBERTHead appends ModernBERT's classification head. Its hidden layer is also part of the pretraining head, so
+// that layer is loaded from the model's files even if the rest of the head is newly initialized.
 func modernBERTHead(b *builder) {
 	outside := func(s *Source) { s.Prefix, s.Optional = "", b.options.Output == Head }
 	b.weighted("dense", "head.dense", fields{"units": b.Width, "bias": b.flag("classifier_bias", false), "init": "normal"})

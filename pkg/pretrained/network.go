@@ -51,7 +51,7 @@ type Options struct {
 	// single linear layer follows the pooling. If Pooling is empty, Head uses the architecture's own head, and
 	// Embedding uses the architecture's default pooling.
 	Pooling string
-	// PerToken makes Head and Labels classify each token instead of the record.
+	// PerToken makes a classifier (the outputs Head and Labels) classify each token instead of the whole record.
 	PerToken bool
 	// Normalize scales an Embedding to length 1.
 	Normalize bool
@@ -90,8 +90,8 @@ type Network struct {
 	prefix string // prefix is the prefix of the backbone's tensor names in weight files that also contain a head.
 	// tiedTo lists the names under which the files may store the embedding matrix that a tied language model head uses.
 	tiedTo []string
-	// shared is the name of the token embedding matrix if it is tied to the language model head, and "" otherwise. A
-	// tied matrix may be stored under the head's name only.
+	// shared is the name of the token embedding matrix if it is tied to the language model head, and "" otherwise. Some
+	// weight files store a tied matrix only under the head's name.
 	shared  string
 	sources map[string]Source // sources describes how the files store each layer's tensors, keyed by layer name.
 
@@ -103,7 +103,8 @@ type Network struct {
 
 // Source describes how a tensor of the network is stored in the model's weight files.
 type Source struct {
-	// Name is the tensor's name in a weight file without a head. In a file with a head, the name is Prefix + Name.
+	// Name is the tensor's name in a weight file that holds only the backbone. In a file that also holds a head, the
+	// name is Prefix + Name.
 	Name, Prefix string
 	// Module is the folder of the sentence-transformers module that stores the tensor, or "" for other tensors. Name
 	// starts with Module.

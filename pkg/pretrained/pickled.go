@@ -55,8 +55,8 @@ func (p pickled) Name() string               { return p.name }
 func (p pickled) Stat() (fs.FileInfo, error) { return p.file.Stat() }
 func (p pickled) Close() error               { return p.file.Close() }
 
-// copyTo writes the original PyTorch file to hash. Checksums cover the file as stored, not its conversion to
-// safetensors.
+// copyTo writes the bytes of the original PyTorch file to the given hash function, because checksums cover the file as
+// stored and not its conversion to safetensors.
 func (p pickled) copyTo(hash io.Writer) (err error) {
 	if hash != io.Discard {
 		_, err = io.Copy(hash, p.file)

@@ -107,8 +107,8 @@ func centerCrop(v values) fields {
 	return fields{"size": crop, "stretch": false, "crop_pct": fraction, "crop_rounding": "down"}
 }
 
-// imageSide reads one side length, such as "height", from the setting size. That setting is an object, or in older
-// files a single number for all sides.
+// imageSide reads one side length, such as "height", from an image processor's "size" setting. That setting is an
+// object, or in older files a single number for all sides.
 func imageSide(v values, key string, def int) int {
 	if _, ok := v.config["size"].(map[string]any); ok {
 		return v.section("size").size(key)

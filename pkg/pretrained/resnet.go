@@ -73,8 +73,8 @@ func (b *builder) resNetStem(conv, norm string, width int, activation string) {
 // input to the shape of its output.
 const shortcut = -1
 
-// resNetBlock appends a residual block. The callback names returns the layer names for the convolution with the given
-// index and for its batch normalization.
+// resNetBlock appends a residual block. The last argument is a callback that maps the index of a convolution to two
+// layer names: one for the convolution and one for its batch normalization.
 func (b *builder) resNetBlock(convs []convolution, activation string, names func(index int) (conv, norm string)) {
 	x, skip, width, stride := b.last, b.last, convs[len(convs)-1].filters, convs[0].stride*convs[1].stride
 	if width != b.Width || stride > 1 {

@@ -29,8 +29,8 @@ func (b *builder) rope(r values, theta float64, width int) fields {
 	return b.scaledRope(r, theta, width)
 }
 
-// scaledRope is like rope, but width is the number of elements per head that are rotated, which may be only part of the
-// head.
+// scaledRope returns an attention layer's settings for rotary embeddings, as [builder.rope] does. However, its width is
+// the number of rotated elements per head, which may be less than the width of the head.
 func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	theta, factor := r.number("rope_theta", theta), r.number("factor", 1)
 	f := fields{"rope_theta": theta}

@@ -91,7 +91,7 @@ func (f *Folder) readTransformer(v values, kept fields) {
 }
 
 // readSentenceConfig reads the settings with which a sentence-transformers model encodes text. It adds the non-default
-// settings to the map kept, and stores that map in f.Config under the key SentenceConfig.
+// settings to the given map, and stores that map in f.Config under the key SentenceConfig.
 func (f *Folder) readSentenceConfig(v values, kept fields) {
 	v.neutral("model_type", "SentenceTransformer", "CrossEncoder")
 	f.readActivation(v, "activation_fn")

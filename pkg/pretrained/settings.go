@@ -25,9 +25,9 @@ const (
 		output_scores return_dict_in_generate remove_invalid_values`
 )
 
-// Check returns an error if the Python libraries would run the model in a way that lockstep does not implement. These
-// checks are in addition to those of [Build]. They are kept out of Build so that models which were already trained from
-// such a folder can still be loaded.
+// Check returns an error if the Python libraries would run the model in a way that lockstep does not implement. [Build]
+// does not make these checks, so that models which lockstep has already trained from a folder that fails them can still
+// be loaded.
 func (f *Folder) Check() error {
 	var errs []error
 	kind, err := KindOf(f.Config)
@@ -84,8 +84,9 @@ func (v values) harmless(keys ...string) {
 	}
 }
 
-// neutral accepts a setting that lockstep does not implement, provided that its value is one of those given, which
-// match lockstep's behavior anyway. It marks the key as read in that case. Folder.Unapplied reports any other value.
+// neutral accepts a setting that lockstep does not implement, if the setting has one of the given values. These are the
+// values that match what lockstep does anyway. neutral then marks the key as read, so that Folder.Unapplied reports
+// only other values.
 func (v values) neutral(key string, like ...any) {
 	if slices.ContainsFunc(like, func(x any) bool { return fmt.Sprint(x) == fmt.Sprint(v.config[key]) }) {
 		v.get(key)

@@ -59,8 +59,8 @@ func (n *Network) Targets() []string {
 	return n.targetsOf(func(layer string) bool { return n.adapted[layer] })
 }
 
-// targetsOf returns the shortest name suffixes for target_modules that select exactly those dense layers of the
-// backbone for which chosen returns true.
+// targetsOf returns a value for PEFT's target_modules that selects exactly the dense layers of the backbone that the
+// callback accepts. It uses the shortest possible suffixes of their names.
 func (n *Network) targetsOf(chosen func(layer string) bool) []string {
 	var others []string
 	for layer := range n.adapted {

@@ -13,9 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Weights loads the pretrained weights of the network n, to be passed to Plan.StartFrom. want lists all tensors of the
-// plan that n is part of, and the result holds the ones that the model's files provide. bfloat16 tensors are not
-// converted to float32. digest is the hex SHA-256 of the concatenated weight files.
+// Weights loads the pretrained weights of the network n, to be passed to Plan.StartFrom. The network may be only part
+// of a larger nn.Plan. The second argument lists all tensors of that plan, and the result holds the ones that the
+// model's files provide. bfloat16 tensors are not converted to float32. digest is the hex SHA-256 of the concatenated
+// weight files.
 func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	return f.weights(n, want, safetensors.ReadBF16)
 }
@@ -69,8 +70,8 @@ func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.
 	return tensors, digest, nil
 }
 
-// hashingFS is a file system that may be able to compute the SHA-256 of its files faster. For example, the checksums of
-// uploaded files are already known.
+// hashingFS is a file system that may be able to provide the SHA-256 of its files faster than by reading them. For
+// example, the checksums of uploaded files are already known.
 type hashingFS interface {
 	Hasher(names ...string) (content io.Writer, sum func() (string, error))
 	KnownHash(names ...string) string
@@ -134,8 +135,8 @@ func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safete
 	return t, found
 }
 
-// readTensors reads the named weight file, and adds its tensors to the map stored. It also writes the file's content to
-// hash.
+// readTensors reads the named weight file, and adds its tensors to the given map. It also writes the file's content to
+// the given hash function.
 func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, stored map[string]safetensors.Tensor) error {
 	file, err := f.openWeights(name)
 	if err != nil {
@@ -178,8 +179,8 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	return err
 }
 
-// convert turns a tensor from the weight files into the tensor that the network needs, which want describes. It checks
-// the type and the shape of t, and transposes it if necessary.
+// convert turns a tensor from the weight files, t, into the tensor that the network needs. The last argument describes
+// the needed tensor. convert checks the stored type and shape, and transposes the values if necessary.
 func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
 	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
 		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
