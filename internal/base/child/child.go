@@ -49,7 +49,7 @@ var (
 type Failure struct {
 	// Cause is ErrMemory, progress.ErrStalled, a *panics.Error, or an error that describes how the process exited.
 	Cause error
-	// Doing is the last activity that the task reported; it may be empty.
+	// Doing describes what the task was doing according to its last progress report. It may be empty.
 	Doing string
 	// Trace is the stack trace of a panic, or the end of the child's output. It is meant for the log.
 	Trace []byte
@@ -67,7 +67,7 @@ const DefaultParallel = 4
 
 // Config configures how child processes are started and limited.
 type Config struct {
-	// Program is the path of this program, as returned by the function Program. If it is empty, tasks run in the
+	// Program is the path of the executable to start, as returned by [Program]. If it is empty, tasks run in the
 	// caller's process without limits, and only a panic on the task's own goroutine becomes a Failure.
 	Program string
 	// Memory is the limit of all children together, in bytes. 0 means three quarters of the memory that this
@@ -77,7 +77,8 @@ type Config struct {
 	Parallel int
 }
 
-// Runner starts children. It is safe for concurrent use. The nil *Runner runs tasks in this process.
+// Runner runs tasks in child processes. It is safe for concurrent use. A nil *Runner runs tasks in the current process
+// instead.
 type Runner struct {
 	conf  Config
 	stall time.Duration
@@ -85,7 +86,8 @@ type Runner struct {
 	pool  *pool
 }
 
-// NewRunner returns a runner that kills a child when it has reported no progress for the stall duration.
+// NewRunner returns a runner for child processes. The second argument is how long a child may go without reporting
+// progress before it is killed.
 func NewRunner(conf Config, stall time.Duration) *Runner {
 	if conf.Program == "" {
 		return nil
@@ -220,7 +222,7 @@ func (s *sender) send(m message) {
 	}
 }
 
-// receiver reads the messages of a sender.
+// receiver decodes the messages that arrive on the pipe between the parent and the child process.
 type receiver struct {
 	from  *bufio.Reader // With any other reader type, gob would read ahead into the message body.
 	heads *gob.Decoder

@@ -62,7 +62,8 @@ func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, 
 	}
 }
 
-// attempt runs a task once, in a new child process. It passes the child's memory usage, in bytes, to the uses callback.
+// attempt runs a task once, in a new child process. It reports the child's memory usage, in bytes, to the given
+// callback.
 func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses func(int64)) ([]byte, error) {
 	var background sync.WaitGroup
 	defer background.Wait()

@@ -46,8 +46,8 @@ type Table struct {
 	// Edition is the numerics version for jobs of this version. If a lower edition gives the same results for a job,
 	// the job gets the lower edition, so that it can run on older workers.
 	Edition int
-	// NormalForm normalizes the text of a resolved job, so that jobs with equal settings have the same text and the
-	// same hash. Otherwise a job keeps the spelling that its author used.
+	// NormalForm normalizes the text of a job once its defaults have been filled in, so that jobs with equal settings
+	// have the same text and the same hash. Otherwise a job keeps the spelling that its author used.
 	NormalForm bool
 
 	// DataRules is the default of data.rules, the version of the rules for reading data. A job gets a version above
@@ -69,8 +69,8 @@ type Table struct {
 	// KeepsRepeatedPhrases reads a categorical column of phrases as text if it would otherwise be ignored because its
 	// values are rare.
 	KeepsRepeatedPhrases bool
-	// GrowsInputs sets start.grow, which extends the inputs of the model that a job starts from, if the table has
-	// values that are new to that model.
+	// GrowsInputs turns on start.grow when a job continues from an existing model and its table has values that are new
+	// to that model. The setting extends the model's inputs to cover those values.
 	GrowsInputs bool
 	// RecordsZones sets data.zones, the time zones of a table's dates, in an automatically configured job.
 	RecordsZones bool
@@ -101,17 +101,17 @@ type Table struct {
 	// LimitsMixed restricts the automatic choice of mixed precision as release 0.7 did. A pretrained model must belong
 	// to one of six families, and a step must have many tokens. Otherwise a probe of the model's weights decides.
 	LimitsMixed bool
-	// SkipsUnreadPositions gives numerics edition 10 to a mixed-precision job with sequence pooling, so that it skips
-	// the positions that the pooling never reads (see edition.UnreadPositions). Otherwise only jobs with outlier
-	// channels get that edition.
+	// SkipsUnreadPositions lets every mixed-precision job with sequence pooling skip the positions that the pooling
+	// never reads. It does so by giving the job version 10 of the numerics (see edition.UnreadPositions). Otherwise
+	// only jobs with outlier channels get that version.
 	SkipsUnreadPositions bool
 
 	// PlansStripes lets the multi-machine planner, which adapts the settings of a job to a cluster, assume that several
 	// cores add up quantized gradients in parallel on links faster than 1 Gbit/s.
 	PlansStripes bool
 
-	// PlansStages lets the multi-machine planner assume that several cores add up quantized gradients on slower links
-	// too, and that the all-gather of the Muon optimizer overlaps with its iterations.
+	// PlansStages lets the multi-machine planner assume that several cores add up quantized gradients even on links of
+	// 1 Gbit/s or less, and that the all-gather of the Muon optimizer overlaps with its iterations.
 	PlansStages bool
 
 	// PlansPowersOfTwo lets the multi-machine planner also try the powers of two below the requested number of
@@ -130,8 +130,8 @@ type Table struct {
 	// fine-tuning.
 	PlansFineTuning bool
 
-	// PlansLastEpoch keeps a job with batch_norm from stopping early while the learning rate that the multi-machine
-	// planner has raised is in effect.
+	// PlansLastEpoch applies when the multi-machine planner has raised the learning rate of a job with batch_norm. It
+	// keeps the job from stopping early while that higher rate is in effect.
 	PlansLastEpoch bool
 
 	// PlansSpeeds lets "machines: all" record the speed of each worker if the workers differ in speed. Otherwise the
@@ -151,8 +151,8 @@ type Table struct {
 	SizesAsIfUnnamed bool
 	// InheritsMetrics lets a job inherit the metrics of its starting model even if the job states its loss again.
 	InheritsMetrics bool
-	// GroupsEndDefaults treats any job that sets groups, optimizer, global_batch and lanes as already resolved, so that
-	// it gets no further defaults.
+	// GroupsEndDefaults treats a job as fully configured if it sets all of the fields "groups", "optimizer",
+	// "global_batch" and "lanes". Such a job gets no further defaults.
 	GroupsEndDefaults bool
 }
 

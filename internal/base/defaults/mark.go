@@ -17,15 +17,16 @@ type Mark struct {
 	Resolved bool
 }
 
-// EndsDefaults reports whether the job is final, so that no default precision, calibration, data rules or edition may
-// be added to it. That is true for a resolved job whose version lacks Table.NormalForm, or is too new for this program.
-// Other resolved jobs need no such protection, because resolving them again changes nothing.
+// EndsDefaults reports whether a job with this mark must be protected from further defaults for its precision,
+// calibration, data rules or numerics version. That applies only to a job whose defaults have already been filled in,
+// and only if its version predates Table.NormalForm or is too new for this program. For other such jobs, filling in the
+// defaults again changes nothing anyway.
 func (m Mark) EndsDefaults() bool {
 	return m.Resolved && (m.Version > Newest || !m.Version.Table().NormalForm)
 }
 
 // DropField is the override that removes the version field from a job file. It is applied when the version has been
-// moved into a mark comment.
+// moved into a comment such as "# lockstep: defaults 3" (see Mark).
 const DropField = "version=null"
 
 const markPrefix = "# lockstep: "
@@ -46,7 +47,8 @@ func MarkOf(text []byte) Mark {
 	return Mark{Version: Version(version), Resolved: found[1] != nil}
 }
 
-// Unmarked returns a job file without its mark comments. Line numbers are preserved.
+// Unmarked returns a job file without its version comments, such as "# lockstep: defaults 3". Line numbers are
+// preserved.
 func Unmarked(text []byte) []byte { return markLine.ReplaceAll(text, nil) }
 
 var markLike = regexp.MustCompile(`#[ \t]*(?:[lL]ockstep|LOCKSTEP).{0,20}(?:[dD]ef|DEF)[a-zA-Z]*[ \t:=]*(\d{1,4})`)
@@ -62,8 +64,8 @@ func MisspelledMark(text []byte) (line int, meant Version) {
 	return 1 + bytes.Count(text[:at[0]], []byte("\n")), Version(version)
 }
 
-// AddTo appends the mark to a job file as a comment, unless the file already has a mark. The comment goes at the end so
-// that line numbers are preserved.
+// AddTo appends the version of the defaults to a job file, as a comment such as "# lockstep: defaults 3", unless the
+// file already has such a comment. The comment goes at the end so that line numbers are preserved.
 func (m Mark) AddTo(text []byte) []byte {
 	if m.Version == 0 || MarkOf(text).Version != 0 {
 		return text

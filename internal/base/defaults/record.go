@@ -7,21 +7,22 @@ const Key = "#defaults"
 // Record describes how a job was resolved: which settings were filled in, and why. Copies of a job share the record's
 // maps and slices, so they must never be modified.
 type Record struct {
-	// Mark is the only part of the record that is stored in a job file.
+	// Mark holds the version of the job's defaults, and whether they have been filled in. It is the only part of the
+	// record that is stored in a job file.
 	Mark
 	// Chosen holds the settings that were chosen automatically and not by the user, keyed by field path.
 	Chosen map[string]Setting
-	// Reasons holds the explanations that the current stage of resolution has given for its choices, keyed by field
-	// path. An entry also covers all fields below its path. An entry without an origin gets the origin of the stage.
+	// Reasons explains the automatic choices of the current stage of filling in defaults, keyed by field path. An entry
+	// also covers all fields below its path. If an entry has no Origin, the stage's own Origin is used.
 	Reasons map[string]Setting
-	// Settings lists all settings that the job had before normalization, which omits default values. It is nil if the
-	// job has not been normalized.
+	// Settings is the complete list of the job's settings, taken before normalization removed those that equal their
+	// defaults. It is nil if the job has not been normalized.
 	Settings []Setting
 	// Notes describe the side effects that the user's explicit settings had on other settings.
 	Notes []string
 }
 
-// Of returns the record of a job.
+// Of returns the Record that a job carries of how its defaults were filled in.
 func Of(spec interface{ Value(path string) any }) Record {
 	r, _ := spec.Value(Key).(Record)
 	return r

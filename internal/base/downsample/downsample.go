@@ -15,12 +15,13 @@ func Stride(epochs int) int {
 	return stride
 }
 
-// Epochs thins out a history of per-epoch results. A history of up to MaxEpochs epochs is kept in full. Of a longer
-// history, at least MaxEpochs/2 evenly spaced results remain. The last result is always retained. So is the last result
-// that is marked as kept, because it describes the saved model.
+// Epochs thins out a history of per-epoch results. A history of up to MaxEpochs epochs is retained in full. Of a longer
+// history, at least MaxEpochs/2 evenly spaced results remain. The last result is always retained, and so is the result
+// that describes the saved model.
 //
-// The callback returns the zero-based epoch of a result and its kept mark. The history must be in ascending order of
-// epochs. Epochs does not modify the history, but may return the same slice.
+// The callback returns the zero-based epoch of a result, and whether the job kept that epoch's weights. The last such
+// epoch is the one that describes the saved model. The history must be in ascending order of epochs. Epochs does not
+// modify the history, but may return the same slice.
 func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
 	if len(history) == 0 {
 		return history

@@ -48,7 +48,7 @@ const (
 	AnyJSON   = JSON | JSONLines
 	// Records covers the files that always consist of records, and never of continuous text.
 	Records = AnyJSON | Parquet | Workbook
-	// Part covers the container files that can hold many images.
+	// Part covers the container files, each of which can hold many images of a dataset.
 	Part = Tar | Parquet
 )
 
@@ -74,10 +74,10 @@ type Kind struct {
 // any goroutine.
 func Register(k Kind) { table = append(table, k) }
 
-// Is reports whether the kind is in a class.
+// Is reports whether this file type is among the types in the bit set c.
 func (k Kind) Is(c Class) bool { return k.Class&c != 0 }
 
-// Extensions returns the extensions of a class, the usual one first.
+// Extensions returns the file name extensions of all file types in c, the most common extension first.
 func (c Class) Extensions() (all []string) {
 	for _, k := range table {
 		if k.Is(c) {
@@ -87,7 +87,7 @@ func (c Class) Extensions() (all []string) {
 	return all
 }
 
-// Extension returns the usual extension of a class.
+// Extension returns the most common file name extension of the file types in c.
 func (c Class) Extension() string { return c.Extensions()[0] }
 
 // Of returns the file type that the extension of a file name or glob pattern indicates. Case is ignored.
@@ -104,10 +104,10 @@ func Of(name string) Kind {
 	return Kind{}
 }
 
-// Is reports whether the extension of a file name belongs to the given class.
+// Is reports whether the extension of a file name indicates one of the file types in c.
 func Is(name string, c Class) bool { return Of(name).Is(c) }
 
-// Holds reports whether a file name belongs to the given class, ignoring a compression extension such as .gz.
+// Holds reports whether a file name indicates one of the file types in c, ignoring a compression extension such as .gz.
 func Holds(name string, c Class) bool { return Is(Uncompressed(name), c) }
 
 // Uncompressed returns a file name without its compression extension, such as .gz.
@@ -135,7 +135,7 @@ const (
 	ImageBytes = 16
 )
 
-// Sniff detects the type of a file from its first bytes. It considers only the types in the given class.
+// Sniff detects the type of a file from its first bytes. The second argument is the set of file types to consider.
 func Sniff[Bytes string | []byte](head Bytes, among Class) Kind {
 	start := string(head[:min(len(head), HeadBytes)])
 	for i := range table {
@@ -223,8 +223,8 @@ func isBinary(head string) bool {
 	return hasNUL && len(controls) >= minControls
 }
 
-// TableGrowth returns the factor by which a table file may grow when it is encoded into shards. It returns 0 for the
-// file types whose rows are left out of disk space estimates.
+// TableGrowth returns the factor by which a table file may grow when it is encoded into shards, the binary files that
+// training reads. It returns 0 for the file types whose rows are left out of disk space estimates.
 func TableGrowth(name string) float64 {
 	switch {
 	case Is(name, Delimited):

@@ -18,7 +18,8 @@ const recompress = "unpack it, or compress it with gzip or zstd"
 var table = []Kind{
 	{Class: Tar, Name: "a tar archive", Extensions: list{".tar", ".tgz", ".tar.gz", ".tar.zst", ".tar.zstd"}, Magic: list{strings.Repeat("?", 257) + "ustar"}, Advice: "unpack it"},
 	{Class: Compressed, Name: "gzip", Extensions: list{".gz"}, Magic: list{"\x1f\x8b"}, Unpack: gunzip, Advice: "unpack it"},
-	// The second magic sequence is a skippable frame, with which the files of pzstd begin.
+	// The second magic sequence matches a zstd "skippable frame". Files that the pzstd tool writes begin with such a
+	// frame.
 	{Class: Compressed, Name: "zstd", Extensions: list{".zst", ".zstd"}, Magic: list{"\x28\xb5\x2f\xfd", "?\x2a\x4d\x18"}, Unpack: unzstd, Advice: "unpack it"},
 
 	{Class: CSV, Extensions: list{".csv"}},

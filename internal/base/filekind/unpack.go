@@ -10,8 +10,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// These limits apply to zstd files. A file may decompress to smallFile bytes or to maxRatio times its size, whichever
-// is more. maxRatio is the highest ratio that gzip can reach. maxWindow is the window size of zstd --long.
+// These constants limit the decompression of zstd files. The output may be as large as maxRatio times the compressed
+// size, and an output of up to smallFile bytes is always allowed. maxRatio is the highest ratio that gzip can reach.
+// maxWindow is the window size of zstd --long.
 const (
 	smallFile = 256 << 20
 	maxRatio  = 1032

@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	// One poll spins on a counter for about pollTime, and checks the clock after every spinsPerClockRead reads. The
-	// clock is needed because a pause instruction takes from 1 to 160 cycles, depending on the CPU. Longer waits are
-	// measured in polls and not in time, because the clock stands still under testing/synctest.
+	// spinsPerClockRead is how often a waiting thread reads a counter between two looks at the clock. One such busy
+	// wait, called a poll, lasts about pollTime. The clock is needed because a pause instruction takes from 1 to 160
+	// cycles, depending on the CPU. Longer waits are measured in polls and not in time, because the clock stands still
+	// under testing/synctest.
 	spinsPerClockRead = 64
 	pollTime          = 5 * time.Microsecond
 	// stillReadings is the number of clock readings after which a poll ends if a coarse or fake clock has not advanced.
@@ -17,9 +18,9 @@ const (
 	stillReadings = 4
 	// idlePolls is the number of polls after which an idle helper thread goes to sleep, regardless of the pool size.
 	idlePolls = 80
-	// These limits are multiplied by the number of threads in the pool. While KeepAwake is on, a helper thread sleeps
-	// after helperPolls. The calling thread always sleeps after callerPolls, because the helper with the last part may
-	// be waiting for the caller's CPU.
+	// helperPolls and callerPolls limit how long a thread busy-waits before it sleeps, in polls per thread of the pool.
+	// helperPolls applies to helper threads while KeepAwake is on. callerPolls always applies to the thread that called
+	// Pool.Run. That thread must sleep because a helper that is still working may be waiting for its CPU.
 	helperPolls, callerPolls = 40, 10
 	// If a poll takes longer than preemptedAfter, the helper thread must have been preempted. It then shares its CPU,
 	// and goes to sleep after only sharedPolls.
@@ -39,7 +40,7 @@ func (c *counter) addMembers(members int) {
 	}
 }
 
-// set stores a positive number and wakes all members.
+// set stores a positive number in the counter and wakes all goroutines that wait on it.
 func (c *counter) set(n int) {
 	c.Store(int64(n))
 	if c.asleep.Load() == 0 {

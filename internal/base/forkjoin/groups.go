@@ -13,8 +13,8 @@ func spanOf(group, threads int) span {
 	return span{group * groupSize, min(groupSize, threads-group*groupSize), threads}
 }
 
-// share returns how many of a job's n parts belong to this group of threads.
+// share returns how many of the n work items of a parallel job are assigned to this group of threads.
 func (s span) share(n int) int { return n/s.all*s.size + min(max(n%s.all-s.first, 0), s.size) }
 
-// index returns the index within the whole job of the group's k-th part.
+// index converts the position k of a work item within this group of threads to its index in the whole parallel job.
 func (s span) index(k int) int { return k/s.size*s.all + s.first + k%s.size }

@@ -9,7 +9,7 @@ type patience struct {
 	last    time.Time // time of the last poll
 	shared  bool      // whether the helper was preempted during this wait
 	polls   int       // number of polls since the pool last started a job
-	idle    int       // like polls, but also reset while KeepAwake is on
+	idle    int       // number of polls since the pool last started a job or had KeepAwake on
 }
 
 // exhausted records a poll that found no work, and reports whether the helper thread should go to sleep.
@@ -19,7 +19,8 @@ func (p *patience) exhausted(now time.Time, jobs uint64, awake bool) bool {
 	}
 	p.last = now
 
-	// The pool is still running jobs, although they are too small to reach this helper's group. Start counting again.
+	// The pool is still running jobs, although they have too few work items to need this helper thread. Restart the
+	// countdown to sleep.
 	if jobs != p.jobs {
 		p.jobs = jobs
 		p.polls, p.idle = 0, 0

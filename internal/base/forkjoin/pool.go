@@ -34,8 +34,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
-// Pool runs the parts of one job at a time in parallel. The calling goroutine works as thread 0, and helper goroutines
-// are the other threads.
+// Pool is a thread pool that runs one job at a time. A job consists of independent work items, called parts, which run
+// in parallel. The calling goroutine works as thread 0, and helper goroutines are the other threads.
 type Pool struct {
 	part    func(thread, i int)
 	threads int
@@ -64,10 +64,11 @@ type padding [128]byte
 type group struct {
 	span
 	unclaimed counter // number of parts that no thread has taken yet; 0 or less between jobs
-	// The next two fields need no lock. A thread reads them only while it holds a part, and the job cannot end during
-	// that time.
+	// parts is the number of the current job's work items that are assigned to this group. Neither it nor the next
+	// field needs a lock. A thread reads them only while it is running an item, and the job cannot end during that
+	// time.
 	parts int
-	goal  uint64 // the value that the counter ended will have when the group's parts are done
+	goal  uint64 // the value of group.ended at which this group's share of the current job is done
 
 	_     padding
 	ended atomic.Uint64 // number of finished parts, summed over all jobs
@@ -121,7 +122,7 @@ func (p *Pool) Close() {
 // before they sleep.
 func (p *Pool) KeepAwake(on bool) { p.awake.Store(on) }
 
-// Ended returns the number of parts that have ended. Any goroutine may call it.
+// Ended returns the total number of work items that the pool has finished. Any goroutine may call it.
 func (p *Pool) Ended() (parts uint64) {
 	for i := range p.groups {
 		parts += p.groups[i].ended.Load()
@@ -140,8 +141,8 @@ func (p *Pool) Run(n int) {
 		return
 	}
 
-	// Publish the job to each group that gets a part. Setting a group's counter releases its helpers, so that comes
-	// last.
+	// Publish the job to each group of threads that gets some of its work. Set a group's counter last, because that
+	// lets its helper threads start.
 	used := groupCount(min(n, p.threads))
 	p.open.Store(int64(used))
 	for i := range used {
@@ -161,8 +162,8 @@ func (p *Pool) Run(n int) {
 	}
 }
 
-// work claims and runs parts until none is left, starting with the thread's own group. It reports whether this thread
-// finished the job's last part.
+// work claims and runs the current job's work items (parts) until none is left. It starts with the items of the
+// thread's own group, and then steals from other groups. It reports whether this thread finished the job's last item.
 func (p *Pool) work(thread int) bool {
 	for k := range p.groups {
 		g := &p.groups[(thread/groupSize+k)%len(p.groups)]
@@ -204,8 +205,9 @@ func (p *Pool) help(thread int) {
 	}
 }
 
-// await waits until the helper's group may have work, or the pool is closed. It yields its CPU between polls. On a busy
-// machine the helper is thus descheduled while it holds no part, which delays no job.
+// await blocks an idle helper thread until its group of threads may have work, or the pool is closed. It yields the CPU
+// between polls. On a busy machine the helper is thus descheduled while it has no work in progress, which delays no
+// job.
 func (p *Pool) await(thread int) {
 	parts := &p.groups[thread/groupSize].unclaimed
 	wait := patience{threads: p.threads, jobs: p.jobs.Load()}
@@ -220,8 +222,8 @@ func (p *Pool) await(thread int) {
 	}
 }
 
-// join waits for the helpers to finish their parts. It does not yield the CPU, because another program would keep it
-// for longer than the last part takes.
+// join waits for the helper threads to finish the work that they have claimed. It does not yield the CPU, because
+// another program would keep the CPU for longer than that work takes.
 func (p *Pool) join() {
 	for polls := 0; !p.done.poll(); polls++ {
 		p.yieldToGoroutines(polls)

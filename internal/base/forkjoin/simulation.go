@@ -32,12 +32,12 @@ func NewSimulation(threads int, l Latencies) *Simulation {
 type simulatedGroup struct {
 	span
 	parts, claimed int
-	counter        float64   // time at which the cache line of the group's counter is free again
+	counter        float64   // time at which the cache line with the group's work counter is free again
 	ends           []float64 // finish times of the group's parts
 }
 
-// Run simulates a job that starts at the given time, and returns the time at which it ends. The slice holds the
-// duration of each part, and must have at least two elements.
+// Run simulates a parallel job that starts at the given time, and returns the time at which it ends. The slice holds
+// the duration of each of the job's work items, and must have at least two elements.
 func (s *Simulation) Run(now float64, parts []float64) float64 {
 	groups := make([]simulatedGroup, groupCount(min(len(parts), len(s.idle))))
 	free := s.start(now, groups, len(parts))

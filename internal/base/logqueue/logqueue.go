@@ -19,8 +19,9 @@ const (
 	maxBytes = 1 << 20
 	// tailBytes is the amount of recent output that Flush keeps if the destination is too slow to take the whole queue.
 	tailBytes = 4 << 10
-	// flushPolls is how often Flush checks the queue in each of its two waits. Counting polls instead of reading the
-	// clock gives more time to a process that is starved of CPU.
+	// flushPolls is how many times Flush checks whether the queue is empty before it gives up waiting. Flush waits
+	// twice: for the whole queue, and then for its most recent lines. Counting polls instead of reading the clock gives
+	// more time to a process that is starved of CPU.
 	flushPolls = 500
 	pollEvery  = 2 * time.Millisecond
 )

@@ -20,8 +20,8 @@ func cgroups(root, controller string) (dirs []string) {
 			wanted = ""
 		}
 		dir, top := cgroupMount(root, wanted)
-		// A container sees only the subtree whose root is the group top. If the process's own group lies outside that
-		// subtree, the limits of top still apply.
+		// A container sees only a subtree of the cgroup hierarchy, and the variable top holds the root of that subtree.
+		// If the process's own group lies outside the subtree, the limits of that root still apply.
 		group, _ := strings.CutPrefix(f[2]+"/", strings.TrimSuffix(top, "/")+"/")
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
 			dirs = append(dirs, path.Join(root, dir, group))

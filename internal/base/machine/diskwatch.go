@@ -64,8 +64,8 @@ func (w *DiskWatch) Begin(dir string) (end func()) {
 	}
 }
 
-// Err returns an error that identifies the directory while its disk hangs. Otherwise it returns the latest result of
-// the Also check.
+// Err returns an error while a watched disk hangs, and the error names the affected directory. Otherwise Err returns
+// the latest result of the optional health check in DiskWatch.Also.
 func (w *DiskWatch) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,8 +116,8 @@ func (w *DiskWatch) Run(ctx context.Context, work func() error) error {
 	}
 }
 
-// check advances the age of the writes in progress by one check interval. It updates and returns the error that Err
-// reports.
+// check adds one check interval to the age of each write in progress, to detect a write that hangs. It updates and
+// returns the error that Err reports.
 func (w *DiskWatch) check() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

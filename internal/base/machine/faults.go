@@ -42,7 +42,8 @@ func (f Faults) MemoryLimit() int64 {
 	return Memory()
 }
 
-// AvailableMemory returns the bytes that this process could hold now, or 0 if unknown.
+// AvailableMemory returns the bytes of memory that this process uses plus the bytes that are still free, or 0 if that
+// is unknown.
 func (f Faults) AvailableMemory() int64 {
 	if f.Available != nil {
 		return f.Available()

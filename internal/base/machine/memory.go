@@ -77,9 +77,9 @@ func availableBelow(root string) int64 {
 // arenaBytes is the unit in which Go reserves address space for its heap.
 const arenaBytes = 64 << 20
 
-// usableSpace returns how much of an address space limit can hold data, or 0 if there is no limit. The difference
-// matters because a Go program reserves over 1 GB of address space at startup. The argument mapped is the amount of
-// address space that the runtime uses or has used.
+// usableSpace returns how many bytes of an address space limit (ulimit -v) can hold data, or 0 if there is no limit.
+// That is much less than the limit, because a Go program reserves over 1 GB of address space at startup. The last
+// argument is the amount of address space that the runtime uses or has used.
 func usableSpace(root string, limit, mapped int64) int64 {
 	if limit == 0 {
 		return 0

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Run calls f on a thread that is pinned to the node's CPUs, so that Linux allocates the pages which f touches first on
-// this node. If pinning fails, f runs unpinned. The calling goroutine must exit afterwards, so that the pinned thread
-// exits too.
+// Run calls f on a thread that is pinned to the CPUs of this NUMA node. Linux then places a memory page on this node if
+// f is the first to touch it. If pinning fails, f runs unpinned. The calling goroutine must exit afterwards, so that
+// the pinned thread exits too.
 func (n Node) Run(f func()) {
 	runtime.LockOSThread()
 	// Never pin the main thread. It does not exit, and its affinity is reported as the affinity of the whole process.

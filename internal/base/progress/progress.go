@@ -28,7 +28,7 @@ func With(ctx context.Context, f Func) context.Context {
 	}))
 }
 
-// Report calls the listeners of ctx.
+// Report passes the current activity and its progress to the callbacks that With has attached to ctx.
 func Report(ctx context.Context, doing string, done, total int64) {
 	if f, ok := ctx.Value(key{}).(Func); ok {
 		f(doing, done, total)

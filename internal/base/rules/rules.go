@@ -30,22 +30,23 @@ import "cmp"
 type Version int
 
 const (
-	// First is the oldest version.
+	// First is the oldest version of the rules for reading data.
 	First Version = 1
-	// Default is the version of a job that does not set data.rules. It must never change, because stored jobs rely on
-	// it.
+	// Default is the version of the data-reading rules for a job that does not set data.rules. It must never change,
+	// because stored jobs rely on it.
 	Default Version = 5
 	// NewestOfTables is the last version that has changed how tables are read.
 	NewestOfTables Version = 6
-	// Newest is the highest version that a job may request.
+	// Newest is the highest version of the data-reading rules that a job may request.
 	Newest Version = 7
-	// Unstated is the version that is assumed for a model file that records neither a rules version nor a numerics
-	// edition.
+	// Unstated is the version of the data-reading rules that is assumed for a model file that records neither this
+	// version nor the version of its numerics.
 	Unstated Version = 2
 )
 
-// Stored returns the version of the data rules that a model file was trained with. The arguments are the data.rules
-// field of the model's job and the numerics edition in its provenance. Each is 0 if the file lacks it.
+// Stored returns the version of the data-reading rules that a model was trained with. The arguments come from the model
+// file: the data.rules field of its job, and the version of the numerics (edition) that trained it. Each is 0 if the
+// file lacks it.
 func Stored(stated Version, edition int) Version {
 	const lastOfFirst, lastOfSecond, lastOfThird, lastOfFourth = 5, 6, 7, 8
 	switch {
@@ -78,8 +79,8 @@ func (v Version) DatesMayHaveZeros() bool { return v.since(2) }
 // is used only where an unknown value would be an error.
 func (v Version) LooseCategories() bool { return v.since(2) }
 
-// LabelsByLoss reports whether the loss and the last layer determine how a target of type list is predicted. Otherwise
-// such a target is always predicted as labels with probabilities.
+// LabelsByLoss reports whether the output format for a target column of type list depends on the model's loss and last
+// layer. Otherwise predictions for such a column are always labels with probabilities.
 func (v Version) LabelsByLoss() bool { return v.since(2) }
 
 // SumsByArithmetic reports whether a table row is dropped if it is the sum of other rows, whatever its label. Otherwise
@@ -99,8 +100,9 @@ func (v Version) TablesOfR() bool { return v.since(3) }
 // $1,250 is a decimal separator.
 func (v Version) LocalSpellings() bool { return v.since(3) }
 
-// LooseSeries reports whether the names of time series are matched as loosely as categories are (see LooseCategories).
-// Two series whose names merely look alike are then read as one series.
+// LooseSeries reports whether differences in case, spaces and invisible characters are ignored in the names of time
+// series, as they are in categories (see LooseCategories). Two series whose names merely look alike are then read as
+// one series.
 func (v Version) LooseSeries() bool { return v.since(3) }
 
 // UntrimmedTexts reports whether a text is passed to a pretrained tokenizer with its leading and trailing white space.

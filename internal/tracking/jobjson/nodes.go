@@ -61,8 +61,8 @@ type Worker struct {
 	Lanes           []int32    `json:"lanes,omitempty"`
 	MemoryLimit     int64      `json:"memory_limit_bytes,omitempty"`
 	Load            *Load      `json:"load,omitempty"`
-	// Unreachable explains why the worker cannot be reached at its address. Such a worker trains over outbound
-	// connections only.
+	// Unreachable, if not empty, explains why other nodes cannot connect to the worker's address. The worker then
+	// trains only over connections that it opens itself.
 	Unreachable string   `json:"unreachable,omitempty"`
 	Disk        *Disk    `json:"disk,omitempty"`
 	Labels      []string `json:"labels,omitempty"`
@@ -81,7 +81,8 @@ type Worker struct {
 type Load struct {
 	RecordsPerSecond float64 `json:"records_per_second"`
 	MemoryBytes      int64   `json:"memory_bytes"`
-	// StepSeconds is the time of a step by phase: data, forward, backward, waiting, …
+	// StepSeconds holds the seconds that a training step spends in each phase, such as data, forward, backward and
+	// waiting.
 	StepSeconds map[string]float64 `json:"step_seconds,omitempty"`
 	// RingBytesPerSecond is the rate at which the worker sends all-reduce data to the next worker in the ring.
 	RingBytesPerSecond float64 `json:"ring_bytes_per_second"`

@@ -13,8 +13,9 @@ import (
 type Upgrade struct {
 	// Release is the newest release that any node runs.
 	Release string `json:"release"`
-	// CoordinatorsLeft and WorkersLeft list the nodes that do not run Release yet. A coordinator that is down is listed
-	// only while the upgrade is Reversible. A worker that is down is listed only if the leader rejects its version.
+	// CoordinatorsLeft and WorkersLeft list the nodes that do not run the newest release yet. A coordinator that is
+	// down is listed only while the upgrade can still be undone. A worker that is down is listed only if the leader
+	// rejects its version.
 	CoordinatorsLeft []string `json:"coordinators_left"`
 	WorkersLeft      []string `json:"workers_left"`
 	// Reversible is true if the coordinators can still be downgraded to the previous release.

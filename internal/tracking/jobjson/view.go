@@ -87,8 +87,8 @@ type Epoch struct {
 	GlobalStep int64  `json:"global_step"`
 	Kept       bool   `json:"kept,omitempty"`        // whether this is the best epoch so far, in a job that restores its best epoch
 	RefitSteps int64  `json:"refit_steps,omitempty"` // the number of steps of retraining on all records after the last epoch
-	// Seen is set only in the Epoch that Start points to. It is true if the starting model may have been trained on the
-	// evaluated records.
+	// Seen is true if the model that the job starts from may have been trained on the evaluated records. It is set only
+	// in the evaluation of the starting weights (see Start).
 	Seen bool `json:"seen,omitempty"`
 	// Start is the evaluation of the job's starting weights, and has epoch number -1. It is set in the first and the
 	// last epoch.

@@ -101,8 +101,8 @@ func Handler(conf secure.Config, families []Family, histograms ...Histogram) (ht
 // Histogram counts observations in buckets, for each combination of its labels.
 type Histogram struct{ vec *prometheus.HistogramVec }
 
-// NewHistogram returns a histogram with the given number of buckets. Their upper bounds start at first and double each
-// time.
+// NewHistogram returns a histogram with the given number of buckets. The argument first is the upper bound of the
+// lowest bucket, and each further bound is twice the previous one.
 func NewHistogram(name, help string, first float64, count int, labels ...string) Histogram {
 	return Histogram{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(first, 2, count)}, labels)}
 }
@@ -112,7 +112,7 @@ func (h Histogram) Observe(value float64, labels ...string) {
 	h.vec.WithLabelValues(labels...).Observe(value)
 }
 
-// collector implements prometheus.Collector for a family.
+// collector implements prometheus.Collector for one metric, which a Family describes.
 type collector struct {
 	Family
 	desc *prometheus.Desc

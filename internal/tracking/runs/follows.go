@@ -20,8 +20,9 @@ type Follows struct {
 	Steps  int64 `json:"steps"`
 }
 
-// Extend makes a recorder continue the curves of the earlier run f.Run. If that is a different run, it is hidden from
-// lists from now on. If it cannot be read, the curves merely lack their beginning.
+// Extend makes a recorder continue the training curves of the earlier run with the ID f.Run. Unless that is the
+// recorder's own run, the earlier run is hidden from lists from now on. If the earlier run cannot be read, the curves
+// merely lack their beginning.
 func (s Store) Extend(rec *Recorder, f Follows) {
 	if rec.run.Follows == f {
 		return
@@ -49,7 +50,7 @@ func (s Store) Extend(rec *Recorder, f Follows) {
 	}
 }
 
-// historyOf returns the epochs of a run that finished before the current job began.
+// historyOf returns the part of a run's epoch history that earlier jobs trained, before the current job began.
 func (f Follows) historyOf(r *Run) []jobjson.Epoch {
 	return slices.DeleteFunc(slices.Clone(r.Job.History), func(e jobjson.Epoch) bool { return e.Epoch >= f.Epochs })
 }

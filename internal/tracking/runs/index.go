@@ -24,7 +24,7 @@ import (
 type Index struct {
 	store Store
 
-	name string // a random name that distinguishes this index's revisions from those of other indexes
+	name string // a random name, which lets Since recognize a Listing.At token that another index has issued
 
 	mu       sync.Mutex // guards the fields below
 	known    map[string]*Row
@@ -51,10 +51,10 @@ type Row struct {
 	// Lost is true if the run counts as ended only because no process is recording it any more.
 	Lost bool
 
-	revision int64 // the index's revision at the time when it read the row
+	revision int64 // the value of the index's change counter, Index.revision, when this row was read
 }
 
-// Summary decodes the summary of the run that lists display.
+// Summary decodes the row's JSON text, which holds the fields that are displayed in a list of runs.
 func (r *Row) Summary() (s Summary) {
 	_ = json.Unmarshal(r.Text, &s) // This cannot fail, because json.Marshal wrote the text.
 	return s
@@ -164,7 +164,7 @@ func (x *Index) Newest(n int) (Listing, error) {
 	return x.listing(rows[:min(n, len(rows))], total), nil
 }
 
-// names returns the names of all folders.
+// names returns the names of all entries in the store's directory, which has one folder for each run.
 func (x *Index) names() ([]string, error) {
 	entries, err := os.ReadDir(x.store.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -198,7 +198,8 @@ func newestFirst(a, b *Row) int {
 	return cmp.Or(cmp.Compare(b.Begun, a.Begun), cmp.Compare(b.ID, a.ID))
 }
 
-// read updates the cached rows for the given run.json files. It reads only the files that have changed.
+// read updates the cached summaries of the runs with the given run.json files. It reads only the files that have
+// changed.
 func (x *Index) read(files []file) {
 	found := make([]*Row, len(files))
 	parallel(len(files), func(i int) { found[i] = x.row(files[i]) })
@@ -215,7 +216,7 @@ func (x *Index) read(files []file) {
 	}
 }
 
-// rows returns the cached rows for the given run.json files, newest first.
+// rows returns the cached summaries of the runs with the given run.json files, the newest run first.
 func (x *Index) rows(files []file) []*Row {
 	var all []*Row
 	for _, f := range files {
@@ -243,8 +244,9 @@ func parallel(n int, do func(int)) {
 	_ = g.Wait() // The goroutines never return an error.
 }
 
-// row returns the up-to-date row for a run.json file. That is the cached row unless the run has changed. The caller
-// must hold the lock, and must not modify x.known until all concurrent calls of row have returned.
+// row returns the up-to-date list entry of the run with the given run.json file. That is the cached entry unless the
+// run has changed. The caller must hold the lock, and must not modify the cache x.known until all concurrent calls of
+// this method have returned.
 func (x *Index) row(f file) *Row {
 	old := x.known[f.id]
 	if old != nil && old.Changed == f.changed && old.Size == f.size && (old.Text == nil || old.Ended && !old.Lost || old.Lost != x.store.recording(f.id)) {

@@ -19,9 +19,10 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// The index file is a bbolt database with one bucket, which maps the IDs of finished runs to their rows. The function
-// layout gives the bucket's name. The file is only a cache. It is rebuilt if it is missing, damaged or has another
-// layout, and a row is valid only while its run.json has the same modification time and size.
+// The index file caches the summaries of finished runs. It is a bbolt database with one bucket, which maps run IDs to
+// Row values. The bucket's name, which layout() returns, identifies the format of the rows. The file is rebuilt if it
+// is missing, damaged or in a format other than the current one. A row is valid only while its run.json keeps its
+// modification time and size.
 //
 // bbolt locks the file while it is open, so it is opened for one transaction at a time. A process that cannot get the
 // lock quickly reads the runs' own files instead, and saves its rows later.
@@ -69,7 +70,7 @@ func (x *Index) load() {
 	}
 }
 
-// save writes the unsaved rows, and deletes those of runs that are gone.
+// save writes the changed run summaries to the index file, and deletes the summaries of runs that no longer exist.
 func (x *Index) save() {
 	ok := x.transact(true, func(tx *bolt.Tx) error {
 		rows, err := tx.CreateBucketIfNotExists(layout())

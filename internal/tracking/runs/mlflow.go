@@ -99,8 +99,9 @@ func (m MLflow) experiment(r *Run) (string, error) {
 	return id, errors.Join(err, writeAll(dir, map[string]string{"meta.yaml": meta}))
 }
 
-// flowFile returns the text of an MLflow meta.yaml file. It is written as JSON, which is valid YAML. The URL of the
-// artifact folder dir is stored under the key given by where.
+// flowFile returns the text of an MLflow meta.yaml file with the given fields. It is written as JSON, which is valid
+// YAML. flowFile adds one field with the URL of the artifact folder dir, and the last argument is the name of that
+// field.
 func flowFile(dir string, fields map[string]any, where string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

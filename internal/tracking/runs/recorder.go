@@ -69,8 +69,9 @@ func (s Store) Continue(id string) (*Recorder, error) {
 	return s.reopen(*r, steps, r.Job.Rollbacks)
 }
 
-// reopen returns a recorder for an existing run. The given steps must already reflect the given rollbacks of the run's
-// job.
+// reopen returns a recorder for an existing run, given the steps recorded so far. The last argument lists the steps to
+// which the run's job has rolled back. The measurements that those rollbacks invalidated must already have been
+// removed.
 func (s Store) reopen(r Run, steps []jobjson.Point, rollbacks []int64) (*Recorder, error) {
 	rec, err := s.record(r)
 	if err != nil {
@@ -176,7 +177,8 @@ func (rec *Recorder) ExamineLater(dataRoot string) { rec.run.DataRoot = dataRoot
 
 // SetJobFile writes the job file at once, so that later updates need not include it.
 func (rec *Recorder) SetJobFile(text []byte) error {
-	// Record an empty text as written, so that keepJobFile skips the updates that carry no job file.
+	// keepJobFile writes the job file only if its text differs from this cached copy. Cache an empty text, so that
+	// later updates without a job file do not overwrite it.
 	rec.texts[jobFile] = nil
 	return replace(filepath.Join(rec.dir, jobFile), jobtext.File(text))
 }

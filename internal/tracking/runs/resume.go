@@ -25,7 +25,8 @@ func (s Store) Resume(id string) (*Recorder, error) {
 	return rec, err
 }
 
-// follow merges into the run what was recorded for its earlier, interrupted job and is unknown to the current job.
+// follow copies the start times and epoch durations from the record of an earlier, interrupted job into the run. The
+// job that resumes the training does not know them.
 func (r *Run) follow(earlier *Run) {
 	now, then := &r.Job, earlier.Job
 	now.SubmittedAt = then.SubmittedAt

@@ -86,7 +86,7 @@ func Result(j *pb.Job) *pb.EpochResult {
 	return result
 }
 
-// Start returns the evaluation of a job's start weights, or nil.
+// Start returns the evaluation of the weights that a job started from, or nil if the history has none.
 func Start(history []*pb.EpochResult) *pb.EpochResult {
 	if len(history) == 0 {
 		return nil
@@ -103,9 +103,9 @@ func Epochs(history []*pb.EpochResult) int {
 	return int(history[len(history)-1].GetEpoch()) + 1
 }
 
-// Since returns the results that follow the first n epochs of a history, with the metrics as they were before any
-// calibration. A caller that follows a job therefore sees the same values whether or not the job has ended in the
-// meantime.
+// Since returns the results that follow the first n epochs of a history. If the model was calibrated at the end of the
+// job, it returns the metrics from before the calibration. A caller that polls a job therefore sees the same values
+// whether or not the job has ended in the meantime.
 func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 	i := len(history)
 	for i > 0 && int(history[i-1].GetEpoch()) >= n {

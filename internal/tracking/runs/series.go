@@ -15,11 +15,11 @@ type Series struct {
 	rollbacks int   // the number of rollbacks that RollBack has already applied
 	stride    int64 // only steps whose number is a multiple of stride are kept; 0 means 1
 	kept      []*pb.StepPoint
-	last      *pb.StepPoint // the newest step, even if it is not in kept
+	last      *pb.StepPoint // the newest step, even if downsampling would drop it
 }
 
-// Add appends a step and reports whether it is kept. A step that is not newer than the last step is ignored, because a
-// recomputed step has the same values as before.
+// Add appends a step's measurements and reports whether they survive the downsampling. A step that is not newer than
+// the last step is ignored, because a recomputed step has the same values as before.
 func (s *Series) Add(point *pb.StepPoint) bool {
 	if point == nil || s.last != nil && point.GlobalStep <= s.last.GlobalStep {
 		return false

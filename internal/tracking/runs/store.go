@@ -202,7 +202,7 @@ func (s Store) Steps(id string) ([]jobjson.Point, error) {
 	return points, nil
 }
 
-// parseStep reads one row that writeSteps wrote.
+// parseStep parses one row of a steps.csv file, given the column names from its header.
 func parseStep(names, row []string) (p jobjson.Point, err error) {
 	p.Metrics = jobjson.Metrics{}
 	for i, name := range names {

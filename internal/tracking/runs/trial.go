@@ -14,7 +14,8 @@ import (
 // Trial describes the role of a run in a hyperparameter search. JSON names may be added, but never changed.
 type Trial struct {
 	Search string `json:"search"` // the ID of the search, which all of its runs share
-	// Number counts the trials from 1. The baseline has number 0, unless one of the trials has the same settings.
+	// Number counts the trials from 1. The baseline, which trains the unchanged job, has number 0. If one of the trials
+	// has the same settings as the baseline, the run gets that trial's number instead.
 	Number   int  `json:"number"`
 	Baseline bool `json:"baseline,omitempty"` // whether the run trains the unchanged job file
 	// The search ranks trials by Metric on Split.

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Task describes what the trials of a search are scored on.
+// Task describes the properties of a job that determine whether the trials of a hyperparameter search can be compared.
 type Task struct {
 	// Format is the job's data format.
 	Format string
@@ -19,9 +19,9 @@ type Task struct {
 	HeldOut bool
 }
 
-// Check returns an error if the search would rank different loss functions by their values, or
-// prefer the trials whose evaluation is easier. It returns warnings about other fields that may
-// make trials incomparable.
+// Check returns an error if the trials of the search cannot be compared, because they would use different loss
+// functions or some would get an easier evaluation. It returns warnings about other hyperparameters that may make
+// trials incomparable.
 func (s *Search) Check(task Task) (warnings []string, err error) {
 	for _, f := range s.Fields {
 		names := f.names()
@@ -108,17 +108,17 @@ func (f *Field) changesEvaluation(names []string, task Task) bool {
 	return false
 }
 
-// keepsRecords reports whether a field of the data section is known to leave the evaluated records and
-// targets as they are.
+// keepsRecords reports whether varying the given key of the job's data section is known not to change the records and
+// targets on which trials are evaluated.
 func (f *Field) keepsRecords(key string, task Task) bool {
 	switch key {
 	case "normalise", "normalise_target", "missing_indicator", "max_categories", "unknown", "window", "known", "calendar", "scaling", "season",
 		"image", "scale", "mean", "std", "size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background":
 		return true
-	// In a continuous text, these fields determine the target tokens.
+	// If the data are one continuous text, the keys in this case determine the target tokens.
 	case "tokens", "vocabulary", "lower", "tokenizer", "length":
 		return task.Format != "text"
-	// In a contrastive task, these fields determine the candidates against which a record is scored.
+	// In a contrastive task, the keys in this case determine the candidates against which a record is scored.
 	case "columns", "inputs":
 		return !task.Contrastive
 	case "train":

@@ -5,11 +5,11 @@ import "encoding/json"
 // literal is a hyperparameter value that is already formatted as --set expects it.
 type literal string
 
-// plainField is a Field without its methods.
+// plainField is a Field without its methods, so that gob can encode it without calling GobEncode again.
 type plainField Field
 
-// GobEncode serializes a field for a process that runs the trials but does not parse YAML. The values of a list are
-// sent as formatted text, which yields the same settings.
+// GobEncode serializes a hyperparameter for a process that runs the trials but does not parse YAML. The values of a
+// list are sent as text in the format of --set, so the receiver generates the same overrides as the sender would.
 func (f Field) GobEncode() ([]byte, error) {
 	values := f.Values
 	f.Values = nil

@@ -35,7 +35,7 @@ func judge(trials []Trial, number int, rungs []int) (stop int, decided bool) {
 			t := &trials[i]
 			switch {
 			case t.Stopped > 0 && t.Stopped < rung || (t.Done || t.ended) && len(t.Results) < rung:
-				continue // This earlier trial ended before the rung.
+				continue // This earlier trial ended before the decision epoch, so there is nothing to compare with.
 			case len(t.Results) < rung:
 				return 0, false
 			}

@@ -12,7 +12,7 @@ type Importance struct {
 	Share float64 `json:"share"` // from 0 to 1
 }
 
-// Importances estimates the importance of each field in a search.
+// Importances estimates how much each hyperparameter of the search affects the results of the given trials.
 func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
 	x, results := observations(trials)
 	return s.Explain(x, results, seed)

@@ -17,12 +17,12 @@ const (
 	drawCandidates
 )
 
-// maxRedraws is the maximum number of random draws for one trial. If they all repeat earlier trials, few combinations
-// can be left, and the first untried one is taken.
+// maxRedraws limits how often the hyperparameter values of a trial are drawn again because they repeat an earlier
+// trial. If all draws are repeats, few combinations can be left, and the first untried combination is taken.
 const maxRedraws = 100
 
 // propose returns the normalized hyperparameter values for the next trial, or nil if every combination has been tried.
-// The argument known is the number of leading trials whose results it may use.
+// It may learn only from the results of trials[:known].
 func (s *Search) propose(trials []Trial, known int) []float64 {
 	tried := map[string]bool{}
 	for _, t := range trials {
@@ -67,7 +67,8 @@ func (s *Search) settings(x []float64) (settings []string, places []float64) {
 	return settings, places
 }
 
-// firstPlace returns the first point in grid order that the accept callback accepts, or nil if there is none.
+// firstPlace walks through all combinations of hyperparameter values in grid order. It returns the first combination
+// for which the callback returns true, as a normalized point, or nil if there is none.
 func (s *Search) firstPlace(accept func([]float64) bool) []float64 {
 	places := make([][]float64, len(s.Fields))
 	for f := range places {
@@ -98,8 +99,8 @@ func (s *Search) gridPlace(i int) []float64 {
 	return x
 }
 
-// draw returns a uniformly random point in the normalized search space. The point is determined by the purpose, an
-// index such as the trial number, and the number of the attempt.
+// draw returns a uniformly random point in the normalized search space. The point is determined by the search's seed
+// and the arguments: what the point is used for, an index such as the trial number, and the number of the attempt.
 func (s *Search) draw(purpose philox.Purpose, i, try int) []float64 {
 	draw := philox.New(s.Seed, purpose, i, try, 0)
 	x := make([]float64, len(s.Fields))
@@ -131,8 +132,9 @@ func (s *Search) evenPlace(i int) []float64 {
 	return x
 }
 
-// bestPlace returns the candidate point with the largest expected improvement. The candidates are many random points,
-// and some points near the best known trials. It returns nil if all candidates have been tried.
+// bestPlace chooses the hyperparameter values for the next trial of a Bayesian search: the candidate point with the
+// largest expected improvement. The candidates are many random points, and some points near the best trials so far. It
+// returns nil if all candidates have been tried.
 func (s *Search) bestPlace(trials []Trial, known int) []float64 {
 	const anywhere, near, around = 1500, 100, 5
 	i := len(trials)

@@ -100,8 +100,9 @@ func (f *Field) Choices() (settings []string) {
 	return settings
 }
 
-// distinct returns one normalized position for each distinct value of the field, in ascending order. Even a continuous
-// range has finitely many values, because they are rounded. For a very wide range, the result is only a sample.
+// distinct lists the distinct values of the hyperparameter in ascending order, each as its position from 0 to 1 in the
+// list or range. Even a continuous range has finitely many values, because they are rounded. For a very wide range, the
+// result is only a sample.
 func (f *Field) distinct() (places []float64) {
 	const samples = 1 << 14
 	n, seen := min(cmp.Or(f.steps(), samples), samples), map[string]bool{}
@@ -138,14 +139,15 @@ func (f *Field) at(x float64) (value string, place float64) {
 	return strconv.FormatFloat(v, 'g', -1, 64), place
 }
 
-// snap moves a normalized position to the position of the rounded value that it stands for.
+// snap takes a position from 0 to 1 in the hyperparameter's range, rounds the value at that position, and returns the
+// position of the rounded value.
 func (f *Field) snap(x float64) float64 {
 	_, place := f.locate(x)
 	return place
 }
 
-// locate returns the rounded value at a normalized position, and the exact position of that value. For a list, the
-// value is an index.
+// locate maps a position from 0 to 1 in the hyperparameter's range to a rounded value. It also returns the exact
+// position of that value. If the hyperparameter has a list of values, the returned value is an index into the list.
 func (f *Field) locate(x float64) (value, place float64) {
 	x = min(max(x, 0), 1)
 	if n := f.steps(); n > 0 {

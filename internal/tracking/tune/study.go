@@ -49,7 +49,7 @@ type Study struct {
 	// Digests, if not nil, returns the digest of each file that the trials read, keyed by file name. The files must not
 	// change during the study.
 	Digests func(context.Context) (map[string]string, error)
-	// IsBaseline, if not nil, reports whether the given overrides leave the job unchanged.
+	// IsBaseline, if not nil, reports whether a trial's --set overrides leave the job unchanged.
 	IsBaseline func(settings []string) bool
 	// Finished, if not nil, is called for each trial that is done, one call at a time.
 	Finished func(Trial)
@@ -58,7 +58,7 @@ type Study struct {
 	// time. An error ends the study.
 	Record func(Trial) error
 
-	data           map[string]string // what Digests returned at the start
+	data           map[string]string // the digest of each data file when the study began, keyed by file name
 	storedParallel int               // the value of Parallel in the stored study, or 0 if there is none
 
 	mu      mutex      // guards the fields below
@@ -79,8 +79,9 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
-	// If the best trial was computed with a numerics edition that this build no longer supports, train it again.
-	// Otherwise the reported result would differ from what the winner's job file now produces.
+	// The best trial may have been computed with a version of the numerics (an edition) that this build no longer
+	// supports. If so, train it again. Otherwise the reported result would differ from what the winner's job file now
+	// produces.
 	for best := s.report.Best(); best != nil && best.Edition < edition.First; best = s.report.Best() {
 		if err := s.trainAlone(ctx, best); err != nil {
 			return nil, err
@@ -112,7 +113,8 @@ func (s *Study) record(t Trial) error {
 	return s.Record(t)
 }
 
-// parallel returns the effective value of Parallel, which determines how Bayesian search chooses its trials.
+// parallel returns the Parallel setting, or its default if it is 0. A Bayesian search uses this number to decide which
+// earlier trials a new trial learns from.
 func (s *Study) parallel() int { return cmp.Or(s.Parallel, s.storedParallel, DefaultParallel) }
 
 // concurrency returns the number of trials that may run at a time.
@@ -127,8 +129,8 @@ func (s *Study) concurrency() int {
 	return n
 }
 
-// WorkersFor returns the maximum number of the available workers that a trial should use, so that concurrent trials get
-// their share. The baseline runs alone and gets all workers. The last trials get more workers, because no further
+// WorkersFor returns how many of the available workers a trial may use, so that concurrent trials get their share. The
+// baseline (the unchanged job) runs alone and gets all workers. The last trials get more workers, because no further
 // trials need them.
 func (s *Study) WorkersFor(t Trial, workers int) int {
 	if t.Baseline {
@@ -151,7 +153,8 @@ func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
 	return s.finishLocked(t, failure)
 }
 
-// trainTrials runs trials until there are enough, or no combination is left.
+// trainTrials runs trials until the search has its requested number, or every combination of hyperparameter values has
+// been tried.
 func (s *Study) trainTrials(ctx context.Context) error {
 	changed := sync.NewCond(&s.mu) // Use a local variable, because the callback below may outlive this call.
 	s.changed, s.cancel = changed, map[int]context.CancelCauseFunc{}
@@ -190,7 +193,8 @@ func (s *Study) trainTrials(ctx context.Context) error {
 	}
 }
 
-// next waits until the next trial may begin, and records it. It returns nil if there is none.
+// next waits until another trial may begin, chooses its hyperparameter values, and records the trial. It returns nil if
+// the search needs no more trials.
 func (s *Study) next(ctx context.Context) (*Trial, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,8 +223,8 @@ func (s *Study) next(ctx context.Context) (*Trial, error) {
 	return &t, s.record(t)
 }
 
-// readyLocked reports whether a new trial may start. The given number of leading trials must be done, and the
-// concurrency limit must not be reached.
+// readyLocked reports whether a new trial may start. The trials that it learns from, those numbered 0 to known-1, must
+// be done. In addition, fewer trials must be running than the concurrency limit allows.
 func (s *Study) readyLocked(known int) bool {
 	running := 0
 	for i, t := range s.report.Trials {
@@ -257,7 +261,8 @@ func (s *Study) train(ctx context.Context, t Trial) error {
 	defer s.mu.Unlock()
 	s.report.Trials[t.Number].Outcome, s.report.Trials[t.Number].ended = outcome, true
 	s.judgeLocked()
-	// Wait until the earlier trials have got far enough to decide whether this trial counts as stopped.
+	// Successive halving compares this trial with the earlier ones. Wait until they have trained enough epochs to
+	// decide whether this trial counts as stopped.
 	for ctx.Err() == nil {
 		if _, decided := judge(s.report.Trials, t.Number, s.rungs()); decided || s.report.Trials[t.Number].Stopped > 0 {
 			defer s.changed.Broadcast()

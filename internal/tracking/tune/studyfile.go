@@ -49,12 +49,13 @@ func (s *Study) key(parallel int) string {
 	return hex.EncodeToString(h[:])
 }
 
-// maxStoredParallel is the largest value of Parallel that Study.matches tries when it recovers that value from a stored
-// hash.
+// maxStoredParallel limits the search for the Study.Parallel setting of a stored study. The study file has that setting
+// only as part of a hash, so Study.matches recovers it by trying every value up to this limit.
 const maxStoredParallel = 1024
 
-// matches reports whether a stored key belongs to this study. If Parallel is 0, it searches for the value with which
-// the key was computed, and adopts that value.
+// matches reports whether the hash that identifies a stored study (see Study.key) belongs to this study. The hash
+// covers the Parallel setting. If Parallel is 0, matches searches for the value that gives the stored hash, and adopts
+// that value.
 func (s *Study) matches(key string) bool {
 	for n := 1; s.Parallel == 0 && s.storedParallel == 0 && n <= maxStoredParallel; n++ {
 		if s.key(n) == key {
@@ -163,7 +164,7 @@ func (s *Study) checkData(ctx context.Context) error {
 	return err
 }
 
-// changedFiles lists the names whose digests differ.
+// changedFiles compares two maps from file names to digests, and lists the files whose digests differ.
 func changedFiles(old, now map[string]string) string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(now))
 	names = slices.DeleteFunc(names, func(name string) bool { return old[name] == now[name] })
@@ -183,7 +184,8 @@ func (s *Study) saveLocked() error {
 	return atomicfile.Write(s.File, atomicfile.Bytes(append(text, '\n')))
 }
 
-// Beginning holds the versions with which a stored search was started.
+// Beginning holds the versions of the job defaults and of the numerics with which a stored hyperparameter search was
+// started.
 type Beginning struct {
 	// Defaults is the version of the job defaults, or 0 if the study file does not record it.
 	Defaults defaults.Version

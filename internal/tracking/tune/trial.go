@@ -7,10 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// BaselineNumber is the Number of the baseline.
+// BaselineNumber is the Trial.Number of the baseline, which is the training of the unchanged job.
 const BaselineNumber = -1
 
-// Trial is one training of a search. Studies are stored, so JSON names may be added, never changed.
+// Trial is one training run in a hyperparameter search. Trials are stored in files, so JSON names may be added, but
+// never changed.
 type Trial struct {
 	Number   int       `json:"number"` // counts from 0, or is BaselineNumber
 	Settings []string  `json:"settings"`

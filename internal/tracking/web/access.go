@@ -87,7 +87,8 @@ func makeToken(path string) error {
 
 type trusted struct{}
 
-// Trusted marks the requests of a connection that has shown a certificate of the cluster.
+// Trusted returns a context that marks requests as authenticated. Use it for a connection whose client has presented a
+// TLS certificate of the cluster.
 func Trusted(ctx context.Context) context.Context { return context.WithValue(ctx, trusted{}, true) }
 
 // publicPaths lists the paths that need no authentication, because the sign-in form loads them.
@@ -127,7 +128,7 @@ func (a *Access) authenticated(r *http.Request) bool {
 	return err == nil && a.Token != "" && equalSecrets(c.Value, a.cookie())
 }
 
-// isToken reports whether the given string is the correct token.
+// isToken reports whether the given string is the secret token that grants access to the web UI.
 func (a *Access) isToken(token string) bool {
 	return a.Token != "" && equalSecrets(strings.TrimSpace(token), a.Token)
 }

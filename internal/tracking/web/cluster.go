@@ -73,14 +73,15 @@ type submission struct {
 	File     string `json:"file"`
 	DataRoot string `json:"data_root"` // the base of relative paths, as seen by the cluster's machines
 	Check    bool   `json:"check"`     // only validate the job, and do not queue it
-	// DataOf is the ID of an existing job whose data root is used instead of DataRoot. The cluster checks that the user
-	// may access those data.
+	// DataOf is the ID of an existing job. If it is set, relative paths are resolved as in that job, and DataRoot is
+	// ignored. The cluster checks that the user may access that job's data.
 	DataOf string `json:"data_of"`
-	// If files were uploaded, they are used instead of DataRoot and DataOf.
+	// listing lists the files that the user has uploaded for the job. If there are any, they are used instead of
+	// DataRoot and DataOf.
 	listing
 	// RequestID identifies the submission, so that the web UI can poll its progress.
 	RequestID string `json:"request_id"`
-	// AllMachines plans the job for the cluster, as --machines all does.
+	// AllMachines adapts the job's settings to all machines of the cluster, as --machines all does.
 	AllMachines bool `json:"all_machines"`
 }
 

@@ -13,7 +13,8 @@ import (
 // the user.
 type Uploads interface {
 	CheckRoom(context.Context, *pb.SubmitRequest) error
-	// Describe may return a *MissingFiles.
+	// Describe detects the dataset splits in uploaded files, and generates a job file for them. The error is a
+	// *MissingFiles if some files have yet to be uploaded.
 	Describe(context.Context, *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error)
 }
 
@@ -38,7 +39,7 @@ func (s *server) checkRoom(w http.ResponseWriter, r *http.Request) {
 	answer(w, struct{}{})
 }
 
-// describe responds with the splits that are detected in uploaded files, and a generated job file for them.
+// describe detects the dataset splits in uploaded files. It responds with those splits and with a generated job file.
 func (s *server) describe(w http.ResponseWriter, r *http.Request) {
 	var asked struct {
 		listing

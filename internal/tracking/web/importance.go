@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
-// maxExplained is the maximum number of results for which hyperparameter importances are estimated, because the time
-// grows cubically.
+// maxExplained is the maximum number of training results from which hyperparameter importances are estimated. The time
+// of the estimate grows with the cube of that number.
 const maxExplained = 150
 
 // search is the request for hyperparameter importances. It holds the values that some runs tried, and their results.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// Page serves the files of another page in the style of the web UI, with the same security headers.
-// The page may also load the web UI's style.css, dom.js and icon.svg.
+// Page returns a handler for a separate web page that should look like the web UI. It serves the given files with the
+// web UI's security headers. The page may also load the web UI's style.css, dom.js and icon.svg.
 func Page(files fs.FS) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServerFS(files))

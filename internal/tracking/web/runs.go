@@ -33,8 +33,8 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusInternalServerError, err)
 		return
 	}
-	// Concatenate the cached JSON of the rows. With ten thousand runs, json.Marshal would take longer than everything
-	// else.
+	// Build the response by concatenating the cached JSON summary of each run. With ten thousand runs, json.Marshal
+	// would take longer than the rest of the request.
 	size := 200
 	for _, r := range found.Rows {
 		size += len(r.Text) + 1
@@ -138,7 +138,8 @@ func (v value) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(v), 'g', 6, 32), nil
 }
 
-// steps responds with the measurements of a run's steps that follow the step number in the parameter after.
+// steps responds with the per-step measurements of a run. The query parameter "after" holds a step number, and only
+// later steps are included.
 func (s *server) steps(w http.ResponseWriter, r *http.Request) {
 	after, err := strconv.ParseInt("0"+r.FormValue("after"), 10, 64)
 	if err != nil {

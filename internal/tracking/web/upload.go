@@ -42,7 +42,8 @@ type Files interface {
 // uploads them and submits the job again.
 type MissingFiles struct {
 	Message string
-	// Paths lists the paths that the job file refers to. It is set if the upload was empty.
+	// Paths lists the paths that the job file refers to. It is set if the job was submitted with an empty list of
+	// uploaded files.
 	Paths []string
 }
 
@@ -112,8 +113,8 @@ func (s *server) receive(w http.ResponseWriter, r *http.Request) {
 	answer(w, struct{}{})
 }
 
-// batch reads file chunks from a multipart form. Each form field is named SHA256:SIZE:FROM:TO, and holds the bytes FROM
-// to TO-1 of the file with that hash and size.
+// batch reads the chunks of uploaded files from one multipart request. Each form field is named SHA256:SIZE:FROM:TO,
+// and holds the bytes FROM to TO-1 of the file with that hash and size.
 type batch struct {
 	form  *multipart.Reader
 	field *multipart.Part

@@ -43,9 +43,9 @@ type Config struct {
 	Users func() []*pb.UserLimit
 	// Data, if not nil, returns the named datasets of the cluster.
 	Data func() []*pb.DataVersion
-	// DataRoot returns the data root of a job of the cluster: a folder, or the id of an upload.
+	// DataRoot returns where a job on the cluster finds its data files: a folder, or the id of an upload.
 	DataRoot func(job string) (string, error)
-	// Progress, if not nil, returns how far the cluster has got with checking one of the user's submitted jobs.
+	// Progress, if not nil, returns the cluster's progress in validating a job that the user has submitted.
 	Progress func(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error)
 	// Pending, if not nil, returns the submitted jobs that are not queued yet.
 	Pending func(context.Context) []*pb.PendingJob
@@ -57,7 +57,8 @@ type Config struct {
 	// Visible filters the error analysis of a model down to what the requesting user may see, given the model's owner.
 	// If it is nil, everything is shown.
 	Visible func(ctx context.Context, owner string, examination []byte) []byte
-	// Examine, if not nil, computes the error analysis for a run that has a DataRoot.
+	// Examine, if not nil, computes the error analysis of a run's model on demand. The run's DataRoot field must give
+	// the location of the data.
 	Examine func(context.Context, *runs.Run) ([]byte, error)
 }
 
