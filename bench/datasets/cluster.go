@@ -92,8 +92,8 @@ func (c *cluster) leader(ctx context.Context) (*process, error) {
 	return nil, errors.Join(errors.New("no coordinator leads"), err)
 }
 
-// stuck returns an error if the job is waiting because it has lost its workers. That happens, for example, if their
-// caches are too small.
+// stuck returns an error if the job is waiting because it has lost its workers. That happens, for example, if the
+// workers' shard caches are too small.
 func (c *cluster) stuck(ctx context.Context) error {
 	asking, err := client.New(client.Config{Coordinators: c.addresses})
 	if err != nil {

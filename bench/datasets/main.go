@@ -104,7 +104,9 @@ func (s settings) run(ctx context.Context) error {
 	defer c.stop()
 	cache := min(int64(s.cacheShare*float64(d.bytes)), 1<<30)
 	if s.gigabytes > 0 {
-		cache = max(cache, 160<<20) // The cache must hold two shuffle windows, because a step may read from both.
+		// A worker's cache must hold two of the windows within which records are shuffled, because a step may read from
+		// both.
+		cache = max(cache, 160<<20)
 	}
 	if err := c.start(ctx, cache); err != nil {
 		return err

@@ -122,7 +122,8 @@ func (c *cluster) noteStage(r *result) error {
 
 var errTooLate = errors.New("the preparation ended before a worker and the leader were killed; lower --kill")
 
-// killOne kills and restarts the leader if leads is set, and otherwise a worker that is preparing data.
+// killOne kills and restarts one process. If the argument leads is true, that process is the leading coordinator.
+// Otherwise it is a worker that is preparing data.
 func (c *cluster) killOne(ctx context.Context, leads bool) error {
 	leader, err := c.leader(ctx)
 	if err != nil {
@@ -146,8 +147,8 @@ func (c *cluster) killOne(ctx context.Context, leads bool) error {
 	return victim.start()
 }
 
-// print writes a table row for the whole run, and one for each role. Within a role, CPU times are summed over the
-// processes, and peaks are the maximum.
+// print writes a table row for the whole run, and one for each role of a process, such as worker. A role's row shows
+// the total CPU time of its processes, and their highest peaks of memory and disk use.
 func (c *cluster) print(d dataset, r result) error {
 	version, err := exec.Command(c.program, "version").Output()
 	if err != nil {

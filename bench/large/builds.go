@@ -17,7 +17,8 @@ import (
 // builds holds the settings for comparing several builds of lockstep on the same jobs.
 type builds struct {
 	programs []string
-	// sets holds overrides for all jobs. Each of the variants is an override that gets its own table rows.
+	// Both lists hold overrides of job fields. Those in sets apply to all jobs. Each override in variants is measured
+	// separately, and gets its own table rows.
 	sets, variants []string
 	runs, threads  int
 }
@@ -70,7 +71,8 @@ func appendTo(list *[]string) func(string) error {
 	}
 }
 
-// compare writes a row for each variant and program.
+// compare times the job with each build of lockstep and each variant of its settings, and writes a table row for each
+// combination.
 func (b builds) compare(ctx context.Context, w io.Writer, t task) error {
 	if err := (&setup{lockstep: b.programs[0]}).validate(ctx, &t); err != nil {
 		return err

@@ -38,7 +38,7 @@ type bar struct {
 	ratios []float64
 }
 
-// cpuBars holds the bars of one file of results, fastest first.
+// cpuBars holds the chart's bars for one CPU, fastest first. They come from a single file of results.
 type cpuBars struct {
 	cpu  string
 	bars []bar

@@ -55,7 +55,7 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 	}
 }
 
-// writeDivided writes a row for each number of workers.
+// writeDivided writes a table row with the speed-up of mixed precision over float32, for each number of workers.
 func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, workers []string, pairs int) (err error) {
 	var both [2]*trainer
 	for i, set := range sets {

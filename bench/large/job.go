@@ -37,7 +37,9 @@ type task struct {
 	work
 	root           string // root is the dataset's directory.
 	mixedByDefault bool   // mixedByDefault is true if lockstep chooses mixed precision for the job. validate sets it.
-	start          start  // start is the initial state that PyTorch copies. It is set only for comparisons with PyTorch.
+	// start holds lockstep's initial weights and record order, which PyTorch copies. It is set only for comparisons
+	// with PyTorch.
+	start start
 }
 
 // plan sizes a job so that it takes about the given time on two cores, with at least two steps. The job normally has
@@ -51,8 +53,8 @@ func (n network) plan(length time.Duration) work {
 	return work{Steps: steps / epochs * epochs, Epochs: epochs, Records: records, TestRecords: max(2, records/5)}
 }
 
-// steadyPlan is like plan, but ensures at least minSteps steps. If it has to lengthen the job for that, it keeps the
-// evaluation small.
+// steadyPlan sizes a job as the method plan does, but gives it enough steps for a reliable throughput (minSteps). If it
+// has to lengthen the job for that, it keeps the evaluation small.
 func (n network) steadyPlan(length time.Duration) work {
 	if w := n.plan(length); !w.short() {
 		return w

@@ -89,8 +89,8 @@ func (n network) withBatch(batch int) network {
 	return n
 }
 
-// choose returns the networks whose name or group is in names. If names is empty, the remaining arguments serve as the
-// default names. If there are none either, choose returns all networks that have a PyTorch version.
+// choose returns the networks that the first argument lists, by their own name or their group's. If that list is empty,
+// it uses the default list, normal. If both are empty, it returns all networks that have a PyTorch version.
 func choose(names []string, normal ...string) (chosen []network, err error) {
 	if len(names) == 0 {
 		names = normal

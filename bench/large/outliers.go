@@ -137,7 +137,8 @@ func gradientErrors(got, want [][]nn.Tensor) string {
 	return strings.Join(whole, ", ") + " | " + strings.Join(median, ", ")
 }
 
-// commonChannels returns the fraction of trainer a's outlier channels that trainer b has also chosen.
+// commonChannels compares the outlier channels that two trainers have chosen. It returns the fraction of the first
+// trainer's channels that the second has also chosen.
 func commonChannels(a, b *nn.Trainer) float64 {
 	at := slices.IndexFunc(a.ParamTensors(), isOutlierTensor)
 	ofA, ofB := a.ParamTensors()[at], b.ParamTensors()[at]

@@ -67,8 +67,8 @@ func (r result) median(side string, of func(run) float64) float64 {
 	return bench.Median(r.values(side, of))
 }
 
-// ratios compares two sides of the benchmark, where a side is a program with its settings. For each pair of runs, it
-// returns side a's metric divided by side b's. The last parameter extracts the metric from a run.
+// ratios compares two contestants of the benchmark, each of which is a program with its settings. For each pair of
+// runs, it returns the first contestant's metric divided by the second's. The callback extracts the metric from a run.
 func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }
@@ -88,7 +88,8 @@ func withRange(ratios []float64) string {
 	return fmt.Sprintf("**%.2f** (%.2f to %.2f)", bench.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
-// settingOf returns the label of the PyTorch setting with which the given runs were made. side is their key in r.Runs.
+// settingOf returns the label of the PyTorch setting (precision and math library) that produced the runs in
+// r.Runs[side].
 func (r result) settingOf(side string) string {
 	if side != theirs {
 		return side

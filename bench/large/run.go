@@ -53,8 +53,9 @@ type run struct {
 	Loss      float64 `json:"test_loss"`
 	FirstLoss float64 `json:"first_loss,omitempty"` // FirstLoss is the loss of the first step. It is set only for PyTorch.
 	Model     int64   `json:"model_bytes"`
-	Others    float64 `json:"other_load"`               // Others is the mean number of cores that other programs used.
-	Repeats   *int    `json:"repeated_steps,omitempty"` // Repeats is nil if the program does not report repeated steps.
+	Others    float64 `json:"other_load"` // Others is the mean number of cores that other programs used.
+	// Repeats is the number of steps that had to be repeated. It is nil if the program does not report that number.
+	Repeats *int `json:"repeated_steps,omitempty"`
 
 	began       time.Time
 	cpu         time.Duration

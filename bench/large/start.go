@@ -83,7 +83,8 @@ func isRandom(p nn.Tensor, pretrained bool) bool {
 	return !strings.Contains(p.Name, "running_")
 }
 
-// writeOrder writes the indexes of the records that the first steps train on, in order, as little-endian int32.
+// writeOrder writes the order of the training records for the given number of steps. Each record is written as its
+// index, a little-endian int32.
 func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
 	var records []int64
 	for step := range steps {
@@ -143,7 +144,8 @@ const (
 
 func agree(a, b, tolerance float64) bool { return math.Abs(a-b) <= tolerance*max(a, b) }
 
-// checkFirstLoss returns an error unless PyTorch's loss in the first step, peer, is close to lockstep's.
+// checkFirstLoss compares the losses of the first step. It returns an error unless the given loss, which is PyTorch's,
+// is close to lockstep's.
 func (t task) checkFirstLoss(peer float64) error {
 	tolerance := firstLossTolerance
 	if t.dropout {

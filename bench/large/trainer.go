@@ -79,8 +79,8 @@ func (t *trainer) close() error {
 	return errors.Join(t.set.Close(), os.RemoveAll(t.cache))
 }
 
-// train runs the given number of optimizer updates. It wraps every read of a batch in a call of the parameter reading.
-// The caller can thus time the reads separately, since a real worker prefetches batches on another goroutine.
+// train runs the given number of optimizer updates. Each read of a batch goes through the given callback, so that the
+// caller can time the reads separately. That is useful because a real worker prefetches batches on another goroutine.
 func (t *trainer) train(updates int, reading func(read func())) error {
 	t.loop.Read = func(lanes []int, step int) (b *nn.Batch, err error) {
 		reading(func() { b, err = t.batches.Read(lanes, t.step/t.stepsPerEpoch, t.step%t.stepsPerEpoch+step) })

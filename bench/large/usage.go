@@ -68,8 +68,8 @@ func busySeconds() float64 {
 // diskUse returns the disk space used by the files at or below path, in bytes. Hard links count once.
 func diskUse(path string) float64 { return newFiles(path, map[string]bool{}) }
 
-// newFiles is like diskUse, but counts only the files whose paths are not yet in the set known. It adds their paths to
-// that set.
+// newFiles is like diskUse, but skips the files whose paths are already in the given set. It adds the paths of the
+// other files to that set.
 func newFiles(top string, known map[string]bool) (bytes float64) {
 	inodes := map[uint64]bool{}
 	_ = filepath.Walk(top, func(path string, info os.FileInfo, err error) error {

@@ -61,8 +61,8 @@ func (b *bed) path(name string) string { return filepath.Join(b.dir, name) }
 // dilation returns how many times slower the test bed is than real machines with the given number of cores.
 func (b *bed) dilation(cores int) float64 { return float64(cores) / b.quota }
 
-// slowLinks slows the links by as much as the test bed's machines are slower than real machines with the given number
-// of cores.
+// slowLinks slows down the network links to match the slowed-down machines. The factor is the test bed's slowdown
+// relative to real machines with the given number of cores.
 func (b *bed) slowLinks(cores int) error { return b.net.Limit(linkRate / b.dilation(cores)) }
 
 // throttle limits every emulated machine to its CPU quota.
@@ -81,7 +81,7 @@ func (b *bed) close() (err error) {
 	return errors.Join(err, b.net.Close(), os.RemoveAll(b.dir))
 }
 
-// onBed calls measure with a new test bed.
+// onBed creates an emulated cluster (a test bed), and passes it to the callback.
 func onBed(ctx context.Context, workers int, measure func(context.Context, *bed) error) error {
 	b, err := newBed(workers, 0)
 	if err != nil {

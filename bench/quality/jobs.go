@@ -30,10 +30,12 @@ type task struct {
 type size struct {
 	name  string
 	cores int
-	lanes int // lanes is the minimum number of batch slices in the 8-machine plan, so that more workers can run it too.
+	// lanes is the minimum number of slices per batch when a job is adapted to 8 machines, so that more than 8 workers
+	// can run it too.
+	lanes int
 	// slowLatency is the one-way latency of the emulated links between sites.
 	slowLatency time.Duration
-	workers     []int // workers lists the numbers of workers on which the plan is timed, in order.
+	workers     []int // workers lists the numbers of workers on which the adapted job is timed, in order.
 	// set holds overrides for all tasks. They keep the resolved jobs identical to those of the recorded results.
 	set   string
 	tasks []task

@@ -30,12 +30,12 @@ type plans struct {
 	task
 	size
 	one, eight *prepare.Job
-	// These variants exist only if the 8-machine plan switches the optimizer to Muon. muon is the single-machine job
-	// with Muon, which large tasks lack. own is the 8-machine plan with the job's original optimizer, which only small
-	// tasks have.
+	// These two variants exist only if adapting the job to 8 machines switches its optimizer to Muon. The field muon is
+	// the single-machine job with Muon, and is not set for large tasks. The field own is the 8-machine job with the
+	// original optimizer, and is set only for small tasks.
 	muon, own *prepare.Job
-	// slow is the plan for 8 machines on slow links. It is set only for small tasks, and only if that plan uses local
-	// steps.
+	// slow is the job adapted to 8 machines on slow links. It is set only for small tasks, and only if the adapted job
+	// uses local steps (local SGD).
 	slow *prepare.Job
 }
 
@@ -147,8 +147,8 @@ func (m *matrix) compare(ctx context.Context, p plans) {
 	}
 }
 
-// ends times the job's startup and the delivery of its model, on one machine and on eight. In between, the job trains
-// only a single step on a small batch.
+// The method ends times both ends of a job: its startup and the delivery of its model. It does so on one machine and on
+// eight. In between, the job trains only a single step on a small batch.
 func (m *matrix) ends(ctx context.Context, p plans) {
 	for i, j := range []*prepare.Job{p.one, p.eight} {
 		workers := []int{1, planned}[i]

@@ -13,12 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// missed is appended to the reported quality of a plan that is clearly worse than the single-machine job.
+// missed is appended to the reported quality of a job that was adapted to a cluster, if it is clearly worse than the
+// single-machine job.
 const missed = " **missed**"
 
-// quality formats the mean test accuracy or loss of the job j, and its difference from the single-machine baseline (the
-// parameter one). It averages over the seeds with which both jobs were trained, and also returns the number of those
-// seeds.
+// quality formats the mean test accuracy or loss of the first job, and its difference from the second job, which is the
+// single-machine baseline. It averages over the seeds with which both jobs were trained, and also returns the number of
+// those seeds.
 func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	var got, want result
 	for seed := 1; seed <= maxSeeds; seed++ {

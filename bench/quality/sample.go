@@ -35,8 +35,8 @@ func sampleSteps(j *prepare.Job, seconds float64) int {
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
 
-// newSample shortens the job to the given number of steps, and applies the extra settings in set. It turns off the
-// verification of steps.
+// newSample shortens the job to the given number of steps, and applies any further settings. It turns off the
+// verification of steps by recomputation.
 func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job.Setting) (*sample, error) {
 	set = append(set, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
 		// Checkpoint by step count instead of by time, because timers do not slow down with the test bed.

@@ -100,8 +100,8 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 		return err
 	}
 
-	// The links of the test bed were slowed by this factor, and the measured times were divided by it. Multiplying by
-	// it gives the real times again.
+	// The emulated links were slowed down by the factor m.slower, and the measured times were divided by that factor.
+	// Multiplying by it gives the real times again.
 	slower := float64(m.slower)
 	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / slower}}}, simulatedSteps)
 	if err != nil {

@@ -20,13 +20,15 @@ const (
 	lockstep = "lockstep"
 	ddp      = "ddp"
 	whole    = "lockstep on whole cores"
-	// ends measures lockstep's overhead before and after training. Its cell.Job is a task name instead of a hash.
+	// ends is the measurement of lockstep's overhead before and after training. For this kind, cell.Job holds a task
+	// name instead of a job's hash.
 	ends = "start and delivery"
 )
 
 // cell identifies one measurement of the benchmark.
 type cell struct {
-	Job     string `json:"job"` // Job is the hash of the resolved job, as in result.Job.
+	// Job is the hash of the resolved job, which is the job with all defaults filled in. It matches result.Job.
+	Job     string `json:"job"`
 	Program string `json:"program"`
 	Workers int    `json:"workers"`
 	Hook    string `json:"hook,omitempty"` // Hook is the communication hook of DistributedDataParallel.

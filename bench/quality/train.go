@@ -44,8 +44,8 @@ func readResults(file string) (*results, error) {
 	return &results{file, all}, err
 }
 
-// seeded returns the job file of a resolved job with the given seed, and the key under which its result is stored. It
-// removes the field scale, which no longer affects the model once the job is resolved.
+// seeded sets the seed of a resolved job. It returns the resulting job file, and the key under which the training
+// result is stored. It removes the job field "scale", which no longer affects the model once the job is resolved.
 func seeded(j *prepare.Job, seed int) (text []byte, key string, err error) {
 	spec, err := j.Spec.With(job.Setting{Path: "scale"}, job.Setting{Path: "seed", Value: seed})
 	if err != nil {

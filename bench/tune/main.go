@@ -119,7 +119,8 @@ func compare(ctx context.Context, name string, t *table, seeds int) error {
 	return nil
 }
 
-// digits formats v with the number of decimals that would show four significant digits of scale.
+// digits formats v with a fixed number of decimals. That number is chosen so that the second argument would show four
+// significant digits.
 func digits(v, scale float64) string {
 	return fmt.Sprintf("%.*f", max(0, 3-int(math.Floor(math.Log10(scale)))), v)
 }

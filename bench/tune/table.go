@@ -23,7 +23,8 @@ var jobs embed.FS
 type table struct {
 	fields []tune.Field // fields describes each hyperparameter as a range of indexes into its grid values.
 	epochs int
-	// curves maps a combination's indexes, formatted as text, to its result after each epoch.
+	// curves maps each combination of hyperparameters to its result after each epoch. The key is the combination's grid
+	// indexes, formatted as text.
 	curves map[string][]jobjson.Number
 }
 

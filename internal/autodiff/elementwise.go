@@ -133,9 +133,9 @@ func mulPlanes(a, b Value) (y Value, ok bool) {
 		}}}), true
 }
 
-// planeFactor describes the operands of mulPlanes. One operand consists of planes, such as the channels of an image,
-// and the other has one scale per plane. The field factor is the index of the operand with the scales, and plane is the
-// number of elements in a plane.
+// planeFactor describes a product of the form that mulPlanes handles. One operand consists of planes, such as the
+// channels of an image, and the other has one scale per plane. The field factor is the index of the operand with the
+// scales. The field plane is the number of elements in each plane.
 type planeFactor struct{ factor, plane int }
 
 // images returns the image shape that one call of a per-channel kernel handles, and the number of calls that the

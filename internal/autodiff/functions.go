@@ -58,8 +58,8 @@ func (c *call) gaussian(y, x []float32) {
 	c.Exp(y, y)
 }
 
-// erf returns the error function of x. The caller passes exp(-x²) as gaussian. For |x| < 1 it uses the Taylor series,
-// and otherwise formula 7.1.26 of M. Abramowitz, I. Stegun, "Handbook of Mathematical Functions", 1964.
+// erf returns the error function of x. The second argument must be exp(-x²). For |x| < 1 it uses the Taylor series, and
+// otherwise formula 7.1.26 of M. Abramowitz, I. Stegun, "Handbook of Mathematical Functions", 1964.
 func erf(x, gaussian float32) float32 {
 	z, sum := math.Abs(float64(x)), 0.0
 	if z < 1 {

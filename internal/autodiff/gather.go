@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// GatherShapes returns the shape of the result of a.Gather(index), and the shape to which Gather broadcasts its source
-// a. ok is false if the source is a scalar, or if the leading axes of the source and the index cannot be broadcast
-// together.
+// GatherShapes returns two shapes for the operation [Value.Gather]: that of its result, and that to which it broadcasts
+// its source. The first argument is the source. ok is false if the source is a scalar, or if the leading axes of the
+// source and the index cannot be broadcast together.
 func GatherShapes(a, index Value) (result, source []int, ok bool) {
 	if len(a.Shape) == 0 {
 		return nil, nil, false
@@ -26,8 +26,8 @@ func GatherShapes(a, index Value) (result, source []int, ok bool) {
 	return result, source, true
 }
 
-// Gather selects elements along the last axis of a. The source a has shape (…, n), the index has shape (…, m), and so
-// has the result. The leading axes are broadcast. An index that is not an integer from 0 to n-1 selects 0.
+// Gather selects elements along the last axis of the receiver, which has shape (…, n). Both the index and the result
+// have shape (…, m). The leading axes are broadcast. An index that is not an integer from 0 to n-1 gives the value 0.
 //
 // If an element is selected several times, its gradients are summed in the order in which the index lists them.
 func (a Value) Gather(index Value) Value {

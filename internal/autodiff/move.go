@@ -15,9 +15,9 @@ import (
 type view struct {
 	dims, strides []int
 	offset, size  int
-	// The view is traversed in pieces called runs, each of which is handled by one function call. outer is the index of
-	// the first axis within a run, which also covers all later axes. If the last axis is short, places lists the offset
-	// of every element of a run.
+	// The view is traversed in pieces called runs, each of which is handled by one function call. A run covers the axes
+	// from the index outer to the last axis. If the last axis is short, the field places lists the offset of every
+	// element of a run.
 	outer  int
 	places []int
 	// matrix is true if each run is the transpose of a contiguous matrix, so that the transpose kernel can copy it.
@@ -50,7 +50,7 @@ func newView(dims, strides []int, offset, size int) view {
 	switch {
 	case v.dims[v.outer] < longRun:
 		v.listPlaces()
-	// One contiguous row is repeated, so a single run can handle all of its copies.
+	// The view repeats one contiguous row, so a single function call can handle all copies of that row.
 	case v.outer > 0 && v.strides[v.outer-1] == 0 && v.strides[v.outer] == 1:
 		v.outer--
 	}
@@ -81,7 +81,7 @@ func stridesOf(shape []int) []int {
 	return strides
 }
 
-// broadcastView returns the view that broadcasts a tensor of the given shape to the larger shape wide.
+// broadcastView returns the view that broadcasts a tensor from the first shape to the second, larger one.
 func broadcastView(shape, wide []int) view {
 	strides := stridesOf(shape)
 	for i, d := range shape {
@@ -144,8 +144,8 @@ func (v *view) readRun(c *call, dense, strided []float32) {
 	}
 }
 
-// writeRun copies one run of contiguous elements to their strided positions. The view must not broadcast, because
-// elements would overwrite each other.
+// writeRun copies one run (a block of the view's innermost axes) from contiguous memory to its strided positions. The
+// view must not broadcast, because elements would overwrite each other.
 func (v *view) writeRun(_ *call, dense, strided []float32) {
 	switch _, stride := v.last(); {
 	case v.places != nil:

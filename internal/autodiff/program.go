@@ -13,7 +13,7 @@ type Program struct {
 	Steps []Step
 	Shape []int
 
-	places []place // places has one entry for each step.
+	places []place // places holds the location of each step's value and gradient in the scratch memory.
 	// These fields describe the layout of the scratch memory, Frame.Work, in elements per record. The intermediate
 	// values and their gradients come first. temp is the offset of the operations' scratch space. sum is the offset of
 	// a buffer for accumulating the gradient of a value that has several consumers. work is the total size.
@@ -124,7 +124,7 @@ type Frame struct {
 	p      *Program
 	first  int // first is the index of the first record in the current chunk.
 	call   call
-	states []state // states has one entry for each step.
+	states []state // states records, for each step, whether its gradient is needed and whether it has been written.
 }
 
 // state tracks whether a step's gradient is needed, and whether the backward pass has already written it for the

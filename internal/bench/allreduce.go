@@ -148,8 +148,8 @@ func AllReduce(ctx context.Context, o AllReduceOptions, emit func(any)) (err err
 	return nil
 }
 
-// measure times all-reduces of n bytes. The runs alternate between lockstep's ring, bare TCP, and the other library if
-// peer is not nil.
+// measure times all-reduces of n bytes. The runs alternate between lockstep's ring, bare TCP, and another all-reduce
+// library. That library's ranks are given as peer, which may be nil.
 func (o AllReduceOptions) measure(ours, peer ranks, n int64) (AllReduceResult, error) {
 	var ring, bare, other samples
 	turns := []turn{{ours, "sum", &ring}, {ours, "tcp", &bare}}
@@ -201,7 +201,8 @@ type turn struct {
 // warmUpSums is the number of all-reduces that a ring needs to choose its algorithm for a new vector length.
 const warmUpSums = 8
 
-// warmUp runs the variant's command on n bytes without timing it. For all-reduces, it also checks the results.
+// warmUp runs this all-reduce variant on n bytes without timing it. Unless the variant is the bare TCP baseline, it
+// also checks the sums.
 func (t turn) warmUp(n int64) error {
 	order, times := t.order, 1
 	if order == "sum" {

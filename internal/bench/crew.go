@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
-// team holds the two groups of worker processes that Scale measures for one cluster size. A group that is not measured
-// is nil.
+// team holds the two groups of worker processes that the Scale benchmark measures for one cluster size. One group
+// all-reduces its gradients, and the other does not. A group that is not measured is nil.
 type team [2]*crew
 
 // These constants index the groups of a team, in the order in which they are measured.
@@ -26,12 +26,12 @@ type crew struct {
 	runs    []scaleSample
 }
 
-// scaleSample holds the measurements of one run, averaged over the ranks. cpu, ring and waiting are fractions of the
-// wall time, and sent is in bytes.
+// scaleSample holds the measurements of one run, averaged over the ranks. The CPU time (cpu), the all-reduce time
+// (ring) and the idle time (waiting) are fractions of the wall time. The field sent counts bytes.
 type scaleSample struct{ seconds, cpu, ring, waiting, sent float64 }
 
-// startCrew starts a group of worker processes, where kind is together or apart. It returns nil if the options do not
-// require that group.
+// startCrew starts a group of worker processes. The argument kind is one of the two constants above, and selects
+// whether they exchange gradients. It returns nil if the options do not require that group.
 func (o ScaleOptions) startCrew(ctx context.Context, n network, workers, kind int) (_ *crew, err error) {
 	gradients, link := o.Gradients, o.Link
 	if kind == apart {

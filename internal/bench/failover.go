@@ -12,7 +12,7 @@ import (
 // death records how the cluster recovered after one leader was killed. Times are in seconds since the kill.
 type death struct {
 	answer, sessions, progress, checked float64
-	cpu                                 float64 // cpu is the CPU time that the new leader used until it had checked all workers.
+	cpu                                 float64 // cpu is the CPU time that the new leader used until it had verified that it can reach every worker.
 	elections, interrupted              int
 }
 

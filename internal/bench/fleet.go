@@ -45,7 +45,7 @@ type fleet struct {
 type fakeProgress struct {
 	generation uint64
 	began      time.Time // began is the time of the first step on the job's current set of workers.
-	done       int64     // done is the number of steps completed before began.
+	done       int64     // done is the number of steps that the job had completed before it got its current set of workers.
 }
 
 func (p fakeProgress) steps(now time.Time) int64 {
@@ -77,7 +77,8 @@ func startFleet(ctx context.Context, coordinators []string, n int, issue func(na
 			for i >= maxStarting && f.all[i-maxStarting].verdict.Load() == nil && ctx.Err() == nil {
 				time.Sleep(time.Millisecond)
 			}
-			f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // Serve returns when work stops the server.
+			// Serve returns when the method fleet.work stops the server.
+			f.workers.Go(func() { _ = w.server.Serve(w.listener) })
 			f.workers.Go(func() { f.work(ctx, w, i) })
 		}
 	})
@@ -219,8 +220,8 @@ func (w *fakeWorker) applyOrder(o session.Order, join func(*pb.Assignment) fakeP
 	}
 }
 
-// progress returns the progress report that rank 0 sends twice per second. It returns nil on other ranks. If all is
-// set, the report includes every past epoch and is sent even if there is no new step.
+// progress returns the progress report that rank 0 sends twice per second. It returns nil on other ranks. If the
+// argument is true, the report includes every past epoch and is sent even if there is no new step.
 func (w *fakeWorker) progress(all bool) *pb.Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()

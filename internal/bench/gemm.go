@@ -25,8 +25,8 @@ type GemmOptions struct {
 // GemmResult is the result of the Gemm benchmark for one matrix product or convolution.
 type GemmResult struct {
 	Bench string `json:"bench"` // "gemm"
-	// Op is "gemm", "conv", "conv_input", "conv_weight" or "lanes". The last is an exact weight gradient, computed for
-	// 8 slices of the batch.
+	// Op is "gemm", "conv", "conv_input", "conv_weight" or "lanes". The value "lanes" stands for an exact weight
+	// gradient, computed for 8 slices of the batch.
 	Op      string `json:"op"`
 	M       int    `json:"m"`     // rows of the result
 	N       int    `json:"n"`     // columns of the result

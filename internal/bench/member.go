@@ -52,9 +52,9 @@ func (t transport) listen() (net.Listener, error) {
 // network reports whether the ranks should communicate as if they were on different machines.
 func (t transport) network() bool { return t.tcp || t.Link != netem.Link{} }
 
-// inRing connects this process to a benchmark ring, and calls do with the connection. It writes this rank's address to
-// out, and then reads the addresses of all ranks from the next input line. The string extra is sent along with the
-// address, and do receives the extra strings of all ranks.
+// inRing connects this process to a benchmark ring, and passes the connection to the callback. It prints this rank's
+// address, and then reads the addresses of all ranks from the next input line. Each rank sends one extra string along
+// with its address, and the callback receives the strings of all ranks.
 func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines *bufio.Scanner, extra string, do func(conn *allreduce.Conn, extras []string) error) error {
 	l, err := link.listen()
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// AllReduceRank runs one rank of the AllReduce benchmark. It reads one command per line from in, and writes each reply
-// to out. It returns at the end of the input.
+// AllReduceRank runs one rank of the AllReduce benchmark. It reads one command per input line, and writes a reply to
+// each. It returns at the end of the input.
 func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)

@@ -36,11 +36,12 @@ import (
 
 // ringOperation is one all-reduce or all-gather in a training step.
 type ringOperation struct {
-	After     time.Duration // After is the compute time between the previous operation and this one.
-	Numbers   int           // Numbers is the length of the vector, in 4-byte elements.
-	Wait      bool          // Wait is true if the worker cannot continue until the result has arrived.
-	Meanwhile time.Duration // Meanwhile is postponed computation that the worker does while it waits.
-	Gather    bool          // Gather is true if the operation is only an all-gather.
+	After   time.Duration // After is the compute time between the previous operation and this one.
+	Numbers int           // Numbers is the length of the vector, in 4-byte elements.
+	Wait    bool          // Wait is true if the worker cannot continue until the result has arrived.
+	// Meanwhile is the time of postponed computation, which the worker catches up on while it waits for the result.
+	Meanwhile time.Duration
+	Gather    bool // Gather is true if the operation is only an all-gather.
 	// Packed is nil unless the vector is sent bit-packed. Its encoded size then grows as the ring adds more terms.
 	// Packed[k-1] is the size in bytes of a partial sum over k workers, and the last element is the size of the final,
 	// rounded sum.
@@ -55,7 +56,7 @@ type ringModel struct {
 	Handling       float64       // Handling is the CPU time for each byte that a worker sends, in seconds.
 	PackedHandling float64       // PackedHandling is the CPU time for each byte of a bit-packed all-reduce.
 	Message        time.Duration // Message is the delay that the worker itself adds to each message.
-	// Busy is true if the computation uses all cores, so that the all-reduce's CPU time delays it.
+	// Busy is true if the computation uses all cores. The all-reduce's CPU time then delays the computation.
 	Busy    bool
 	Threads int // Threads is the number of threads per worker. 0 means 1.
 }
@@ -125,7 +126,8 @@ func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) 
 			s.Time += delay
 			continue
 		}
-		// The ring's CPU time delays only the postponed computation. The remainder falls into the wait.
+		// The all-reduce's CPU time delays only the postponed computation. The rest of that CPU time is spent while the
+		// worker would be waiting anyway.
 		s.Time += o.Meanwhile + min(o.Meanwhile, delay)
 		s.Waiting += max(0, r.now-s.Time)
 		s.Time = max(s.Time, r.now)
@@ -136,7 +138,7 @@ func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) 
 	return s, nil
 }
 
-// sumPlain simulates an all-reduce that is not bit-packed. known caches the costs by vector length.
+// sumPlain simulates an all-reduce that is not bit-packed. The given map caches the costs by vector length.
 func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err error) {
 	one, ok := known[o.Numbers]
 	if !ok {

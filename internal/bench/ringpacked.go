@@ -32,7 +32,7 @@ type round struct{ chunks, terms int }
 // wave is one pipelined piece of a bit-packed all-reduce.
 type wave struct {
 	packed   []float64       // packed holds the encoded sizes of the whole vector, as in ringOperation.Packed.
-	fraction float64         // fraction is the fraction of the whole vector that is in one chunk of one segment.
+	fraction float64         // fraction is the size of one chunk of one segment, divided by the size of the whole vector.
 	handling float64         // handling is the CPU time per byte, in seconds.
 	arrivals []time.Duration // arrivals holds the arrival time of each segment.
 	round    int             // round is the index of the round whose segments are in flight.
@@ -98,8 +98,8 @@ func (r *packedRing) gather(o ringOperation) {
 	r.follow(nil)
 }
 
-// follow simulates the all-gather of the pending wave, interleaved round by round with the reduce-scatter of the next
-// wave. If next is nil, it only finishes the pending wave.
+// follow simulates the all-gather of the pending wave (pipelined piece of the vector). It interleaves that, round by
+// round, with the reduce-scatter of the given wave. If the given wave is nil, it only finishes the pending one.
 func (r *packedRing) follow(next *wave) {
 	if next != nil {
 		for segment := range next.arrivals {

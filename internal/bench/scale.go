@@ -169,8 +169,8 @@ func (o ScaleOptions) measure(ctx context.Context, n network, emit func(any)) (e
 	return nil
 }
 
-// result summarizes the runs of t, which holds the workers of one cluster size. The efficiencies are relative to the
-// first cluster size that was measured, whose workers are in first.
+// result summarizes the runs of the workers in t, which are those of one cluster size. The efficiencies are relative to
+// the other team argument, which holds the workers of the first cluster size that was measured.
 func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 	c, workers := t[together], len(t[together].ranks)
 	waiting := Median(c.values(func(s scaleSample) float64 { return s.waiting }))

@@ -95,7 +95,7 @@ type simulatedRank struct {
 	Setup
 	work       work
 	others     []*nn.Batch // others holds the batches of the other ranks.
-	filled     bool        // filled is true once the other ranks' parts of the Muon updates have been computed.
+	filled     bool        // filled is true once the other ranks' parts of the Muon optimizer's updates have been computed.
 	evaluation repeated    // evaluation holds the timings of evaluating this rank's batch.
 }
 

@@ -86,7 +86,8 @@ type coordinatorSample struct {
 	term float64
 }
 
-// sample returns the resource use of each coordinator, by name. It skips the coordinator named dead, which may be "".
+// sample returns the resource use of each coordinator, by name. It skips the coordinator with the given name. An empty
+// name skips none.
 func (t *clusterBench) sample(ctx context.Context, dead string) (map[string]coordinatorSample, error) {
 	out := map[string]coordinatorSample{}
 	for _, p := range t.cluster.Processes() {
@@ -116,7 +117,8 @@ func (t *clusterBench) sample(ctx context.Context, dead string) (map[string]coor
 	return out, nil
 }
 
-// scrape reads a coordinator's Prometheus metrics. into maps each wanted metric's name to its destination.
+// scrape reads a coordinator's Prometheus metrics. The given map holds the names of the wanted metrics, each with a
+// pointer through which its value is stored.
 func (t *clusterBench) scrape(ctx context.Context, address string, into map[string]*float64) error {
 	tls, err := secure.ClientTLS(t.certs.machine)
 	if err != nil {

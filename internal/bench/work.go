@@ -44,8 +44,8 @@ type work struct {
 // gradients would be unrealistically small, because the network memorizes the single batch.
 const packedSteps = 2
 
-// measure runs the given number of steps, and three more to allow for the warm-up. The method step decides which of
-// them count as warm-up.
+// measure runs the given number of steps, and three more to allow for the warm-up. [work.step] decides which of them
+// count as warm-up.
 func (w *work) measure(runs int) (err error) {
 	for run := 0; run < 3+runs && err == nil; run++ {
 		err = w.step()
@@ -129,8 +129,8 @@ func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 	return err
 }
 
-// addIDs emulates the all-reduce of embedding row ids, by adding the other workers' ids to words. It also updates
-// w.rows.
+// addIDs emulates the all-reduce of embedding row ids, by adding the other workers' ids to the given vector. It also
+// updates w.rows.
 func (w *work) addIDs(words []int32) {
 	distinct := func() float64 { return float64(len(slices.Compact(slices.Sorted(slices.Values(words))))) }
 	own := distinct()
@@ -171,8 +171,8 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 }
 
 // predict predicts the duration of a step from the measured durations of its sections. Real workers try several ways of
-// grouping their gradient buckets into all-reduces, and predict returns the fastest. trying is the time that the
-// workers lose on those trials.
+// grouping their gradient buckets into all-reduces, and predict returns the fastest. Its second result is the time that
+// the workers lose on those trials.
 func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep, trying time.Duration, err error) {
 	operations := slices.Clone(w.operations)
 	next := func() time.Duration {

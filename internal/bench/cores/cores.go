@@ -69,8 +69,9 @@ type Place struct {
 	Waiting float64 `json:"waiting"` // Waiting is lost within the calls that run in parallel.
 }
 
-// Run times the first training step of a job on one worker, and returns a Result for each number of cores in counts.
-// runs is the number of repetitions. begin is called before each round of runs, as in [Step.Time].
+// Run times the first training step of a job on one worker, and returns a Result for each of the given core counts. It
+// repeats each measurement the given number of times. It calls the callback before each round of runs, as [Step.Time]
+// does.
 func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(run int)) ([]Result, error) {
 	s, err := Open(ctx, j)
 	if err != nil {
@@ -113,7 +114,8 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	return results, nil
 }
 
-// Simulate replays the trace on the model of a server. alone is the time of the same step on one core, in seconds.
+// Simulate replays the trace on the model of a server. The argument is the time of the same step on one core, in
+// seconds.
 func (t *Trace) Simulate(alone float64) Result {
 	m, cores, serial := server(t.Threads), float64(t.Threads), 0.0
 	r := Result{Cores: t.Threads}
@@ -142,8 +144,8 @@ func (t *Trace) Simulate(alone float64) Result {
 // maxPlaces is the maximum length of Result.Places.
 const maxPlaces = 10
 
-// places returns the call sites that waste the most core time, worst first. each holds the simulated time of every
-// operation, and seconds is the simulated time of the whole step.
+// places returns the call sites that waste the most core time, worst first. The arguments are the simulated time of
+// every operation, and the simulated time of the whole step.
 func (t *Trace) places(each []float64, seconds float64) []Place {
 	byName, cores := map[string]Place{}, float64(t.Threads)
 	for i := range t.Ops {

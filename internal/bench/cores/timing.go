@@ -87,8 +87,8 @@ type timer struct {
 	steps int // steps is the number of local steps per update, or 1.
 }
 
-// update runs one training step, and records its time if counts is set. If the step has to be repeated, only the last
-// attempt is recorded.
+// update runs one training step, and records its time if the argument is true. If the step has to be repeated, only the
+// last attempt is recorded.
 func (t *timer) update(counts bool) error {
 	began := time.Now()
 	t.Begin()

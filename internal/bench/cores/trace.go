@@ -66,8 +66,8 @@ func (t *Trace) Work() (seconds float64) {
 	return seconds
 }
 
-// Forks returns the number of operations that run in parallel. narrow counts those with too few parts to keep three
-// quarters of the threads busy.
+// Forks returns the number of operations that run in parallel. Its second result is how many of them have too few parts
+// to keep three quarters of the threads busy.
 func (t *Trace) Forks() (all, narrow int) {
 	for i := range t.Ops {
 		if n := len(t.Ops[i].Parts); n > 1 {
@@ -126,8 +126,8 @@ type Recorder struct {
 // NewRecorder returns a Recorder that runs the parts of each operation sequentially, and measures the CPU time of each
 // part. The calling goroutine must be locked to its OS thread.
 //
-// If now is not nil, the engine runs in parallel as usual. The Recorder then times only the sections between calls of
-// Lap, using now as its clock.
+// If a clock function is given, the engine runs in parallel as usual. The Recorder then uses that clock, and times only
+// the sections between calls of Lap.
 func NewRecorder(eng *tensor.Engine, now func() time.Duration) *Recorder {
 	if now != nil {
 		return &Recorder{now: now}
@@ -158,7 +158,7 @@ func (r *Recorder) Lap() {
 	r.ops = append(r.ops, op)
 }
 
-// Without calls work, and excludes its time and operations from the trace.
+// Without calls the given function, and excludes its time and operations from the trace.
 func (r *Recorder) Without(work func()) {
 	ops := append(r.ops, Op{Before: r.elapsed()})
 	r.ops = nil

@@ -12,8 +12,8 @@ const (
 	pieces    = 256 // pieces limits the data that is in flight or unread to 16 MiB.
 )
 
-// ahead is how early the next piece is read from the sender, before the link becomes free. It must be longer than a
-// busy machine oversleeps, or the link would stand idle.
+// ahead is how long before the link becomes free the next piece of data is read from the sender. It must be longer than
+// the time by which a busy machine may wake up late, or the link would stand idle.
 const ahead = 10 * time.Millisecond
 
 // piece is a chunk of bytes in flight on the emulated link.

@@ -30,7 +30,7 @@ type WAN struct {
 	readers sync.WaitGroup
 	writers sync.WaitGroup
 
-	mu sync.Mutex // mu guards the fields up and down of all hosts.
+	mu sync.Mutex // mu guards the queue times (the fields named up and down) of all hosts.
 }
 
 type wanHost struct {

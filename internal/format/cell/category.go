@@ -11,7 +11,8 @@ import (
 // Visible normalizes a word so that spellings which look alike become equal. It converts all spaces to ordinary spaces,
 // removes zero-width characters, folds full-width and half-width forms, and applies Unicode NFC.
 //
-// It is separate from Canonical because dataset splits depend on Canonical, which therefore must not change.
+// These rules are not part of [Canonical], the other normalization of words, because dataset splits depend on that
+// function and it must not change.
 func Visible(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
 		return word

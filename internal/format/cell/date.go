@@ -24,7 +24,8 @@ var (
 // times where possible.
 func Dates(v rules.Version) Times { return Times{Rules: v, Serials: true, Unix: true} }
 
-// These patterns match the names of columns whose numbers are probably dates. sumName matches the exceptions.
+// These patterns match the names of columns whose numbers are probably dates. sumName matches the exceptions: names
+// that look like a date's but denote a total.
 var (
 	serialName = regexp.MustCompile(`(?i:^(day|week|month)$|(^|[^a-z])(date|datum|fecha)($|[^a-z]))|[a-z]Date`)
 	// A name such as sales_to_date is a total, whereas a bare to_date is the end of a period.

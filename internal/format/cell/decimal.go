@@ -81,8 +81,8 @@ func (d Decimal) String() string {
 	return string(text[i:])
 }
 
-// TakeDecimal is like Take, for a packed Decimal. It reports whether the column accepts the number, in which case
-// d.Value() is its value.
+// TakeDecimal is the fast path of [Numbers.Read] for a number that has been packed into a Decimal. It reports whether
+// the column accepts the number, in which case d.Value() is its value.
 func (n *Numbers) TakeDecimal(d Decimal) bool { return n.take(d.form()) }
 
 // SeeDecimal records the notation of a packed Decimal, as See does for text.

@@ -32,8 +32,8 @@ func (v Verdict) Warning(setting string) string {
 // Amounts tests the guess that letters before numbers are a currency, as in Rp 12.000, and not part of a code, as in Br01.
 type Amounts struct {
 	padded bool // padded is true if some number has a leading zero, which suggests a code.
-	// marked is true if some field does not look like a code. A code consists of letters and then a number with at most
-	// one decimal place.
+	// marked is true if some field does not look like an identifying code such as Br01. A code consists of letters and
+	// then a number with at most one decimal place.
 	marked bool
 }
 
@@ -65,8 +65,8 @@ func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 	return Verdict{false, "its values are read as amounts in the currency " + unit, "they are codes"}
 }
 
-// CheckCounts tests the guess that a column's numbers are spreadsheet serial dates or Unix times. Call it only if
-// Counts reports true.
+// CheckCounts tests the guess that a column's numbers are spreadsheet serial dates or Unix times. Call it only if the
+// numbers are being read that way, which [Times.Counts] reports.
 //
 // Ordinary amounts fall in the same ranges, so the dates must span at most 30 years and end near the present. The
 // limits are fixed years, because no result may depend on the clock. Set likeAmounts if other evidence, such as the
@@ -88,7 +88,7 @@ func (t *Times) CheckCounts(likeAmounts bool) Verdict {
 // shortYears tests the guess that the number in 24-Jan or Jan-24 is a year, and not a day.
 type shortYears struct {
 	numbers     [12]uint32 // numbers has one bitmap per month. Bit n is set if the number n occurred with that month.
-	certain     bool       // certain is true if some field cannot be read as a month and a day.
+	certain     bool       // certain is true if some field cannot be read as a month and a day, so that its number must be a year.
 	numberFirst bool
 	likeDays    bool // likeDays is true if some number has only one digit or is followed by a time of day.
 }
@@ -115,9 +115,9 @@ func (y *shortYears) see(field string) {
 // leapYear is a year that contains every possible day, including February 29.
 const leapYear = 2000
 
-// extents returns the number of distinct fields such as Jan-24, and the length of the period that they cover under each
-// interpretation. months is that length if the numbers are years, and days is that length if the numbers are days of
-// the month.
+// extents returns the number of distinct fields such as Jan-24, and two lengths of the period that they cover. The
+// first length is in months, and assumes that the numbers are years. The second is in days, and assumes that they are
+// days of the month.
 func (y *shortYears) extents() (fields, months, days int) {
 	firstMonth, lastMonth, firstDay, lastDay := 12*32, 0, 366, 0
 	for month, set := range y.numbers {

@@ -21,7 +21,8 @@ type Lookalike struct {
 	count                 int
 	notYearFirst, notDots bool
 	padded                bool // padded is true if some month is written with two digits.
-	// first and last hold the minimum and maximum of the first and of the last number in dates such as 23/01/31.
+	// These are the ranges (minimum and maximum) of two numbers in dates such as 23/01/31: the first number, 23, and
+	// the last, 31.
 	first, last [2]int
 	days        [2]int64 // days holds the earliest and the latest date, in days since 1970, assuming that the year comes first.
 	years       shortYears
@@ -72,7 +73,8 @@ func (l *Lookalike) seeDate(field string) bool {
 	return year >= 0 && int(at.Month()) == month && at.Day() == day
 }
 
-// Warning returns MayBeYearFirst, MayBeDays, MayBeMonths or "".
+// Warning returns a message about what the column's times probably mean: MayBeYearFirst, MayBeDays or MayBeMonths. It
+// returns "" if there is no reason for doubt.
 func (l *Lookalike) Warning() string {
 	years := int64(l.last[1] - l.last[0])
 	// Dates such as 01/02/23 and 01/03/23 are monthly data, which falls on the first or the last working days of each

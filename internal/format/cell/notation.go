@@ -14,8 +14,10 @@ import (
 var codes = []string{"EUR", "USD", "GBP", "CHF", "JPY", "CNY", "INR", "SEK", "NOK", "DKK", "PLN", "CZK", "BRL", "CAD", "AUD"}
 
 // withoutUnit splits a field into its number and its currency or percent sign. The number is returned in ASCII, with a
-// leading "-" if it is negative. In the field, the minus sign may come before or after the unit. local is true for a
-// regional spelling such as R$ or 12.-, which is accepted only if the job's rules have LocalSpellings.
+// leading "-" if it is negative. In the field, the minus sign may come before or after the unit.
+//
+// The last result is true for a regional spelling such as R$ or "12.-". Such a spelling is accepted only if the job's
+// version of the parsing rules enables LocalSpellings.
 func withoutUnit(field string) (number, unit string, local bool) {
 	field, local = withoutNoCents(unicode15.Narrow(strings.ReplaceAll(field, "−", "-")))
 	s, sign := cutSign(field)
@@ -61,9 +63,11 @@ func cutSign(s string) (rest, sign string) {
 }
 
 // signed finishes parsing the sign of an amount of money, and returns the number with a leading "-" if it is negative.
-// s is the field without its currency, and sign is any minus sign that stood outside the currency. inside is true if
-// the sign stood inside the currency, as in $(12.50), or if a dash stands for 0. A spreadsheet's Accounting format
-// writes both forms.
+// The argument s is the field without its currency. The first argument is the minus sign that stood outside the
+// currency, if any.
+//
+// The second result is true if the negative notation stood inside the currency, as in $(12.50), or if a dash stands for
+// 0. A spreadsheet's Accounting format writes both forms.
 func signed(sign, s, field string) (number string, inside bool) {
 	if strings.Trim(s, dashes) == "" && strings.ContainsAny(field, dashes) {
 		return "0", true

@@ -108,7 +108,9 @@ func (n *Numbers) See(field string) {
 		m, _ := (&Numbers{Rules: n.Rules}).meanings(field)
 		f = m.form
 		if f&sawLarge != 0 && math.Abs(m.point) < 1000 && n.Rules.LocalSpellings() {
-			f ^= sawLarge | sawSmall // An amount such as $812 is no evidence for how to read $1,250.
+			// The size of an amount such as $812 does not show whether the comma in $1,250 separates thousands or
+			// decimals.
+			f ^= sawLarge | sawSmall
 		}
 	}
 	if f&(sawPointDoubt|sawCommaDoubt) != 0 && n.doubt == "" {
@@ -130,7 +132,8 @@ func (n *Numbers) SeeQuantity(field string) bool {
 // meanings parses a field with both decimal separators, taking into account the column's unit and its version of the
 // parsing rules.
 func (n *Numbers) meanings(field string) (m meanings, err error) {
-	// Jobs from before the rule LocalSpellings read the dash in "12.-" as a trailing minus sign.
+	// Jobs that were created before regional spellings were supported (LocalSpellings) read the dash in "12.-" as a
+	// trailing minus sign.
 	if !n.Rules.LocalSpellings() {
 		if rest, ok := strings.CutSuffix(strings.ReplaceAll(field, "−", "-"), ".-"); ok && rest != "" && rest[len(rest)-1]-'0' <= 9 {
 			field = rest + ".0-"
@@ -171,8 +174,8 @@ type meanings struct {
 	point, comma float64
 	form         forms
 	unit         string
-	// local is true for a regional spelling such as 12.-, which is accepted only if the job's rules have
-	// LocalSpellings.
+	// local is true for a regional spelling such as "12.-". Such a spelling is accepted only if the job's version of
+	// the parsing rules enables LocalSpellings.
 	local bool
 }
 
@@ -297,12 +300,13 @@ func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	}
 }
 
-// SettleOwn is like Settle, for a table whose notation may differ from the training file's. The table's own numbers
-// have priority, followed by the user's setting, decimal. Next comes the convention for the field separator:
-// comma-separated files use decimal points, and semicolon-separated files use decimal commas.
+// SettleOwn chooses between a decimal point and a decimal comma as Settle does, but for a table whose notation may
+// differ from the training file's. The table's own numbers have priority, followed by the user's setting (the argument
+// decimal). Next comes the convention for the field separator: comma-separated files use decimal points, and
+// semicolon-separated files use decimal commas.
 //
-// The training file's decimal separator, expected, can only confirm that a point or comma separates decimals. It never
-// turns 2.125 into 2125.
+// The last argument is the training file's decimal separator. It can only confirm that a point or comma separates
+// decimals, and never turns 2.125 into 2125.
 func (n *Numbers) SettleOwn(separator rune, decimal string, table []Numbers, expected string) {
 	var all forms
 	for i := range table {

@@ -65,7 +65,7 @@ var (
 )
 
 // yearAndPart splits a time that was joined from two columns, such as "2024 3" or "3 2024", into the year and the
-// period's number. at is 0 if the period comes first, and 1 if it comes second.
+// period's number. The third result is the period's position: 0 if it comes first, and 1 if it comes second.
 func yearAndPart(field string) (year string, part, at int, ok bool) {
 	year, other, _ := strings.Cut(field, " ")
 	year, other, at = Canonical(year), Canonical(other), 1
@@ -123,8 +123,9 @@ func (p *Parts) See(field string) bool {
 	return true
 }
 
-// Settle returns the kind of period, as a value for Times.Part. It decides by the column's name if possible, and
-// otherwise by the column's numbers. If neither helps, it returns expected, which is the result for another file.
+// Settle decides whether the numbers count months, quarters, weeks or other periods, and returns that as a value for
+// Times.Part. It decides by the column's name if possible, and otherwise by the column's numbers. If neither helps, it
+// returns its last argument, which is the kind of period that was found in another file.
 func (p *Parts) Settle(v rules.Version, expected string) (string, Verdict) {
 	switch name := p.Names[p.at]; {
 	case p.ends == nil:

@@ -17,7 +17,8 @@ const (
 	MinutesSeconds = "m:ss"
 )
 
-// quantity is a number with a unit other than a currency sign or percent, a time of day, or a duration.
+// quantity is one of three kinds of values: a time of day, a duration, or a number with a unit such as kg. Currency
+// signs and percent do not count as such units.
 type quantity struct {
 	// number is the numeric part, such as "407" in 407 kg. It is empty for a time with several parts, such as 18:53.
 	number string
@@ -25,9 +26,11 @@ type quantity struct {
 	// several parts.
 	unit    string
 	seconds float64 // seconds is the value of a time with several parts, such as 18:53 or 1h 20m.
-	pair    bool    // pair is true for an ambiguous time such as 18:53. The field seconds then assumes hours and minutes.
-	// local is true for a regional spelling such as Rp 12.000, which is accepted only if the job's rules have
-	// LocalSpellings.
+	// pair is true for a time such as 18:53, which could be hours and minutes or minutes and seconds. The field named
+	// seconds then assumes hours and minutes.
+	pair bool
+	// local is true for a regional spelling such as Rp 12.000. Such a spelling is accepted only if the job's version of
+	// the parsing rules enables LocalSpellings.
 	local bool
 	code  bool // code is true for a value such as SR 10023, which could be either money or an ID.
 }
@@ -87,8 +90,8 @@ func measureOf(field string) (q quantity, ok bool) {
 // unitPattern matches kg, °C, km/h, m², m3 and sq. ft.
 var unitPattern = unicode15.MustCompile(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
 
-// in returns the two possible values of the quantity (for a decimal point and a decimal comma) in the given unit. Only
-// units of time are converted. Any other mismatch of units gives ErrUnit.
+// The method in converts the quantity to the given unit. It returns two possible values: one for a decimal point and
+// one for a decimal comma. Only units of time are converted. Any other mismatch of units gives ErrUnit.
 func (q quantity) in(unit string) (m meanings, err error) {
 	m = meanings{point: q.seconds, comma: q.seconds, form: sawLarge}
 	from, to := 1.0, secondsOf(unit)

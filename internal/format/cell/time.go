@@ -74,8 +74,8 @@ type Times struct {
 	// named records which months have occurred with a name in a language other than English or German, as in ene-24.
 	// Bit m stands for month m, and bit 0 is set by any other date.
 	named uint16
-	// first and second are bit sets of the values that occurred as the first and the second number of ambiguous dates
-	// such as 01/02/2024.
+	// These bit sets record which values occurred in ambiguous dates such as 01/02/2024: one set for the first number,
+	// and one for the second.
 	first, second uint16
 	years         [2]int // years holds the earliest and the latest year among the ambiguous dates.
 	// needsDayFirst is true if some date is valid only with the day first, and needsMonthFirst if some date is valid
@@ -199,8 +199,8 @@ func (t *Times) IsUnix() bool { return t.Counts() && t.low >= endSerial }
 // begin with the same month's name in some foreign language.
 func (t *Times) MayBeCodes() bool { return t.named&1 == 0 && bits.OnesCount16(t.named) == 1 }
 
-// see records evidence about the order of day and month from a date such as 01/02/2024. The flags day and month are
-// true if the date is valid with the day first and with the month first, respectively.
+// see records evidence about the order of day and month from a date such as 01/02/2024. The first flag is true if the
+// date is valid with the day first. The second is true if it is valid with the month first.
 func (t *Times) see(s *stamp, day, month bool) {
 	t.needsDayFirst = t.needsDayFirst || day && !month
 	t.needsMonthFirst = t.needsMonthFirst || month && !day
@@ -216,9 +216,9 @@ func (t *Times) see(s *stamp, day, month bool) {
 }
 
 // Settle decides whether the column's dates begin with the day or the month. Call it after all fields have been read.
-// Evidence in the dates themselves has priority, followed by the user's setting, order. The last resort is expected,
-// the order of the same column in another file. Both arguments may be "". Settle returns ErrDoubt if the order remains
-// ambiguous.
+// Evidence in the dates themselves has priority. Next comes the first argument, which is the user's setting. The last
+// resort is the second argument, which is the order that the same column has in another file. Both arguments may be "".
+// Settle returns ErrDoubt if the order remains ambiguous.
 func (t *Times) Settle(order, expected string) error {
 	const one = 1 << 1
 	several := t.years[0] != t.years[1]

@@ -109,7 +109,7 @@ func (u *Units) Unit() string {
 
 // MayBeCodes reports whether the column's apparent currency could be the prefix of an ID, as in SR 10023. That is the
 // case if all values with the unit consist of capitals and then only digits. A decimal or thousands separator normally
-// shows that the values are money. Set named if the column's name suggests an ID, in which case separators are no
+// shows that the values are money. Pass true if the column's name suggests an ID, in which case separators are no
 // evidence of money.
 func (u *Units) MayBeCodes(named bool) bool {
 	unit := u.Unit()

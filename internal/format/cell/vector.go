@@ -34,7 +34,8 @@ func IsEmptyList(field string) bool {
 
 // Vectors tests the guess that lists of numbers are vectors, and not sets of tags.
 type Vectors struct {
-	// Length is the common length of the lists so far. It is negative after a field that is not such a list.
+	// Length is the length that all lists so far have in common. It becomes negative once a field is not a list of
+	// numbers of that length.
 	Length int
 	// Fractions is true if some number is not an integer.
 	Fractions bool
@@ -68,7 +69,8 @@ func (v *Vectors) See(field string) {
 	}
 }
 
-// Check decides whether the column's lists are vectors or sets of tags. Call it only if Length is positive.
+// Check decides whether the column's lists are vectors or sets of tags. Call it only if all lists have the same length,
+// so that Length is positive.
 func (v *Vectors) Check() Verdict {
 	switch {
 	case v.Fractions || v.repeats:

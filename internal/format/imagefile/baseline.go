@@ -130,8 +130,8 @@ func (h *jpegHeader) components(scan []byte) []component {
 	return all
 }
 
-// decode decodes the pixels of a JPEG file. scan is the scan header, and data is the rest of the file. It returns nil
-// if the fast path cannot decode them.
+// decode decodes the pixels of a JPEG file, given the header of its scan and the rest of the file. It returns nil if
+// the fast path for baseline JPEGs cannot decode them.
 func (h *jpegHeader) decode(scan, data []byte) image.Image {
 	c := h.components(scan)
 	if c == nil {

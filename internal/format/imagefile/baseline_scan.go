@@ -25,8 +25,8 @@ type symbol struct {
 	run, size   uint8
 }
 
-// huffman is a lookup table that maps the next bits of the input to a symbol. Codes of up to 10 bits are found in the
-// array short, and all others in the slice long. Long codes have the highest values, so that slice needs to cover only
+// huffman is a lookup table that maps the next bits of the input to a symbol. It has one array for short codes, of up
+// to 10 bits, and one slice for longer codes. Long codes have the highest values, so their slice needs to cover only
 // the 16-bit values from firstLong upward.
 type huffman struct {
 	short     [1 << shortCode]symbol
@@ -70,7 +70,7 @@ func newHuffman(counts, values []byte) (_ *huffman, rest []byte) {
 	return h, values[used:]
 }
 
-// find returns the symbol whose Huffman code is in the most significant bits of word.
+// find returns the symbol whose Huffman code is in the most significant of the given 64 bits.
 func (h *huffman) find(word uint64) *symbol {
 	s := &h.short[word>>(64-shortCode)]
 	if s.code == 0 {
@@ -81,8 +81,8 @@ func (h *huffman) find(word uint64) *symbol {
 	return s
 }
 
-// value extracts the signed coefficient that follows the symbol's Huffman code in word. The symbol's size must not be
-// 0.
+// value extracts the signed coefficient that follows the symbol's Huffman code in the given 64 bits. The symbol's size
+// must not be 0.
 func (s *symbol) value(word uint64) int32 {
 	word <<= s.code & 63
 	// A leading 0 bit marks a negative coefficient, whose magnitude is stored with inverted bits.

@@ -61,7 +61,7 @@ func (s *canvas) draw(img image.Image, webp bool) {
 	}
 }
 
-// rows draws a rectangle of pixels onto the canvas, calling at for the color of each pixel.
+// rows draws a rectangle of pixels onto the canvas. The callback supplies the color of each pixel.
 func (s *canvas) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
 	for y := b.Min.Y; y < b.Max.Y; y++ {
 		i := s.at(b.Min.X, y)

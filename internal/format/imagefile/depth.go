@@ -80,7 +80,8 @@ func measure(box image.Rectangle, at func(x, y int) color.NRGBA64) usedRange {
 
 const levelStep = 64
 
-// Levels holds two histograms of 16-bit pixels or images: one of their lowest values and one of their highest values.
+// Levels holds two histograms of 16-bit values: one of minimums and one of maximums. Each counted item is either a
+// pixel or a whole image.
 type Levels struct{ low, high [1 << 16 / levelStep]int64 }
 
 // Add adds the value range of a 16-bit image to the histograms.

@@ -25,8 +25,8 @@ func (p *Image) makeUpright(orientation int) {
 		p.Width, p.Height = h, w
 	}
 	last := w*h - 1
-	// For each orientation, start is the destination index of the first stored pixel. right and down are the changes of
-	// that index for one step right or down in the stored image.
+	// For each orientation, this table holds the destination index of the first stored pixel. It also holds how that
+	// index changes with one step to the right, and with one step down, in the stored image.
 	way := [lastOrientation + 1]struct{ start, right, down int }{
 		2: {w - 1, -1, w}, 3: {last, -1, -w}, 4: {last - w + 1, 1, -w},
 		5: {0, h, 1}, 6: {h - 1, h, -1}, 7: {last, -h, -1}, 8: {last - h + 1, -h, 1},

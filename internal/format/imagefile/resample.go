@@ -17,8 +17,8 @@ type resampling struct {
 // pixels fits in 32 bits.
 const weightBits = 22
 
-// taps holds the filter weights for one output pixel. They apply to consecutive source pixels, beginning at the index
-// first.
+// taps holds the filter weights for one output pixel. They apply to consecutive source pixels, and the field first is
+// the index of the first such pixel.
 type taps struct {
 	first  int
 	weight []int32

@@ -12,8 +12,8 @@ const (
 	bias = (256<<weightBits + 1<<(weightBits-1)) * lowBits
 )
 
-// weighRows sets out to a weighted sum of the first rows of src, with one weight per row. The rows are stride bytes
-// apart.
+// weighRows computes one output row as a weighted sum of the first rows of src, with one weight per row. The rows are
+// stride bytes apart.
 func weighRows(out, src []byte, stride int, weights []int32) {
 	x := 0
 	for ; x+8 <= len(out); x += 8 {

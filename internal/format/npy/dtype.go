@@ -21,7 +21,7 @@ type dtype struct {
 	size  int  // in bytes
 	order binary.ByteOrder
 	unit  string // unit is the unit of a datetime64 or timedelta64, such as "ns".
-	kept  bool   // kept is true if durations are read in their stored unit, and not converted to seconds.
+	kept  bool   // kept is true if durations keep the unit in which they are stored, instead of being converted to seconds.
 }
 
 // typeCode matches a NumPy type code such as <f8, |S12 or <M8[ns].

@@ -61,7 +61,7 @@ func (p *literal) list(end string, depth int) []any {
 	return list
 }
 
-// items calls item for each element up to the closing bracket.
+// items calls the callback for each element up to the given closing bracket.
 func (p *literal) items(end string, item func()) {
 	for !p.failed && !p.skip(end) {
 		item()

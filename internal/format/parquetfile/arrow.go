@@ -112,8 +112,8 @@ func (f *flatBuffer) slot(table, slot int) int {
 	return table + f.uint(slots+entry, 2)
 }
 
-// vector returns the position of the first element, and the length, of the vector in a table's slot. Each element has
-// size bytes.
+// vector returns the position of the first element, and the length, of the vector in a FlatBuffer table's slot. The
+// last argument is the size of one element in bytes.
 func (f *flatBuffer) vector(table, slot, size int) (first, length int) {
 	at := f.follow(f.slot(table, slot))
 	if at == 0 {

@@ -20,10 +20,12 @@ const (
 	maxFooter     = 256 << 20
 	maxPageHeader = 16 << 20
 	maxPageValues = 1 << 26
-	// A page may decompress to smallPage bytes or to maxRatio times its compressed size, whichever is larger.
+	// The limit for a page's decompressed size is either smallPage bytes or maxRatio times its compressed size,
+	// whichever is larger.
 	smallPage = 64 << 20
 	maxRatio  = 1032
-	// A file may declare fewValues values or valuesPerByte values per byte of its size, whichever is larger.
+	// The limit for the number of values that a file declares is either fewValues or valuesPerByte times the file's
+	// size in bytes, whichever is larger.
 	fewValues     = 1 << 28
 	valuesPerByte = 10_000
 )

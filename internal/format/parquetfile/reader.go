@@ -40,7 +40,7 @@ type Reader struct {
 	names   []string
 	columns []*node
 	leaves  []*leaf
-	only    *leaf // only is the single column to read, or nil to read all columns.
+	only    *leaf // If only one column is to be read, this field points to it. It is nil if all columns are read.
 
 	roots       []*node // roots are the top-level fields of the schema.
 	featuresErr error

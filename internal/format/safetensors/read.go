@@ -36,8 +36,8 @@ func read(r io.Reader, size int64, keepBF16 bool) ([]Tensor, map[string]string, 
 	return readEach(r, nil, func(in info) (Tensor, error) { return in.read(r, in.end <= size, keepBF16) })
 }
 
-// ReadOutline is like ReadBF16, but loads the data of only the tensors that are named in keep. Every other tensor gets
-// an empty, non-nil slice, which indicates its type.
+// ReadOutline is like ReadBF16, but loads the data of only the tensors with the given names. Every other tensor gets an
+// empty, non-nil slice, which indicates its type.
 func ReadOutline(r io.Reader, keep ...string) ([]Tensor, map[string]string, error) {
 	return readEach(r, nil, func(in info) (Tensor, error) {
 		if slices.Contains(keep, in.name) {
@@ -81,8 +81,9 @@ func ReadInto(r io.Reader, buffers func(metadata map[string]string) ([]Tensor, e
 	})
 }
 
-// readEach reads a file with the help of two callbacks. It reads the header, passes the metadata to begin (which may be
-// nil), and then calls next to read each tensor. Finally it checks that no bytes are left.
+// readEach reads a file with the help of two callbacks. It reads the header, and passes the metadata to the first
+// callback, which may be nil. It then calls the second callback to read each tensor. Finally it checks that no bytes
+// are left.
 func readEach(r io.Reader, begin func(metadata map[string]string) error, next func(info) (Tensor, error)) ([]Tensor, map[string]string, error) {
 	infos, metadata, err := readHeader(r)
 	if err == nil && begin != nil {

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Stream reads the elements of a tensor that are not in memory. Several goroutines may use it at once.
+// Stream reads the elements of a tensor that has not been loaded into memory. Several goroutines may use it at once.
 type Stream interface {
 	// Pieces passes the tensor's elements to the callback in chunks of n, the last of which may be shorter. The
 	// callback gets either a float32 or a bfloat16 slice, according to the tensor's type, and the slice is valid only

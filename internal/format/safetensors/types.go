@@ -44,8 +44,8 @@ func (t DType) size() int {
 	return 0
 }
 
-// read reads a tensor's data. If present is true, the input is known to contain all of the data, so memory is allocated
-// at once. Otherwise memory grows as the data arrives.
+// read reads a tensor's data. If the first flag is true, the input is known to contain all of the data, so memory is
+// allocated at once. Otherwise memory grows as the data arrives.
 func (in info) read(r io.Reader, present, keepBF16 bool) (Tensor, error) {
 	if in.dtype.size() == 0 {
 		return in.empty(0, keepBF16), in.skip(r)

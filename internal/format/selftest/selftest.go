@@ -4,9 +4,10 @@
 // and take a few milliseconds.
 //
 // A build that fails the self-test may still train on its own, but it must not prepare records for other machines. As
-// the leader of the coordinators, it accepts jobs only if it listens on loopback alone. As a worker, it encodes no
-// records for the leader. It may still store and serve shards, because their readers verify the leader's checksums. The
-// other entries of a data cache are never shared between builds.
+// the leader of the coordinators, it accepts jobs only if it listens on no address but loopback. As a worker, it
+// encodes no records for the leader. It may still store and serve shards (files of prepared records), because their
+// readers verify the leader's checksums. Apart from shards, the entries of a data cache are never shared between
+// builds.
 package selftest
 
 import (

@@ -13,7 +13,7 @@ import (
 
 // document provides the records of a JSON text that is held in memory.
 type document struct {
-	layout string // layout is the document's value for Schema.Layout.
+	layout string // layout records how an ambiguous document was interpreted. It becomes [Schema.Layout].
 	count  int
 	ids    []string           // ids holds the ID of each record, or is nil if the records have none.
 	record func(i int) []byte // record returns the JSON of record i, which is valid until the next call.
@@ -50,8 +50,8 @@ func parseDocument(text []byte, o JSONOptions) (document, error) {
 	return listed(list...), nil
 }
 
-// checkDocument returns an error with a line number if the text is not valid UTF-8 or not valid JSON. first is the line
-// number at which the text begins in its file.
+// checkDocument returns an error with a line number if the text is not valid UTF-8 or not valid JSON. The second
+// argument is the line number at which the text begins in its file.
 func checkDocument(text []byte, first int) error {
 	line := first - 1
 	for l := range bytes.Lines(text) {

@@ -10,9 +10,9 @@ import (
 // FoldName normalizes a column name for comparison, by ignoring case, spaces and underscores.
 func FoldName(name string) string { return cell.Fold(strings.ReplaceAll(name, "_", "")) }
 
-// Merge combines the schemas of several files. It adds one file's root key to the receiver, which should start as the
-// zero value. A key keeps the spelling from the first file that has it. The fields Point and Comma are not merged,
-// because each file has its own number notation.
+// Merge combines the schemas of several JSON files. Each call adds the root of one file's schema to the receiver, which
+// should start as the zero value. A key keeps the spelling from the first file that has it. The evidence for the
+// decimal separator (Point and Comma) is not merged, because each file has its own number notation.
 func (k *Key) Merge(root *Key) { k.merge(root, true) }
 
 func (k *Key) merge(other *Key, top bool) {
@@ -55,8 +55,9 @@ func (k *Key) find(name string) *Key {
 	return k.byFoldedName[FoldName(name)]
 }
 
-// Shares reports whether a file has at least one top-level key in common with another file. The receiver is the merged
-// schema of all files, and root is the one file's schema, which must already be merged.
+// Shares reports whether a file has at least one top-level key in common with any other file. The receiver is the
+// merged schema of all files. The argument is the schema of the file in question, and must already have been merged
+// into the receiver.
 func (k *Key) Shares(root *Key) bool {
 	return slices.ContainsFunc(root.Members, func(m *Key) bool {
 		merged := k.find(m.Name)

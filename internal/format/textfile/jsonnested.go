@@ -99,8 +99,8 @@ func (n Nested) IsObject() bool { return isObject(n.text) }
 func (n Nested) String() string { return string(n.text) }
 
 // Flatten returns a record in which every nested member is also available under its dotted path, matching the columns
-// of [JSONRows.Select]. Objects and lists of objects are replaced by Nested values. text is the JSON from which the
-// record was decoded, and preserves the order of nested keys. It may be nil.
+// of [JSONRows.Select]. Objects and lists of objects are replaced by [Nested] values. The second argument is the JSON
+// text from which the record was decoded. It preserves the order of nested keys, and may be nil.
 func Flatten(record map[string]any, text []byte) map[string]any {
 	for _, value := range record {
 		if isNested(value) {

@@ -25,11 +25,11 @@ import (
 type JSONRecords struct {
 	open func() (io.Reader, error)
 
-	// Exactly one of lines, list and document supplies the records, depending on the file's layout.
+	// Exactly one of these three fields supplies the records, depending on the file's layout.
 	lines    *jsonLines
 	list     *jsonList
 	document document
-	read     int // read is the number of records that Next has returned from document.
+	read     int // read is the number of records that Next has returned so far, if the file is held in memory.
 }
 
 // NewJSONRecords detects the layout of a JSON file, and prepares to read its records. Each call of open must return a

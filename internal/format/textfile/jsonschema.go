@@ -167,8 +167,9 @@ func (k *Key) add(name string, top bool) *Key {
 	return m
 }
 
-// checkMap marks the key as a map, whose keys are data, if it has more than maxKeys members and they are sparse. At the
-// end of the file, it also does so if all of those members come from a single object.
+// checkMap decides whether the objects under this key are maps, whose keys are data and not field names. They are if
+// they have more than maxKeys distinct keys, and the average object has only a small fraction of those. At the end of
+// the file, they also are if that many keys all come from a single object.
 func (k *Key) checkMap(maxKeys int64, end bool) {
 	if keys := int64(len(k.Members)); keys > maxKeys && (sparseness*k.Values < keys*k.Objects || end && k.Objects == 1) {
 		k.makeMap()

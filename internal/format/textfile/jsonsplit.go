@@ -37,9 +37,11 @@ func parseSplitFrame(object []byte) *splitFrame {
 	return f
 }
 
-// records converts each row of the table to a JSON object. The exception is a table whose first row contains the names
-// of all expected columns, while the list "columns" lacks some of them or equals that row. The first row is then the
-// real header, and all rows are returned as lists.
+// records converts each row of the table to a JSON object.
+//
+// There is one exception, in which the first row is the real header and all rows are returned as lists. It applies if
+// the first row contains the names of all expected columns, while the list "columns" either lacks some of them or
+// equals that row.
 func (f *splitFrame) records(wanted []string) (document, error) {
 	names := textsOf(f.Columns)
 	if len(wanted) > 0 && countColumns(textsOf(f.Data[0]), wanted) == len(wanted) &&

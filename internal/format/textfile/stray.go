@@ -56,9 +56,8 @@ type Span struct{ First, Last int }
 // lines look like the table's single-line rows.
 type strayQuotes struct {
 	width int  // width is the number of fields in the most recent single-line row.
-	first Span // first is the first multi-line row whose lines look like separate rows.
-	// alike counts the multi-line rows whose lines look like separate rows, and others counts the remaining multi-line
-	// rows.
+	first Span // first is the line range of the first multi-line row whose lines look like separate rows.
+	// These count the multi-line rows: first those whose lines look like separate rows, and then all the others.
 	alike, others int
 }
 

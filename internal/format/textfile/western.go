@@ -13,15 +13,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// westernLetters lists the lowercase non-ASCII letters of Western European languages. Text in another encoding, when
-// decoded as windows-1252, has other letters as well or implausibly many of these, so it does not pass as Western.
+// westernLetters lists the lowercase non-ASCII letters of Western European languages. If text in a different encoding
+// is wrongly decoded as windows-1252, it contains letters outside this list, or implausibly many from it. It is
+// therefore not mistaken for Western European text.
 const westernLetters = "àáâãäåæçèéêëìíîïñòóôõöøùúûüœß"
 
 // survey collects statistics about a file, to distinguish windows-1252 from other encodings that are not UTF-8.
 type survey struct {
 	// valid counts the valid multi-byte UTF-8 characters, and invalid counts the bytes that are not valid UTF-8.
 	valid, invalid int
-	// letters and plain count the non-ASCII letters and the ASCII letters, in the words that have any non-ASCII letter.
+	// These fields count the non-ASCII letters (letters) and the ASCII letters (plain). They cover only the words that
+	// have at least one non-ASCII letter.
 	letters, plain int
 	implausible    bool // implausible is true if the file contains something that Western European text would not.
 

@@ -22,8 +22,8 @@ func programOf(l nn.Layer) *autodiff.Program {
 // composition exports a layer that is composed of autodiff primitives, by translating each primitive to ONNX operators.
 type composition struct {
 	*layer
-	// lead is the number of batch axes that precede the program's own axes: 1, or 2 if there is also a variable
-	// sequence axis.
+	// lead is the number of axes that precede the axes of the autodiff program's values. It is 1 for the batch axis, or
+	// 2 if there is also a variable-length sequence axis.
 	lead    int
 	written []operand // written holds the ONNX value for each step that has been translated.
 	at      int       // at is the index of the step that is being translated.
@@ -64,8 +64,8 @@ func (c *composition) read(v autodiff.Value, name string, broadcasts bool) opera
 	if x.shared {
 		shape = v.Shape
 	}
-	// Reshape the value unless its shape already fits. A value without batch axes may lack leading axes of length 1 if
-	// the operator broadcasts, because broadcasting adds them.
+	// Reshape the value unless its shape already fits. If the operator broadcasts, a value without batch axes also fits
+	// when it lacks leading axes of length 1, because broadcasting adds them.
 	if more := len(v.Shape) - len(x.shape); more < 0 || more > 0 && !(x.shared && broadcasts) || !slices.Equal(v.Shape[more:], x.shape) {
 		x.name, x.shape = c.step("Reshape", c.local(name), []string{x.name, c.ints(c.local(name+" shape"), shape...)}), v.Shape
 	}
@@ -133,8 +133,8 @@ func (c *composition) operator(s autodiff.Step, in []string, lead int) string {
 		attributes = append(attributes, onnx.AttrInt("keepdims", 1))
 	case "ReduceMax", "ReduceLogSumExp":
 		attributes = append(attributes, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
-	// Write the optional step input too. The importer uses it to distinguish a slice layer from a gaussian_sample
-	// layer.
+	// Write Slice's optional "steps" input too. The importer uses that input to distinguish a slice layer from a
+	// gaussian_sample layer.
 	case "Slice":
 		list("from", s.Ints[1])
 		list("to", s.Ints[2])

@@ -108,8 +108,8 @@ func (l *layer) linear(out string) {
 	l.op("Gemm", out, inputs, onnx.AttrInt("transB", 1))
 }
 
-// matMul writes operators that compute x·weightᵀ + bias over the last axis of x, and names the result out. The names of
-// the intermediate values begin with name.
+// matMul writes operators that compute x·weightᵀ + bias over the last axis of x. The argument out is the result's name.
+// The first argument is the prefix for the names of the intermediate values.
 func (l *layer) matMul(name, weight, bias, x, out string, biased bool) string {
 	inputs := []string{x, l.step("Transpose", name+"T", []string{weight}, onnx.AttrInts("perm", 1, 0))}
 	if !biased {

@@ -61,9 +61,9 @@ func (l *layer) positions() {
 	l.last("Add", []string{l.in[0], table})
 }
 
-// skippingPositions exports a position embedding that does not count one special token, as in RoBERTa. The counted
-// tokens are numbered from 1, and the skipped ones get position 0. The exported table therefore begins one row before
-// the layer's offset.
+// skippingPositions exports a position embedding whose numbering skips one special token, as RoBERTa skips its padding
+// token. The counted tokens are numbered from 1, and the skipped ones get position 0. The exported embedding table
+// therefore begins one row before the row that the layer's offset selects.
 func (l *layer) skippingPositions() {
 	rows, dim, ids := l.shape[0]+1, l.shape[1], l.in[1]
 	table := l.numbers("table", []int{rows, dim}, l.tensor("weight").F32[(l.Int("offset")-1)*dim:][:rows*dim])

@@ -21,7 +21,7 @@ const (
 // Raw describes the preprocessing and postprocessing around a tabular network. It specifies how raw table rows are
 // encoded as the network's inputs, and how its outputs become predictions.
 type Raw struct {
-	// Data holds the columns' encodings, as fitted to the training data. Every column must be Encodable.
+	// Data holds the columns' encodings, as fitted to the training data. [Encodable] must return true for every column.
 	Data *shard.Manifest
 	// Missing lists the strings that mark a missing category.
 	Missing []string
@@ -107,8 +107,8 @@ type rawGraph struct {
 	values  int // values is the number of value names that have been generated so far.
 }
 
-// predict adds the operators and graph outputs that turn the network output y into a prediction. single is true if y
-// has only one number per record.
+// predict adds the operators and graph outputs that turn the network output y into a prediction. The last argument is
+// true if y has only one number per record.
 func (g *rawGraph) predict(h Head, y string, single bool) {
 	if h.Activation != "" {
 		y = g.op(h.Activation, y)

@@ -140,7 +140,7 @@ func (g *rawGraph) scaled(x string, columns ...shard.Column) string {
 func (g *rawGraph) ranks(x string, sets ...[]float64) (features []string) {
 	for _, quantiles := range sets {
 		knots, ranks := quantile.Knots(quantiles)
-		// The segment after the last knot keeps a rise of 0.
+		// The segment after the last knot (quantile) is flat, so its height stays 0.
 		widths, heights := slices.Repeat([]float64{1}, len(knots)), make([]float64, len(knots))
 		for i := range len(knots) - 1 {
 			widths[i], heights[i] = knots[i+1]-knots[i], (ranks[i+1]-ranks[i])*math.Sqrt(12)
@@ -175,17 +175,17 @@ func (g *rawGraph) categories(c shard.Column) string {
 		return g.cast(g.op("Equal", index, g.ints(features...)), pb.TensorProto_DOUBLE)
 	}
 
-	// The empty string is the padding of a list, so it must map to no feature. Only the other missing-value words mark
-	// a missing list.
+	// The empty string is the padding of a list, so it must map to no feature. A missing list is marked only by the
+	// other strings that denote missing values.
 	tags := g.input(c.Name, pb.TensorProto_STRING, c.Name+"_tags")
 	index := g.lookUp(tags, slices.Concat([]string{""}, c.Categories), none, unknown, missing)
 	hot := g.cast(g.op("Equal", g.op("Unsqueeze", index, g.ints(2)), g.ints(features...)), pb.TensorProto_FLOAT)
 	return g.cast(g.reduce("ReduceMax", hot, false), pb.TensorProto_DOUBLE)
 }
 
-// lookUp writes a LabelEncoder that maps strings to integers. The i-th of the given words maps to first+i, and so do
-// its alternative spellings. The arguments missing and unknown are the integers for missing values and for all other
-// strings.
+// lookUp writes a LabelEncoder that maps strings to integers. The three integer arguments are the ID of the first word,
+// the ID for unknown strings, and the ID for missing values. The given words are numbered consecutively, and a word's
+// alternative spellings get the same ID as the word.
 func (g *rawGraph) lookUp(x string, words []string, first, unknown, missing int) string {
 	index := map[string]int{"": missing}
 	// Later entries overwrite earlier ones, so an exact word has priority over a missing-value word, and both have

@@ -15,8 +15,8 @@ type sequence struct {
 	writer *layer
 	mask   string // mask names a value of shape (batch, length), which is 1 at real positions and 0 at padding.
 
-	// These fields cache the results of positions and lengths, whose operators are written only when a layer first
-	// needs them.
+	// These fields cache the names that the methods positions and lengths return. The operators behind those names are
+	// written only when a layer first needs them.
 	positionsName, lengthsName string
 }
 
@@ -54,9 +54,11 @@ func (l *layer) unpack() {
 	l.last("Where", []string{l.isPadding(l.lengths(0), 0, flags), l.number("zero", 0), l.in[1]})
 }
 
-// resize updates the layer's sequence lengths and mask after a convolution that changes the length. The argument added
-// is the number of positions that padding and the kernel add to a sequence before striding, and may be negative. resize
-// returns the convolution's result y, of shape (batch, channels, length), trimmed to the longest new length.
+// resize updates the layer's sequence lengths and mask after a convolution that changes the length. It returns the
+// convolution's result y, of shape (batch, channels, length), trimmed to the longest new length.
+//
+// The second argument is the number of positions that padding and the kernel add to a sequence before striding. It may
+// be negative.
 func (l *layer) resize(y string, added, stride int) string {
 	n, zero, one := l.sequence.lengths(), l.scalar("none", 0), l.scalar("one", 1)
 	last := l.step("Max", "last window", []string{l.step("Add", "extended", []string{n, l.scalar("added", added-1)}), zero})
@@ -83,8 +85,8 @@ func (l *layer) positionNumbers() string {
 }
 
 // atPositions gathers one axis of x so that it lines up with the padded batch. In x, that axis is indexed by position
-// number, up to the maximum sequence length. In the result, it has one entry for each column of the padded input. swap
-// is the permutation that exchanges the axis with axis 1.
+// number, up to the maximum sequence length. In the result, it has one entry for each column of the padded input. The
+// remaining arguments are the permutation that exchanges the gathered axis with axis 1.
 func (l *layer) atPositions(name, x string, swap ...int) string {
 	index := l.unsqueeze(name+" index", l.unlessPadding(name+" positions", l.positionNumbers()), 2)
 	x = l.step("Transpose", name+" first", []string{x}, onnx.AttrInts("perm", swap...))

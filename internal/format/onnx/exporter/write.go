@@ -57,7 +57,7 @@ func writeFile(w io.Writer, file *pb.ModelProto, metadata map[string]string) err
 type graph struct {
 	nodes     []*pb.NodeProto
 	constants []onnx.Tensor
-	known     map[string]bool // known is the set of names of the constants.
+	known     map[string]bool // known holds the names of the constants that have already been added to the graph.
 	// packed caches the constants that are built from several weights, so that tied layers share them. Its key is made
 	// from the names of those weights.
 	packed map[string]string

@@ -47,8 +47,8 @@ func (im *importer) assemble(output int) {
 	} else {
 		im.nameAfterLayers(layers)
 	}
-	// Report the frozen layers that hold a tensor which might really be a trainable parameter. A scalar counts only if
-	// it is in the state_dict.
+	// Report the frozen layers that hold a tensor which might really be a trainable parameter. A scalar is reported
+	// only if it is in the state_dict of the PyTorch module that the file was exported from.
 	doubtful := func(t onnx.Tensor) bool { return im.mayBeTrained(t) && (len(t.F32) > 1 || im.module.Stores(t.Name)) }
 	for i, l := range layers {
 		im.net.Model = append(im.net.Model, l.Node)

@@ -9,12 +9,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// This file implements constant folding. ONNX graphs often compute constants from other constants, mostly shapes that
-// are derived from the input's shape, and weights in another layout. The importer evaluates those nodes while it reads
-// the graph.
+// This file implements constant folding. ONNX graphs often compute constants from other constants. Most are shapes that
+// are derived from the input's shape, or transposed and reshaped copies of stored weights. The importer evaluates those
+// nodes while it reads the graph.
 
-// maxComputed is the maximum number of elements in a folded constant. A larger result is allowed only if its source is
-// at least as large.
+// maxComputed is the maximum number of elements in a folded constant. A larger result is allowed only if the constant
+// that it is computed from is at least as large.
 const maxComputed = 1 << 22
 
 // isConstant reports whether all of the node's inputs are constants. That includes a node without inputs.
@@ -70,9 +70,9 @@ func (o *operator) fold() {
 	o.propagateDynamic(t)
 }
 
-// keepsIdentity reports whether the result of folding this node is still the same parameter as the node's input. An
-// Identity from PyTorch does not count, because PyTorch uses it for a separate parameter that happens to have equal
-// values.
+// keepsIdentity reports whether the result of folding this node is still the same parameter as the node's input. That
+// is false for an Identity node that PyTorch wrote, because PyTorch uses such a node for a separate parameter that
+// happens to have equal values.
 func (o *operator) keepsIdentity() bool {
 	op := o.node.GetOpType()
 	return slices.Contains([]string{"Transpose", "Reshape", "Squeeze", "Unsqueeze", "Cast"}, op) || op == "Identity" && !o.im.fromPyTorch()

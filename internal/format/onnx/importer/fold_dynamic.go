@@ -23,8 +23,8 @@ func (im *importer) markDynamic(name string, marks []bool) {
 	}
 }
 
-// isDynamic reports whether one element of the node's constant input i depends on the batch size. at is the element's
-// flat index.
+// isDynamic reports whether one element of the node's constant input i depends on the batch size. The second argument
+// is the element's flat index.
 func (o *operator) isDynamic(i, at int) bool {
 	if !o.has(i) {
 		return false
@@ -60,7 +60,8 @@ func (o *operator) propagateDynamic(out onnx.Tensor) {
 }
 
 // moveMarks returns which output elements depend on the batch size, for an operator that only rearranges elements. It
-// evaluates the operator again, with 0/1 flags in place of the values of its first count inputs.
+// evaluates the operator again, with 0/1 flags in place of the values of its leading inputs. The argument is the number
+// of those inputs.
 func (o *operator) moveMarks(count int) []bool {
 	again := &operator{im: o.im, node: o.node, allowDynamic: true}
 	for i, name := range o.node.GetInput()[:count] {

@@ -114,8 +114,9 @@ func (im *importer) matchActivation(i int) (fused *pb.NodeProto, members []int) 
 	return fused, members
 }
 
-// normalForm returns a node's output as a symbolic function of the activation's input, whose rank is given. ok is false
-// if the operator is not supported, or if one of its inputs is neither a known term nor a scalar constant.
+// normalForm returns a node's output as a symbolic function of the activation's input. The last argument is the rank of
+// that input. ok is false if the operator is not supported, or if one of its inputs is neither in the given map of
+// symbolic terms nor a scalar constant.
 func (im *importer) normalForm(n *pb.NodeProto, terms map[string]term, rank int) (y term, ok bool) {
 	var in []term
 	for _, name := range n.GetInput() {

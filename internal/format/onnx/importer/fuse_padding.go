@@ -2,9 +2,10 @@ package importer
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// paddedCandidates guesses which pooling or convolution layer over a padded input could start at node i. The exported
-// form of such a layer begins by counting the non-padding tokens, so its first node does not read the layer's input.
-// The input is therefore taken to be the first value from an earlier layer that the following nodes read.
+// paddedCandidates guesses whether node i starts a pooling or convolution layer whose input is padded, and returns the
+// possible layers. The exported form of such a layer begins by counting the non-padding tokens, so its first node does
+// not read the layer's input. To find that input, the search continues through the following nodes, until one reads an
+// earlier layer's output.
 func (im *importer) paddedCandidates(i int) []candidate {
 	var in []string
 	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {

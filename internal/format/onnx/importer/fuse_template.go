@@ -104,9 +104,9 @@ func (t *template) matches(im *importer, nodes []*pb.NodeProto, in []string) boo
 	return true
 }
 
-// same reports whether an operator's input in the template matches the corresponding input in the file. want is the
-// name in the template, and got is the name in the file. A weight needs only the same shape, whereas any other constant
-// must also have the same values.
+// same reports whether an operator's input in the template matches the corresponding input in the file. The two strings
+// are the input's name in the template and its name in the file. A weight needs only the same shape, whereas any other
+// constant must also have the same values.
 func (t *template) same(im *importer, want, got string) bool {
 	if bound, ok := t.bound[want]; ok {
 		return bound == got

@@ -58,7 +58,7 @@ type variable struct {
 	layer      int      // layer is the index of the layer that computes the value, or -1 for the network's input.
 	value      nn.Value // value has the per-record shape in which the next layer should see the data.
 	layerShape []int    // layerShape is the per-record shape in which the producing layer really outputs the data.
-	column     int      // column is the selected column of a token input, or -1 if the value has all columns.
+	column     int      // column is the column of a token input that this value selects, or -1 if the value has all columns.
 	// batchAxis is the position of the batch axis in the file. For example, it is 1 for (time, batch, features).
 	batchAxis int
 	// channelsLast is true if the value is channels-last in the file, although its layer outputs it channels-first.
@@ -93,13 +93,13 @@ type importer struct {
 	named    map[string]bool
 }
 
-// Import converts an ONNX model to layers. The graph must have one input, whose first axis is the batch axis, or one
-// input per table column that it concatenates first. It must have one output, although a classifier may also output its
-// predicted class.
+// Import converts an ONNX model to layers. The graph must have one input, whose first axis is the batch axis.
+// Alternatively, it may have one input per table column, if it begins by concatenating them. It must have one output,
+// although a classifier may also output its predicted class.
 //
-// record is the shape of one input record, in the file's axis order. It may be nil if the file fixes that shape.
-// Otherwise a nil shape gives ErrDynamicShape. Errors wrap onnx.ErrFormat, and identify any node that could not be
-// converted.
+// The second argument is the shape of one input record, in the file's axis order. It may be nil if the file specifies
+// that shape completely. Otherwise a nil shape gives ErrDynamicShape. Errors wrap onnx.ErrFormat, and identify any node
+// that could not be converted.
 func Import(m *onnx.Model, record []int) (*Network, error) {
 	im := &importer{m: m, nodes: slices.Clone(m.Graph.GetNode()), dynamic: map[string][]bool{}, constant: map[string]onnx.Tensor{}, variables: map[string]variable{}, sequences: map[string]pieces{},
 		reshaped: map[string]variable{}, named: map[string]bool{"input": true}}
@@ -210,7 +210,7 @@ func (im *importer) fail(n *pb.NodeProto, format string, args ...any) error {
 	return onnx.Malformed("%s (%s): %s", node, n.GetOpType(), fmt.Sprintf(format, args...))
 }
 
-// end finds the layer that computes the output, and assembles the network.
+// end finishes the import. It finds the layer that computes the graph's output, and assembles the network.
 func (im *importer) end() error {
 	at := slices.IndexFunc(im.nodes, func(n *pb.NodeProto) bool { return slices.Contains(n.GetOutput(), im.output) })
 	if at < 0 {

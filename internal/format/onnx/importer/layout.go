@@ -16,7 +16,7 @@ import (
 // The importer transposes data only where a layer needs it. The file usually has its own Transpose at that point, and
 // the two cancel out.
 
-// batchFirst reports whether the variable's first axis in the file is the batch axis.
+// batchFirst reports whether the batch axis is the first axis of this value in the ONNX file.
 func (f variable) batchFirst() bool { return f.merged == nil && f.batchAxis == 0 }
 
 // channelsFirst returns the variable with its shape in channels-first order, which is how its layer really outputs it.
@@ -86,7 +86,8 @@ func (im *importer) inFileOrder(f variable) (variable, error) {
 	return f, nil
 }
 
-// input returns the node's input i as a variable, without applying any pending change of its axis order.
+// input returns the node's input i, which must be a variable (a value that depends on the network's input). Transposes
+// are applied lazily, and input does not apply a pending one.
 func (o *operator) input(i int) variable {
 	if !o.has(i) {
 		o.failf("input %d is missing", i)

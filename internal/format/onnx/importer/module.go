@@ -40,7 +40,8 @@ func (im *importer) restoreModule() error {
 	return nil
 }
 
-// entry returns the PyTorch module's entry for a constant. A transposed matrix maps to the entry of its original.
+// entry returns the tensor of the original PyTorch module that an ONNX constant came from. For a transposed matrix, it
+// returns the untransposed original.
 func (im *importer) entry(t onnx.Tensor) (e moduleEntry, ok bool) {
 	if im.module != nil {
 		e, ok = im.module.Entries[originalName(t.Name)]
@@ -136,8 +137,9 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 }
 
 // claim chooses the name for one of a layer's tensors, and adds the tensor to the network unless it is shared with an
-// earlier layer. name is the tensor's state_dict name, or "" if it has none. usual is lockstep's default name for it.
-// If the state_dict name is empty or cannot be shared, the tensor gets an unused variant of the default name.
+// earlier layer. The first string is the tensor's state_dict name, or "" if it has none. The second is lockstep's
+// default name for it. If the state_dict name is empty or cannot be shared, the tensor gets an unused variant of the
+// default name.
 func (im *importer) claim(owners map[string]owner, name, usual string, o owner) string {
 	first, read := owners[name]
 	if read && first.canShare(o) {

@@ -19,9 +19,9 @@ func (o *operator) constantInput() int {
 	return slices.IndexFunc(o.node.GetInput(), func(name string) bool { _, ok := o.im.constant[name]; return ok })
 }
 
-// operands returns the variable and the constant operand of a binary operator, given their input indices. Before opset
-// 7, the attribute "axis" aligned the constant's first axis with an axis of the variable. The constant is reshaped to
-// have the same effect.
+// operands returns the two operands of a binary operator, given their input indices. The first operand depends on the
+// network's input, and the second is a constant. Before opset 7, the attribute "axis" aligned the constant's first axis
+// with an axis of the other operand. The constant is reshaped to have the same effect.
 func (o *operator) operands(i, constant int) (x variable, t onnx.Tensor) {
 	x, t = o.input(i), o.constant(constant)
 	o.sources = append(o.sources, t)
@@ -114,8 +114,8 @@ func scaled(t onnx.Tensor, f func(float32) float32) onnx.Tensor {
 	return t
 }
 
-// addBias tries to make an added constant the bias of the layer that computes x, and reports whether it succeeded. That
-// layer must have no bias yet, and nothing else may use its output.
+// addBias handles the sum of x and a constant, by making the constant the bias of the layer that computes x. It reports
+// whether that was possible. The layer must have no bias yet, and nothing else may use its output.
 func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	if !x.exclusive || x.channelsLast || t.F32 == nil {
 		return false
@@ -149,7 +149,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	if before.Kind == "scale" {
 		before.Fields["bias"] = true
 	}
-	// The module name in the bias makes a better layer name than the name of the MatMul node.
+	// The bias's name, such as "fc.bias", contains the PyTorch module's name. That makes a better layer name than the
+	// name of the MatMul node.
 	o.module = module(t.Name)
 	if o.module != "" && o.title() == o.module {
 		delete(o.im.named, before.Name)
@@ -184,8 +185,8 @@ func channels(record, constant []int) (axis int, ok bool) {
 	return max(axis, 0), len(record) > 0
 }
 
-// scale adds a layer that multiplies each channel by a weight, and optionally adds a bias. The layer is frozen, unless
-// trained is set and the weight has one element per channel.
+// scale adds a layer that multiplies each channel by a weight, and optionally adds a bias. The layer is trainable only
+// if the boolean argument is true and the weight has one element per channel. Otherwise it is frozen.
 func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...onnx.Tensor) variable {
 	if o.err != nil {
 		return variable{}

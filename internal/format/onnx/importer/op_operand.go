@@ -7,17 +7,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
-// This file converts arithmetic with a constant, for files that come from a known PyTorch module. A scale layer would
-// store one number per channel, whatever the constant's shape. The imported network should have exactly the module's
-// tensors, so most such arithmetic becomes a plain operation such as "add" instead.
+// This file converts arithmetic with a constant, for files whose original PyTorch module could be reconstructed. The
+// imported network should have exactly that module's tensors. A scale layer does not achieve that, because it stores
+// one number per channel, whatever the constant's shape. Most such arithmetic therefore becomes a plain operation such
+// as "add".
 
 // maxInline is the maximum number of elements in a constant that is written inline in a layer's settings, instead of
 // being stored as a tensor.
 const maxInline = 16
 
-// operation adds an arithmetic layer of the given kind, such as "add", that combines a variable with a constant. known
-// is the index of the constant input. It adds nothing and returns false if the file does not describe a PyTorch module,
-// or if the constant is unsuitable.
+// operation adds an arithmetic layer of the given kind, such as "add", for a node with one constant input. The second
+// argument is the index of that input. It adds nothing and returns false if the file does not describe a PyTorch
+// module, or if the constant is unsuitable.
 func (o *operator) operation(kind string, known int) bool {
 	if o.err != nil || o.im.module == nil || known < 0 {
 		return false

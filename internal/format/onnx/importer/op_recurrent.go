@@ -50,7 +50,8 @@ func (o *operator) recurrent() {
 		f.states, f.exclusive = directions == 1, !final
 		o.im.define(outputs[0], f)
 	}
-	// If the graph uses both outputs, take the final state from the last time step of all states.
+	// If the graph uses both the sequence of states and the final state, take the final state from the sequence's last
+	// time step.
 	if all && final {
 		f.value.Shape, f.batchAxis = f.layerShape, 0
 		f = o.sliceAxis(f, 0, steps-1, steps)

@@ -94,8 +94,8 @@ func (o *operator) reshape() {
 }
 
 // followsBatch reports whether a Reshape is valid for every batch size. Exactly one output axis must grow with the
-// batch size, and no other axis may be mistaken for the batch axis. shape is the Reshape's requested shape, and out is
-// the resolved result.
+// batch size, and no other axis may be mistaken for the batch axis. The first argument is the shape that the Reshape
+// requests. The second is that shape after its entries 0 and -1 have been resolved.
 func (o *operator) followsBatch(shape, out []int) bool {
 	x, growing := o.input(0), 0
 	for i, d := range shape {
@@ -159,8 +159,8 @@ func (o *operator) squeeze(add bool) {
 		o.setBatchShape(x, o.squeezed(batch, axes, add))
 		return
 	case x.merged != nil:
-		// The batch axis was merged with another axis, which is not supported here. This call records the error for
-		// that.
+		// The batch axis was merged with another axis, which this operator does not support. Calling o.variable records
+		// the error.
 		o.variable(0)
 		return
 	case dropsBatch:
@@ -191,8 +191,8 @@ func (o *operator) restoreBatchAxis() {
 	}
 }
 
-// squeezed returns the shape after an Unsqueeze (if add is true) or a Squeeze of the given axes. A Squeeze without axes
-// removes all axes of length 1.
+// squeezed returns the shape after a Squeeze of the given axes, or after an Unsqueeze if the last argument is true. A
+// Squeeze without axes removes all axes of length 1.
 func (o *operator) squeezed(shape, axes []int, add bool) []int {
 	if len(axes) == 0 && !add {
 		return slices.DeleteFunc(slices.Clone(shape), func(d int) bool { return d == 1 })

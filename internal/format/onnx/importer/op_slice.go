@@ -10,8 +10,8 @@ import (
 func (o *operator) slice() {
 	x := o.orderedInput(0)
 	if x.merged != nil {
-		// The batch axis was merged with another axis, which is not supported here. This call records the error for
-		// that.
+		// The batch axis was merged with another axis, which Slice does not support. Calling o.variable records the
+		// error.
 		x = o.variable(0)
 	}
 	batch := o.im.batchShape(x)
@@ -117,8 +117,8 @@ func (o *operator) sequenceAt() {
 	}
 }
 
-// pieces describes a split of the node's first input into count parts. If sizes is nil, the parts have equal size,
-// except that the last may be smaller.
+// pieces describes a split of the node's first input into the given number of parts. If no sizes are given, the parts
+// have equal size, except that the last may be smaller.
 func (o *operator) pieces(sizes []int, count int) pieces {
 	x := o.variable(0)
 	x.exclusive = false // Several parts use this value, so none of them may modify the layer that computes it.

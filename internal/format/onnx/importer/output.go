@@ -48,7 +48,7 @@ func (im *importer) findOutput() error {
 }
 
 // scores traces a classifier's graph output back to its class scores, and returns their name. It returns any other
-// output unchanged. chosen is true if the graph output is the predicted class, and not the scores.
+// output unchanged. The second result is true if the graph output is the predicted class, and not the scores.
 func (im *importer) scores(producers map[string]*pb.NodeProto, output string) (name string, chosen bool) {
 	name = output
 	for range lookahead {
@@ -73,7 +73,8 @@ func (im *importer) scores(producers map[string]*pb.NodeProto, output string) (n
 			return output, false
 		case "ArrayFeatureExtractor":
 			if _, known := im.constant[n.GetInput()[0]]; !known {
-				return output, false // This node selects features from a variable, and does not look up a class name.
+				// This node selects features from computed data, instead of looking up a class name in a constant.
+				return output, false
 			}
 			im.readClassConstant(n.GetInput()[0])
 			name = n.GetInput()[len(n.GetInput())-1]

@@ -58,9 +58,9 @@ func (im *importer) tieSharedWeights(layers []*importedLayer) {
 	}
 }
 
-// canTie reports whether tying this layer to owner would share exactly the tensors that the file shares. A tie covers
-// all parameters with the same name. One layer's constants must therefore be a subset of the other's, with the same
-// layout.
+// canTie reports whether tying this layer's weights to the given earlier layer's would share exactly the tensors that
+// the file shares. A tie covers all parameters with the same name. One layer's constants must therefore be a subset of
+// the other's, and both layers must store them in the same layout.
 func (l *importedLayer) canTie(owner *importedLayer) bool {
 	common := 0
 	for _, t := range l.tensors {
@@ -77,8 +77,8 @@ func (l *importedLayer) canTie(owner *importedLayer) bool {
 	return common > 0 && !l.hasBuffers && owner.Fields["tie"] == nil && (within(l.sources, owner.sources) || within(owner.sources, l.sources))
 }
 
-// tie makes the layer share the parameters of an earlier layer, owner, and drops its own copies. name is the earlier
-// layer's name.
+// tie makes the layer share the parameters of an earlier layer, and drops its own copies. The arguments are that
+// earlier layer and its name.
 func (l *importedLayer) tie(owner *importedLayer, name string) {
 	l.set("tie", name)
 	l.tensors = slices.DeleteFunc(l.tensors, func(t onnx.Tensor) bool { _, ok := find(owner.tensors, t.Name); return ok })

@@ -31,7 +31,8 @@ const (
 // moduleEntry describes one tensor of a PyTorch module.
 type moduleEntry struct {
 	Kind entryKind
-	// Value holds the tensor's data. It is empty if the file has the tensor only in another layout, or not at all.
+	// Value holds the tensor's data as PyTorch stores it. It is empty if the ONNX file lacks the tensor, or has only a
+	// rearranged copy, such as its transpose.
 	Value onnx.Tensor
 }
 

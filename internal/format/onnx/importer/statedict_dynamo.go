@@ -87,7 +87,8 @@ func parseCall(n *pb.NodeProto, placeholders map[string]string) (c call) {
 	return c
 }
 
-// These are special values in the result of call.positions, which otherwise holds argument indices.
+// The method call.positions maps an ONNX node's inputs to the argument indices of a PyTorch call. These special values
+// mark the inputs that have no such index.
 const (
 	notAWeight   = -1      // notAWeight marks a node input that is not a weight.
 	absentWeight = 1 << 30 // absentWeight marks a node input for which the module has no tensor.
@@ -194,7 +195,9 @@ func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
 		case name == noneArgument && i == 0: // The first input is never optional, so the metadata must be damaged.
 		case name == noneArgument:
 			m.fillers[n] = append(m.fillers[n], i)
-		case !constant: // The input is computed by other nodes of the same call, so there is no constant to rename.
+		// Other nodes that were generated from the same PyTorch call compute this input, so there is no constant to
+		// rename.
+		case !constant:
 		case c.op == "linear" && i == 1 && op != "Add" && intAttribute(n, "transB", 0) == 0:
 			m.bind(n, i, t, transposedName(name))
 		// The file stores the weight of a group normalization with extra axes. Rename the constant, but do not use it
