@@ -89,7 +89,7 @@ func (s *State) DataVersion(name string, version int) (DataVersion, error) {
 	return DataVersion{}, fmt.Errorf("%s: %w", name, ErrNoData)
 }
 
-// DataRemoved reports whether the dataset version ref, such as "clothes@2", once existed and was removed.
+// DataRemoved reports whether the given dataset version, such as "clothes@2", once existed and was removed.
 func (s *State) DataRemoved(ref string) bool {
 	name, number, _ := strings.Cut(ref, "@")
 	version, err := strconv.Atoi(number)
@@ -100,8 +100,8 @@ func (s *State) DataRemoved(ref string) bool {
 	return err != nil
 }
 
-// DataUsers returns the ids of the unfinished jobs, searches and submissions that use the dataset version ref. The
-// three groups are in that order, and each is sorted oldest first.
+// DataUsers returns the ids of the unfinished jobs, searches and submissions that use the given dataset version, such
+// as "clothes@2". The three groups are in that order, and each is sorted oldest first.
 func (s *State) DataUsers(ref string) (ids []string) {
 	for _, j := range s.Recent() {
 		if j.Data == ref && !j.Phase.Ended() {
@@ -204,7 +204,7 @@ func (o *AddData) Allowed(s *State) error {
 	return o.owns(s)
 }
 
-// owns returns ErrOwner if o.Own is set and the dataset belongs to another user.
+// owns returns ErrOwner if the dataset belongs to another user. It checks this only if the operation's Own flag is set.
 func (o *AddData) owns(s *State) error {
 	d := s.data[o.Name]
 	if !o.Own || d == nil || len(d.Versions) == 0 {
@@ -288,8 +288,8 @@ func (s *State) allData() []*DataSet {
 	return slices.SortedFunc(maps.Values(s.data), func(a, b *DataSet) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// hasData returns ErrNoData if the dataset version ref does not exist. A version can be removed after the leader has
-// looked it up for a job, but before the job is queued.
+// hasData returns ErrNoData if the given dataset version, such as "clothes@2", does not exist. A version can be removed
+// after the leader has looked it up for a job, but before the job is queued.
 func (s *State) hasData(ref string) error {
 	name, number, ok := strings.Cut(ref, "@")
 	if !ok {

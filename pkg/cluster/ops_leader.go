@@ -42,7 +42,8 @@ type Start struct {
 	Try *Trial `json:"try,omitempty"`
 	// Turn is set if the job begins a new time slice. Only its fields Due and Overdue are used.
 	Turn *Turn `json:"turn,omitempty"`
-	// Crashes is set if one of the previous members has died. It replaces Job.Crashes.
+	// Crashes is the job's updated record of consecutive worker crashes, which replaces Job.Crashes. It is set only if
+	// one of the job's previous workers has died.
 	Crashes *Crashes `json:"crashes,omitempty"`
 }
 
@@ -203,11 +204,13 @@ func (o *Pass) apply(s *State, _ Command) (string, error) {
 // its training state.
 type Hold struct {
 	Job string `json:"job"`
-	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
+	// Generation identifies the job's set of workers at the time of this decision. If it no longer equals
+	// Job.Generation, the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
 	Cause      Cause  `json:"cause,omitzero" log:"6"`
-	// Crashes is set if one of the job's members has died. It replaces Job.Crashes.
+	// Crashes is the job's updated record of consecutive worker crashes, which replaces Job.Crashes. It is set only if
+	// one of the job's workers has died.
 	Crashes *Crashes `json:"crashes,omitempty"`
 }
 

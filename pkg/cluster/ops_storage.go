@@ -9,8 +9,8 @@ import (
 
 // Blob identifies a file in the coordinators' blob stores. The zero Blob means that there is no file.
 type Blob struct {
-	SHA256 string `json:"sha256"` // hex
-	Size   int64  `json:"size"`   // bytes
+	SHA256 string `json:"sha256"` // the hash of the file's content, in hex
+	Size   int64  `json:"size"`   // the file's size in bytes
 }
 
 func (k Checkpoint) blob() Blob { return Blob{k.SHA256, k.Bytes} }
@@ -78,7 +78,7 @@ func (j *Job) HasOptimizer() bool { return j.Optimizer != Blob{} && !j.Optimizer
 
 func (j *Job) dropOptimizer() { j.Optimizer, j.OptimizerLost = Blob{}, false }
 
-// stored returns the checkpoint that the coordinators keep in their blob stores, or nil.
+// stored returns the job's checkpoint that is marked as stored on the coordinators, or nil if there is none.
 func (j *Job) stored() *Checkpoint {
 	if i := slices.IndexFunc(j.Checkpoints, func(k Checkpoint) bool { return k.Stored }); i >= 0 {
 		return &j.Checkpoints[i]
@@ -98,7 +98,8 @@ func (j *Job) unstore() {
 // state.
 type Stored struct {
 	Job string `json:"job"`
-	// Key must equal Job.Key. A rollback changes the key, so files from before the rollback are rejected.
+	// Key is the job's unique key at the time when the file was written, and must still equal Job.Key. A rollback
+	// changes the key, so files from before the rollback are rejected.
 	Key  string `json:"key"`
 	Blob Blob   `json:"blob"`
 	// Parts lists the files of a model that is stored in parts (see Job.ModelParts), and is nil otherwise. It is a
@@ -211,7 +212,8 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 // continues from a durable checkpoint, or from the beginning.
 type Rewind struct {
 	Job string `json:"job"`
-	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
+	// Generation identifies the job's set of workers at the time of this decision. If it no longer equals
+	// Job.Generation, the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 }
 

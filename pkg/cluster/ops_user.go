@@ -196,8 +196,8 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	return j.ID, nil
 }
 
-// repeat handles a Submit whose request id has been seen before, and has already queued the job j. It returns that
-// job's id if both requests have the same content, and an error otherwise.
+// repeat handles a Submit that is sent again after its request id has already queued a job, j. It returns that job's id
+// if both requests have the same content, and an error otherwise.
 func (o *Submit) repeat(j *Job) (string, error) {
 	if o.Owner == j.Owner && o.sameInput(j) {
 		return j.ID, nil
@@ -256,7 +256,7 @@ type Resume struct {
 	Held map[string]Cursor `json:"held,omitzero"`
 }
 
-// Resume returns the operation that resumes j.
+// Resume builds the operation that queues a stopped job again, using the view's knowledge of the live workers.
 func (v View) Resume(j *Job) *Resume {
 	op := &Resume{Job: j.ID, Held: map[string]Cursor{}}
 	for _, w := range v.Workers {
@@ -365,7 +365,8 @@ type Note struct {
 	// Topic is optional. If it is set, the message is also shown as a [Warning] about the topic. An empty Message then
 	// withdraws the worker's earlier warning about the topic.
 	Topic string `json:"topic,omitempty"`
-	// Lasting marks the warning as a problem of the model, which stays after the worker has left and the job has ended.
+	// Lasting means that the warning is about the model rather than the worker. Such a warning stays after the worker
+	// has left and the job has ended.
 	Lasting bool `json:"lasting,omitempty"`
 }
 

@@ -52,8 +52,8 @@ func (o *Progress) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// advance records the training position that the workers have reported. Any movement resets the count of failed
-// attempts.
+// advance records the training position that the workers have reported. If the position has changed, it resets the
+// job's count of starts without progress.
 func (j *Job) advance(to Cursor) {
 	if to != j.Reached {
 		j.Attempts = 0
@@ -64,7 +64,7 @@ func (j *Job) advance(to Cursor) {
 	}
 }
 
-// extend adds the results of new epochs.
+// extend appends the results of new epochs to the job's history.
 func (j *Job) extend(history []EpochResult) { j.History = Continue(j.History, history) }
 
 // Epochs returns the number of epochs that a history covers, including epochs that were dropped from it by
@@ -76,7 +76,7 @@ func Epochs(history []EpochResult) int {
 	return int(history[len(history)-1].Epoch) + 1
 }
 
-// Since returns the part of history after the first n epochs.
+// Since takes a job's per-epoch results, and returns those that follow the first n epochs.
 func Since(history []EpochResult, n int) []EpochResult {
 	i := len(history)
 	for i > 0 && int(history[i-1].Epoch) >= n {
@@ -85,8 +85,8 @@ func Since(history []EpochResult, n int) []EpochResult {
 	return history[i:]
 }
 
-// Continue appends new epoch results (more) to a job's history, and skips the epochs that the history already covers.
-// The history of a very long job is downsampled, so only some of its epochs are kept.
+// Continue appends new epoch results to a job's history, and skips the epochs that the history already covers. The
+// history of a very long job is downsampled, so only some of its epochs are kept.
 func Continue(history, more []EpochResult) []EpochResult {
 	later := Since(more, Epochs(history))
 	if len(later) == 0 {
@@ -127,8 +127,8 @@ type Saved struct {
 	Bytes  int64  `json:"bytes"`
 	// Copied means that the worker has also copied the checkpoint to storage that survives the loss of its disk.
 	Copied bool `json:"copied,omitempty"`
-	// Key, if it is set, must equal Job.Key. A rollback changes the key, so reports from before the rollback are
-	// ignored.
+	// Key is the job's unique key as the worker knows it. If it is set, it must equal Job.Key. A rollback changes the
+	// key, so reports from before the rollback are ignored.
 	Key string `json:"key,omitempty"`
 }
 
@@ -195,7 +195,8 @@ func (o *Saved) Known(j *Job) bool {
 	return k.SHA256 == o.SHA256 && slices.Contains(k.Workers, o.Worker) && copyKnown
 }
 
-// checkpoint returns the checkpoint that o reports, with no workers yet.
+// checkpoint converts a worker's report of a saved checkpoint into a Checkpoint record. The record's list of workers
+// that have the file is still empty.
 func (o *Saved) checkpoint(j *Job) Checkpoint {
 	return Checkpoint{Cursor: o.Cursor, SHA256: o.SHA256, Bytes: o.Bytes, Since: j.EditionSince}
 }

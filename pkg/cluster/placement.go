@@ -96,8 +96,8 @@ func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
 	return ring
 }
 
-// contenders returns the free workers that could each run the whole job by themselves. It skips a worker if an earlier
-// worker in the result has at least as many threads and is at least as fast in every kernel.
+// contenders returns the free workers that could each run the whole job by themselves. It skips a worker if one that is
+// already in the result has at least as many threads and is at least as fast in every compute kernel.
 func (p *planner) contenders(j *Job) []placement.Worker {
 	if p.machines <= 1 || j.Cost.Forward == 0 || p.need(j) > 1 {
 		return nil
@@ -165,8 +165,8 @@ func (p *planner) review(j *Job) {
 		return
 	}
 	kept := slices.DeleteFunc(members, func(w Worker) bool { return slices.Contains(change.Leave, w.ID) })
-	// Repeated rearrangements of the same workers are slowed down by exponential backoff. This one adds to the backoff
-	// only if the job's previous change was recent.
+	// If a job keeps reordering its workers or rebalancing their work, exponential backoff slows these changes down.
+	// The current change adds to the backoff only if the job's previous change was recent.
 	recurs := since(p.now, j.GenerationAt) < j.atLeast(suspensionReset, 2*maxSuspensionSteps)
 	p.start(j, kept, change.Leave, change.Reason).Balance = rearranges && recurs
 }

@@ -139,8 +139,8 @@ func Plan(s *State, v View) []Decision {
 	p.decisions = retain(s, p.jobs, v.KeepFor)
 	queue := p.order()
 	p.share = p.shares(queue)
-	// Sort the jobs into groups: those that run with an intact ring, those that need workers and are entitled to them,
-	// and the others. Special cases are decided right away.
+	// Sort the jobs into three groups: jobs that run with an intact ring, jobs that need workers and are entitled to
+	// some, and all other jobs. Jobs that need special handling get their decision right away.
 	var entitled, others []*Job
 	for _, j := range queue {
 		if j.Phase.Holds() && len(p.owned[j.ID]) > 0 {
@@ -196,7 +196,8 @@ func Plan(s *State, v View) []Decision {
 	return p.decisions
 }
 
-// placeAll tries to start each of the jobs, none of which has an intact ring. It skips jobs that are being suspended.
+// placeAll tries to start each of the given jobs, which are either not running or have a broken ring. It skips jobs
+// that are being suspended.
 func (p *planner) placeAll(jobs []*Job) {
 	for _, j := range jobs {
 		if !p.saving[j.ID] {
@@ -248,8 +249,9 @@ type planner struct {
 
 	clients map[string]ClientWait // the jobs that are waiting for their clients, by id
 
-	largest            []int                // indexes into ranked, sorted by the workers' memory, largest first
-	smallest, roomiest Worker               // imaginary workers whose capacities are a lower and an upper bound for all real workers
+	largest []int // the live workers as indexes into pool.ranked, sorted by memory, largest first
+	// imaginary workers with a lower and an upper bound on how much of a job fits into any real worker's memory
+	smallest, roomiest Worker
 	needs              map[string]int       // job id -> the cached minimum number of workers; see need
 	requires           map[string]Cursor    // job id -> the cached earliest position to continue from; see required
 	suitableCounts     map[requirements]int // the cached number of workers that meet each set of requirements
@@ -259,7 +261,7 @@ type planner struct {
 	promised  map[string]int     // user -> the number of workers that the user's jobs are entitled to but still waiting for
 	intact    []*Job             // the running jobs whose rings have no fault, in queue order
 	intactIDs map[string]bool    // the ids of the jobs in intact, as a set
-	donors    []*Job             // the healthy running jobs that may have more workers than their fair share
+	donors    []*Job             // the healthy running jobs that might exceed their fair share, and so might have to give up workers
 
 	occupants []*Job          // the running and waiting jobs that hold workers, in queue order
 	waiting   []*Job          // the waiting jobs that hold workers, in queue order

@@ -18,8 +18,8 @@ type pool struct {
 	rank     map[string]int  // worker id -> the worker's index in ranked
 	machines int             // the number of distinct machines on which the workers run
 	owner    map[string]*Job // worker id -> the job that has reserved the worker
-	// owned maps each job id to the indexes in ranked of the job's workers, in ascending order. The key "" lists the
-	// free workers.
+	// owned maps each job id to the workers that the job has reserved. They are given as indexes into the slice ranked,
+	// in ascending order. The key "" lists the free workers.
 	owned map[string][]int
 	// holders maps each job's key to the set of workers that have a training state of the job. It is built lazily by
 	// pool.holding.
@@ -156,7 +156,7 @@ func (p *pool) activate(j *Job) {
 	}
 }
 
-// deactivate undoes activate.
+// deactivate stops counting the job's workers against its owner's quota.
 func (p *pool) deactivate(j *Job) {
 	if p.active[j.ID] {
 		p.active[j.ID] = false
@@ -192,7 +192,8 @@ func (p *pool) workersOf(j *Job) []Worker {
 	return out
 }
 
-// ring returns j's members in ring order. All of them must be alive.
+// ring returns the workers that train job j, in the order of their ranks in the all-reduce ring. All of them must be
+// alive.
 func (p *pool) ring(j *Job) (out []Worker) {
 	for _, m := range j.Members {
 		out = append(out, p.alive[m.Worker])

@@ -95,7 +95,7 @@ func (p *planner) victims(j *Job) (all []*Job) {
 	return all
 }
 
-// inFavourOf returns the explanation for users of why victim is suspended in favor of j.
+// inFavourOf returns the message that tells users why a job (the victim) is suspended to free workers for job j.
 func (p *planner) inFavourOf(j, victim *Job) string {
 	a, b := p.standings[j], p.standings[victim]
 	switch {
@@ -169,7 +169,8 @@ func (p *planner) enforceQuotas(queue []*Job) {
 			p.suspend(j, why)
 			continue
 		}
-		// Shrink the job to the allowed size, or to the smallest larger size at which it can run.
+		// Shrink the job to the number of workers that the quota allows. If it cannot run on so few, shrink it as far
+		// as possible.
 		members, _ := p.membersAndGuests(j)
 		for n := max(p.allowed(j), p.share[j.ID], 1); n < len(members) && p.started[j.ID] == nil; n++ {
 			if p.suffice(j, members[:n]) {

@@ -37,7 +37,8 @@ type Reconcile struct {
 	// Replace is set when a backup is restored into an empty cluster. The backup then overrides the cluster's own
 	// deletions and user limits.
 	Replace bool `json:"replace,omitempty"`
-	// More means that further Reconcile operations from the same source follow.
+	// More means that this is not the last operation of the merge: further Reconcile operations with records from the
+	// same backup or node follow.
 	More bool `json:"more,omitempty"`
 	// At is set if the merged records are a worker's summary of the cluster state (see [State.Memo]), and is the time
 	// at which the summary was made. It is zero for sources such as backups, which contain the full list of users and
@@ -113,8 +114,8 @@ type merger struct {
 	c  Command
 
 	horizon uint64          // the highest job number before the state went back in time; see Recovery.Horizon
-	removed map[string]bool // State.deleted as a set, built on first use
-	news    bool            // whether the operation has revealed that the state went back in time
+	removed map[string]bool // the keys of deleted jobs (State.deleted) as a set, built on first use
+	news    bool            // whether the merge has revealed that the cluster returned to an older state
 	found   Finding
 }
 

@@ -99,8 +99,9 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 	if found {
 		switch later := rest[0]; {
 		case r.At.After(later.At):
-		// The state has a later revocation of the same name, but it exempts a certificate that the merged revocation
-		// covers. Date the merged revocation just after the later one, so that it replaces it.
+		// The state already has a later revocation of this user or worker. That revocation exempts one certificate,
+		// which the revocation being merged would invalidate. Date the merged revocation just after the state's, so
+		// that the merged one takes its place.
 		case later.KeepSerial != "" && undo && covered:
 			r.At = later.At.Add(time.Nanosecond)
 		default:
@@ -141,8 +142,9 @@ func (m *merger) revokeToken(i int, own []Identity) {
 	}
 }
 
-// ReturnedWorkers is called on the state of a backup that is being restored, with the state that the backup replaces.
-// It lists the workers that joined the replaced state with a token that the backup has revoked.
+// ReturnedWorkers is called on the state of a backup that is being restored. Its argument is the cluster's current
+// state, which the backup replaces. It lists the workers that joined the current cluster with a token that is revoked
+// in the backup.
 //
 // Deprecated: use Merge, whose operations list these workers in the Recovery.
 func (s *State) ReturnedWorkers(replaced *State) (names []string) {

@@ -65,13 +65,15 @@ func (m *merger) reserveDataNumber(name string, number int) {
 	}
 }
 
-// numberReused reports whether the state has reused the number of version v for different files.
+// numberReused takes a dataset version from a backup or another source. It reports whether the state has since given
+// the same version number to different files.
 func (s *State) numberReused(name string, v DataVersion) bool {
 	own, err := s.DataVersion(name, v.Number)
 	return err == nil && own.Root != v.Root
 }
 
-// mergeData merges the source's record of a dataset into the state, and adds the versions that the state has forgotten.
+// mergeData merges a dataset's record from a backup or a former coordinator into the state, and adds the versions that
+// the state has forgotten.
 func (m *merger) mergeData(other *DataSet) {
 	m.reserveDataNumber(other.Name, other.Last)
 

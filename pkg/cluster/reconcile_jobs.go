@@ -138,8 +138,8 @@ func (m *merger) mergeSearch(other *Search) {
 	m.regain(trace, search.ID)
 }
 
-// ownRecordOf returns the state's own record of the job that t identifies, or nil. It also finds a job that has been
-// given a new id.
+// ownRecordOf looks up a job that a backup or a worker remembers, and returns this state's record of the same job, or
+// nil. It also finds a job that has been given a new id.
 func (s *State) ownRecordOf(t JobTrace) *Job {
 	for _, id := range []string{t.ID, idOf(t.Key), s.renamed[t.Key]} {
 		if j := s.find(id); j != nil && j.SubmittedAt.Equal(t.SubmittedAt) {

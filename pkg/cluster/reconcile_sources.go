@@ -73,7 +73,7 @@ func (s *State) Merge(other *State, source string, replace bool, now time.Time) 
 	return ops, nil
 }
 
-// related reports whether two states have a cluster or a job in common.
+// related reports whether two states have a cluster id or a job in common.
 func (s *State) related(other *State) bool {
 	return s.ids.share(other.ids) || slices.ContainsFunc(other.Jobs(), func(j *Job) bool { return s.ownRecordOf(j.trace()) != nil })
 }

@@ -8,17 +8,18 @@ import (
 	"time"
 )
 
-// These constants limit the size of a Recovery. The oldest entries are dropped first.
+// These constants limit the size of the [Recovery] report, which lists what was recovered or lost after a restore. The
+// oldest entries are dropped first.
 const (
 	maxFindings = 200
 	maxLost     = 1000
-	maxListed   = 20 // the number of job ids in one Finding
+	maxListed   = 20 // the maximum number of job ids listed for one source, such as a backup
 )
 
 // Recovery is a report for the operator about what was recovered or lost after the cluster went back to an older state,
 // for example through a restore. It is zero if that has never happened.
 type Recovery struct {
-	Findings []Finding `json:"findings,omitempty"` // oldest first
+	Findings []Finding `json:"findings,omitempty"` // what each backup or worker has brought back, oldest first
 	// Lost lists the jobs, searches and dataset versions that are known to have existed, but that no backup or worker
 	// has brought back.
 	Lost []JobTrace `json:"lost,omitempty"`
@@ -77,8 +78,8 @@ func (m *merger) unlose(t JobTrace) {
 	}
 }
 
-// regain records for the operator that the job t was recovered under the given id, which may differ from its original
-// id.
+// regain notes in the operator's recovery report that a forgotten job is back in the state. The argument id is the
+// job's new id, which may differ from its original one.
 func (m *merger) regain(t JobTrace, id string) {
 	m.markWentBack()
 	if id != t.ID {

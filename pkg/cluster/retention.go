@@ -16,7 +16,7 @@ import (
 // first set, because all old jobs then expire at once.
 const maxExpiries = 100
 
-// retention is the working state of retain.
+// retention holds the working state of the function retain, which decides which ended jobs are archived or deleted.
 type retention struct {
 	state     *State
 	keep      time.Duration // how long ended jobs are kept; see View.KeepFor
@@ -120,7 +120,8 @@ func (r *retention) expire(op *Delete, endedAfter time.Duration) bool {
 	return true
 }
 
-// losing reports whether j is a trial of a finished search other than the best one, and has not been resumed since.
+// losing reports whether job j was a trial in a finished hyperparameter search, was not the best trial, and has not
+// been resumed since.
 func (s *State) losing(j *Job) bool {
 	h := s.searches[j.Search]
 	return h != nil && h.Phase.Ended() && h.Best != j.ID && j.Phase.Ended() && !j.EndedAt.After(h.EndedAt)

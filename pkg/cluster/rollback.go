@@ -32,8 +32,8 @@ type Provenance struct {
 	// Since maps each worker id to the number of the first generation (set of workers) in which the worker may have
 	// contributed a result that nobody verified. An entry with the key "" applies to all workers.
 	Since map[string]uint64 `json:"since,omitempty"`
-	// Fallbacks lists stored checkpoints from just before new workers joined, oldest first. They are the targets for a
-	// rollback.
+	// Fallbacks lists, oldest first, the stored checkpoints from just before new workers joined the job. The job can be
+	// rolled back to them.
 	Fallbacks []Fallback `json:"fallbacks,omitempty"`
 	// Rollbacks lists the global step to which each past rollback returned.
 	Rollbacks []int64 `json:"rollbacks,omitempty"`
@@ -119,7 +119,8 @@ func (j *Job) rollBack(to Fallback) {
 // which worker is wrong, and the job fails.
 type Mismatch struct {
 	Job string `json:"job"`
-	// Key must equal Job.Key. The rollback changes the key, so only the first of several reports takes effect.
+	// Key is the job's unique key as the reporting worker knows it, and must equal Job.Key. The rollback changes the
+	// key, so only the first of several reports takes effect.
 	Key      string   `json:"key"`
 	Worker   string   `json:"worker"`
 	Suspects []string `json:"suspects"`
@@ -173,7 +174,8 @@ func (s *State) quarantine(j *Job, workers []string) {
 	s.faulty = faulty
 }
 
-// Quarantined reports whether the given process (incarnation) of a worker was caught computing wrong results.
+// Quarantined reports whether a worker was caught computing wrong results. The argument incarnation identifies the
+// worker's process, because the quarantine ends when the worker restarts.
 func (s *State) Quarantined(worker, incarnation string) bool {
 	faulty, ok := s.faulty[worker]
 	return ok && faulty == incarnation

@@ -39,7 +39,7 @@ type Search struct {
 	Phase  Phase         `json:"phase"` // Running, Succeeded, Failed or Cancelled
 	Error  string        `json:"error,omitempty"`
 	Trials []SearchTrial `json:"trials,omitempty"` // The first trial is the baseline.
-	// Best is the id of the job of the best complete trial; empty if there is none.
+	// Best is the id of the job that trained the best completed trial. It is empty if no trial has completed.
 	Best string `json:"best,omitempty"`
 
 	SubmittedAt time.Time `json:"submitted_at"`
@@ -162,8 +162,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	return id, nil
 }
 
-// repeat handles a StartSearch whose request id has been seen before, and has already started the search h. It returns
-// that search's id if both requests have the same content, and an error otherwise.
+// repeat handles a StartSearch that is sent again after its request id has already started a search, h. It returns that
+// search's id if both requests have the same content, and an error otherwise.
 func (o *StartSearch) repeat(h *Search) (string, error) {
 	if o.Owner == h.Owner && o.request().Blob() == h.request().Blob() {
 		return h.ID, nil
@@ -179,7 +179,7 @@ type RecordTrial struct {
 	Trial  int    `json:"trial"` // index in Search.Trials
 	Record []byte `json:"record"`
 	Done   bool   `json:"done,omitempty"`
-	// Best replaces Search.Best unless it is empty.
+	// Best is the job id of the best trial so far. If it is empty, the search keeps its previous best job.
 	Best string `json:"best,omitempty"`
 }
 

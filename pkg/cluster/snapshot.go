@@ -45,7 +45,7 @@ type snapshot struct {
 	Recovery   Recovery   `json:"recovery,omitzero"`
 	// LogVersion is the version of the cluster's log format. It is 0 before the first [Upgrade].
 	LogVersion uint32 `json:"log_version,omitzero" log:"5"`
-	// ForgottenData is the highest version number among the removed datasets that have been dropped from Data.
+	// ForgottenData is the highest version number of any removed dataset whose record the state no longer keeps.
 	ForgottenData int `json:"forgotten_data,omitzero" log:"5"`
 	// Submissions lists the jobs that are not queued yet. They are dropped when a backup is restored.
 	Submissions []*Submission `json:"submissions,omitzero" log:"7"`

@@ -94,7 +94,7 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 // offer returns the workers from which a job may choose. These are the available workers, up to the owner's quota, and
 // the workers that other jobs would give up for it.
 //
-// The argument out is the number of workers that are only temporarily kept out of the job. No workers are taken from
+// The last argument is the number of workers that are only temporarily kept out of the job. No workers are taken from
 // other jobs to replace them.
 func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
 	from := slices.Clone(p.permitted(j, available))

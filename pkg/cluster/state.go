@@ -22,7 +22,7 @@ const (
 	// maxDeleted is the number of deleted jobs whose keys are remembered.
 	maxDeleted = 10_000
 	maxBlames  = 64
-	// MaxPass is the longest time that a single [Pass] operation may add.
+	// MaxPass is the longest time that a single [Pass] operation may add to the cluster's elapsed-time counter.
 	MaxPass    = 24 * time.Hour
 	maxMessage = 4096 // the maximum length of an event or error message, in bytes
 )
@@ -64,19 +64,19 @@ type State struct {
 	data    map[string]*DataSet // the named datasets
 	faulty  map[string]string   // worker id -> the process that computed wrong results; copy-on-write
 	passed  time.Duration       // the elapsed-time counter by which ended jobs expire; see Pass
-	revoked []Revocation        // sorted by name; copy-on-write
+	revoked []Revocation        // the certificate revocations, sorted by user or machine name; copy-on-write
 	tokens  []Token             // the join tokens, oldest first; copy-on-write
 	joined  []JoinedWorker      // the reserved worker names, least recently seen first; copy-on-write
 
-	searches    map[string]*Search // by id
-	submissions []*Submission      // oldest first; copy-on-write
+	searches    map[string]*Search // the hyperparameter searches, by id
+	submissions []*Submission      // the jobs that are not queued yet, oldest first; copy-on-write
 
-	identities []Identity // least recently changed first; copy-on-write
+	identities []Identity // the users and workers that have joined, least recently changed first; copy-on-write
 	ids        IDs        // the current and former ids of the cluster; copy-on-write
 
 	logVersion uint32 // the version of the log format; 0 before the first Upgrade
 
-	forgottenData int // the highest version number among the removed datasets that have been dropped from data
+	forgottenData int // the highest version number of any removed dataset whose record is no longer kept
 
 	recovery Recovery
 	// renamed maps a job's key to its new id, for jobs that got a new id when they were recovered (see Reconcile). It
@@ -111,7 +111,8 @@ func (s *State) wasDeleted(id string) bool {
 	return slices.ContainsFunc(s.deleted, func(key string) bool { return key == id || idOf(key) == id })
 }
 
-// ByKey returns the job with this key, or ErrNotFound.
+// ByKey returns the job with the given key, or ErrNotFound. The key is the name by which workers know a job; see
+// Job.Key.
 func (s *State) ByKey(key string) (*Job, error) {
 	id := key
 	if s.find(key) == nil {

@@ -77,7 +77,7 @@ type Submission struct {
 // Submissions returns all submissions, oldest first. The caller must not change them.
 func (s *State) Submissions() []*Submission { return s.submissions }
 
-// submission returns the submission of a request, or nil.
+// submission returns the record of the not yet queued job that has the given owner and request id, or nil.
 func (s *State) submission(owner, requestID string) *Submission {
 	return s.findSubmission(func(u *Submission) bool { return u.Owner == owner && u.RequestID == requestID })
 }
@@ -89,7 +89,8 @@ func (s *State) findSubmission(is func(*Submission) bool) *Submission {
 	return nil
 }
 
-// replaceSubmission replaces the submission old with u. If old is nil it adds u, and if u is nil it removes old.
+// replaceSubmission replaces one submission with another in the state's list. If the first argument is nil, it only
+// adds. If the second is nil, it only removes.
 func (s *State) replaceSubmission(old, u *Submission) {
 	all := slices.Clone(s.submissions)
 	switch i := slices.Index(all, old); {
@@ -147,8 +148,8 @@ func (u *Submission) notQueued(kind error) error {
 	return submissionError{fmt.Sprintf("%s is still %s; `lockstep watch %[1]s` waits for it", u.ID, u.Phase), kind}
 }
 
-// dateFrom sets a new job's SubmittedAt to the time of its submission u. It also adds the uploading and preparing
-// phases to the job's event log, unless they took less than a second.
+// dateFrom sets a new job's SubmittedAt to the time at which its submission began, before its data were uploaded and
+// prepared. It also adds those two phases to the job's event log, unless they took less than a second.
 func (j *Job) dateFrom(u *Submission, c Command) {
 	j.SubmittedAt, j.QueuedAt = u.SubmittedAt, c.At
 	if c.At.Sub(u.SubmittedAt) < time.Second {
@@ -215,8 +216,8 @@ func (o *PutSubmission) apply(s *State, c Command) (string, error) {
 	return u.ID, nil
 }
 
-// add assigns an id to the new submission u and adds it to the state, if its owner's limits allow that. If old is not
-// nil, u replaces it.
+// add assigns an id to a new submission and adds it to the state, if its owner's limits allow that. The argument old is
+// an earlier submission that it replaces, or nil.
 func (u *Submission) add(s *State, c Command, old *Submission) (string, error) {
 	if u.counts() {
 		if err := cmp.Or(s.admits(u.Owner, u.MinWorkers), s.AllowsPriority(u.Owner, u.Priority)); err != nil {

@@ -23,7 +23,8 @@ const maxIdle = time.Minute
 // saving, Preempt only updates Job.Orderly.
 type Preempt struct {
 	Job string `json:"job"`
-	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
+	// Generation identifies the job's set of workers at the time of this decision. If it no longer equals
+	// Job.Generation, the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
 	Cause      Cause  `json:"cause,omitzero" log:"6"`
@@ -58,7 +59,8 @@ func (j *Job) preempt(c Command, reason string) {
 // Vacate completes the suspension of a job by freeing its workers, once each of them has saved a checkpoint or is lost.
 type Vacate struct {
 	Job string `json:"job"`
-	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
+	// Generation identifies the job's set of workers at the time of this decision. If it no longer equals
+	// Job.Generation, the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 }
 

@@ -43,7 +43,8 @@ func (j *Job) TextFields() []TextField {
 		{&j.TrainManifest, &t.TrainManifest}, {&j.TestManifest, &t.TestManifest}, {&j.ValidationManifest, &t.ValidationManifest}}
 }
 
-// TextFields returns the same fields as Job.TextFields, in the same order.
+// TextFields returns pointers to the large fields that may be moved to the blob stores. They correspond to those of
+// [Job.TextFields], in the same order.
 func (o *Submit) TextFields() []TextField {
 	t := &o.Texts
 	return []TextField{{&o.Spec, &t.Spec}, {&o.About, &t.About},

@@ -72,12 +72,14 @@ func (j *Job) recordTiming(at time.Time, to Cursor) {
 	t.At = at
 }
 
-// stepsBetween returns the number of training steps between two positions. It is negative if to is before from.
+// stepsBetween returns the number of training steps from the first position to the second. It is negative if the second
+// position is the earlier one.
 func (j *Job) stepsBetween(from, to Cursor) int64 {
 	return int64(to.Epoch-from.Epoch)*j.StepsPerEpoch + to.Step - from.Step
 }
 
-// atLeast returns d, or the time that the job takes for the given number of steps if that is longer.
+// atLeast returns the longer of two durations: d, and the time that the job takes for the given number of training
+// steps.
 func (j *Job) atLeast(d time.Duration, steps int) time.Duration {
 	return max(d, (time.Duration(steps) * j.Timing.Step()).Round(time.Second))
 }
@@ -130,7 +132,7 @@ func (p *planner) suspended(j *Job, w Worker) bool {
 	return p.lasts(j, until)
 }
 
-// lasts reports whether a worker's suspension from j, which ends at until, is still in force.
+// lasts reports whether a worker is still kept out of job j, given the time at which its suspension ends.
 func (p *planner) lasts(j *Job, until time.Time) bool {
 	// Ignore a suspension that ends further in the future than any backoff allows. It was set by a leader whose clock
 	// was ahead.
@@ -160,8 +162,8 @@ func (p *planner) due(j *Job) bool {
 }
 
 // mayChangeRing reports whether the scheduler may change the workers of a healthy running job, for example to add a
-// worker. The job must have made progress on its current workers, and must have run on them for at least the duration
-// age.
+// worker. The job must have made progress on its current workers, and must have run on them for at least the given
+// duration.
 //
 // If the previous change was also planned, and not caused by a fault, the job must have trained for as long as that
 // change took. A job that is waiting for its client cannot make progress, so it is exempt from these conditions.

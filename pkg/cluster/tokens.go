@@ -119,5 +119,6 @@ func (s *State) HeldBy(name string) func(Token) bool {
 // Tokens returns the tokens, oldest first. The caller must not change them.
 func (s *State) Tokens() []Token { return s.tokens }
 
-// JoinedWorkers returns the reserved names of workers. The caller must not change them.
+// JoinedWorkers returns the workers that have joined with a token, and whose names are therefore reserved. The caller
+// must not change the slice.
 func (s *State) JoinedWorkers() []JoinedWorker { return s.joined }

@@ -60,7 +60,7 @@ type standing struct {
 	feasible bool // whether the job could run if there were no other jobs
 	overdue  bool
 	ahead    int // the number of workers that the owner's earlier jobs need
-	group    int // the job's tie-breaking group: inLine, overtime or resting
+	group    int // breaks ties between jobs by the state of their time slices: inLine, overtime or resting
 	due      time.Time
 }
 
@@ -189,7 +189,8 @@ func (p *planner) rationOverdue(open []*Job) {
 	}
 }
 
-// begin starts a new time slice at the given time. It copies the fields Due and Overdue from the argument next.
+// begin starts a new time slice at the given time. The second argument supplies Due and Overdue, which record how long
+// the job has waited for this slice.
 func (t *Turn) begin(at time.Time, next Turn) {
 	*t = Turn{Due: next.Due, Overdue: next.Overdue, Began: at, Ended: t.Ended, Favoured: t.Favoured}
 	if next.Overdue {

@@ -33,7 +33,8 @@ func (p Phase) Ended() bool { return p == Succeeded || p == Failed || p == Cance
 // of a waiting job keep its training state in memory until more workers arrive.
 func (p Phase) Holds() bool { return p == Running || p == Waiting }
 
-// Cursor is a position in training. It means that all earlier epochs, and the steps [0, Step) of epoch Epoch, are done.
+// Cursor is a position in training. All epochs before Epoch are done, and so are the first Step steps of the current
+// epoch.
 type Cursor struct {
 	Epoch int32 `json:"epoch"`
 	Step  int64 `json:"step"`
@@ -94,7 +95,7 @@ type Checkpoint struct {
 	Complete bool `json:"complete,omitempty"`
 	// Copied is set on the newest checkpoint that has been copied to storage that survives the loss of the workers.
 	Copied bool `json:"copied,omitempty"`
-	// Stored is set for the newest checkpoint that a quorum of the coordinators has.
+	// Stored is set on the newest checkpoint of which a quorum of the coordinators has a copy.
 	Stored bool `json:"stored,omitempty"`
 }
 

@@ -40,8 +40,8 @@ func (j *Job) warn(c Command, o *Note) {
 	j.Warnings = others
 }
 
-// dropWarnings withdraws the warnings of the worker processes that are not in next, the job's new list of members.
-// Warnings that are marked as Lasting stay.
+// dropWarnings takes the job's new list of workers, and withdraws the warnings of all worker processes that are not in
+// it. Warnings about the model (see Warning.Lasting) stay.
 func (j *Job) dropWarnings(next []Member) {
 	j.Warnings = slices.DeleteFunc(slices.Clone(j.Warnings), func(w Warning) bool {
 		old := j.Member(w.Worker)
