@@ -66,8 +66,9 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	}
 	saved, err := a.c.files.Unpack(stream.Context(), packed, func(saved *cluster.State) error {
 		ops, err := merge(saved)
-		// The first operation contains the certificate revocations. Commit it before the backup's files are stored,
-		// because revocations must take effect even if there is no disk space for those files.
+		// The backup is merged in a series of Raft operations, and the first one contains the certificate revocations.
+		// Commit it before the backup's files are stored, because revocations must take effect even if there is no disk
+		// space for those files.
 		return cmp.Or(err, a.c.reconcile(ops[:min(len(ops), 1)]...))
 	})
 	// If the error maps to a specific status code, as a full blob store does, return that code. Any other error means

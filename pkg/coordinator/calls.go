@@ -75,8 +75,8 @@ func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *clus
 	return &l.clients, j, nil
 }
 
-// OfWorker returns the job with the given key for a worker that trains it. Workers call this in every training step, so
-// it skips the quorum round trip that would confirm the leadership.
+// OfWorker looks up a job on behalf of a worker that trains it. Workers identify jobs by key (cluster.Job.Key). They
+// call this in every training step, so it skips the quorum round trip that would confirm the leadership.
 func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cluster.Job, error) {
 	l := g.c.leading.Load()
 	if l == nil {

@@ -145,7 +145,7 @@ type Config struct {
 	selfTest func() error
 }
 
-// withDefaults returns c with defaults for the settings that are missing.
+// withDefaults returns a copy of the configuration in which unset fields have their default values.
 func (c Config) withDefaults() Config {
 	c.newestLog = cmp.Or(c.newestLog, buildinfo.LogVersion)
 	if c.selfTest == nil {

@@ -209,9 +209,9 @@ func (c *Coordinator) startRaft() error {
 	return err
 }
 
-// connectToSelf makes this node's RPCs to its own advertised address go directly to its listener. The advertised
-// address may be a port that a router forwards, and many routers do not forward connections from inside their own
-// network.
+// connectToSelf short-circuits the RPCs that this node sends to its own advertised address: they go directly to the
+// local listener. The advertised address may be a port that a router forwards, and many routers do not forward
+// connections from inside their own network.
 func (c *Coordinator) connectToSelf(listener string) error {
 	if listener == c.conf.Advertise || c.conf.Security.Dialer != nil {
 		return nil

@@ -19,10 +19,10 @@ import (
 // maxCachedLocationBytes is kept only until the next result is added.
 const maxCachedLocations, maxCachedLocationBytes = 16, 2 << 20
 
-// locationCache caches the latest results of withLocations. When a job finishes, the user's command and every
-// coordinator all request the same result.
+// locationCache caches the latest model evaluations to which withLocations has added the source file locations of the
+// worst predictions. When a job finishes, the user's command and every coordinator all request the same evaluation.
 type locationCache struct {
-	lock    chan struct{} // lock is a mutex whose wait can be canceled. It is held while results are read or computed.
+	lock    chan struct{} // lock is a mutex whose wait can be canceled. It is held while cache entries are read or computed.
 	results []cachedLocations
 }
 
@@ -31,8 +31,8 @@ type cachedLocations struct {
 	before, after []byte
 }
 
-// get returns the cached result for the given job and examination. On a cache miss, it calls locate and caches the
-// result.
+// get returns a job's model evaluation (examination) with source file locations added to its worst predictions. On a
+// cache miss, it calls the function locate to add them, and caches the result.
 func (p *locationCache) get(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
 	select {
 	case p.lock <- struct{}{}:

@@ -91,8 +91,8 @@ func (g *diskGuard) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 	return g.call(info.FullMethod, func() (any, error) { return handler(ctx, req) })
 }
 
-// join is the interceptor for clients that have no certificate yet. It guards their RPCs against a hung disk and
-// forwards them to the leader.
+// join is the gRPC interceptor for clients that want to join the cluster and have no certificate yet. It guards their
+// RPCs against a hung disk, and forwards the RPCs to the leader.
 func (g *diskGuard) join(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	return g.call(info.FullMethod, func() (any, error) { return g.c.forward.unary(ctx, req, info, handler) })
 }

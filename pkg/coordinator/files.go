@@ -51,7 +51,7 @@ func (c Config) disk() *pb.Disk {
 	return &pb.Disk{FreeBytes: free, TotalBytes: total}
 }
 
-// fileHolders implements filestore.Workers.
+// fileHolders gives the file store access to the connected workers. It implements filestore.Workers.
 type fileHolders struct{ *sessions.Table }
 
 func (h fileHolders) Sample(n int, labels string) []cluster.Member {

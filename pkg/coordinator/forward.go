@@ -160,8 +160,8 @@ func (f *forwarder) answer(ctx context.Context, req any, method string, handler 
 	return reply, f.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return conn.Invoke(outgoing(ctx), method, req, reply) })
 }
 
-// whileLeads runs call, and cancels it if a node other than the one at address becomes the leader. Without this, an RPC
-// to a former leader that hangs would block for a long time.
+// whileLeads runs an RPC to the leader, whose address is given, and cancels the RPC if another node becomes the leader.
+// Without this, an RPC to a former leader that hangs would block for a long time.
 func (f *forwarder) whileLeads(ctx context.Context, address string, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup

@@ -25,8 +25,8 @@ import (
 // discovers that it was left out, it stops serving and sends its state to the survivor as a backup, followed by any
 // models that the survivor lacks. It repeats this handover each time it is started.
 
-// mergeTimeout is how long the survivor may take to merge a former coordinator's state, which can hold up to
-// cluster.MaxJobs jobs.
+// mergeTimeout is how long the coordinator that remains after --forget-others may take to merge the state of one that
+// was left out. That state can hold up to cluster.MaxJobs jobs.
 const mergeTimeout = time.Hour
 
 // former is a coordinator that --forget-others has left out of the group. It only reads its stored state and files, and

@@ -57,8 +57,9 @@ func (s *jobs) owned(ctx context.Context, id string) (*leader, *cluster.Job, err
 	return l, j, s.c.toStatus(err)
 }
 
-// job returns a job both as a message for users, with its latest progress, and as it is stored in the replicated state.
-// The message omits a job file that is large enough to be kept in the file store; addSpec loads that file.
+// job returns a job in two forms: the protobuf message for users, which includes the latest progress, and the record in
+// the replicated state. If the job file is large and therefore kept in the file store, the message omits it; addSpec
+// loads it.
 func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	j, err := l.c.fsm.Job(id)
 	if err != nil {
@@ -88,7 +89,8 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
 		job.Wait, job.RecordsPerSecond = convert.ToWait(wait.Cause(), false), 0
 		if wait.Kind == cluster.AwaitsStore {
-			// FeedLimit would blame the client's data loader, but the job is really waiting for a full blob store.
+			// FeedLimit tells the user that the client's data loader is too slow. Clear it, because the job is really
+			// waiting for space in a full blob store.
 			job.FeedLimit = ""
 		}
 	}

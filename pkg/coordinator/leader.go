@@ -42,7 +42,7 @@ type leader struct {
 	// readOnly is true if the Raft log cannot be written. A read-only leader runs no background loops and accepts no
 	// worker sessions.
 	readOnly bool
-	// counted is when the scheduling loop last committed the elapsed time.
+	// counted is when the scheduling loop last recorded the passage of time in the Raft log; see countTime.
 	counted time.Time
 
 	sessions    *sessions.Table
@@ -245,7 +245,7 @@ func (l *leader) reconcile() error {
 }
 
 // commit submits all commands to Raft before waiting for any result, so that Raft can write them in one batch. It then
-// calls done with each result, in order. It returns an error if this node is no longer the leader.
+// passes each result to the callback, in order. It returns an error if this node is no longer the leader.
 func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	var answers []func() (string, error)
 	// Stop submitting if Raft is blocked. The remaining commands are left to a later iteration of the scheduling loop.

@@ -192,8 +192,8 @@ func (c *Coordinator) clusterAt(ctx context.Context, id, address string) string 
 	return ""
 }
 
-// awaitCatchUp waits until the coordinator at address has applied all log entries that were committed when awaitCatchUp was
-// called.
+// awaitCatchUp waits until the coordinator at the given address has applied all log entries that were already committed
+// when the wait began.
 func (a *admin) awaitCatchUp(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()

@@ -85,8 +85,8 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 	}
 }
 
-// probeCoordinator checks the health of another coordinator, and records the result in node. A healthy coordinator
-// responds, and soon catches up with the log entries that this node has applied.
+// probeCoordinator checks the health of another coordinator, and records the result in the given message. A healthy
+// coordinator responds, and soon catches up with the Raft log entries that the probing coordinator has applied.
 func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator) {
 	conn, err := c.conns.get(node.Address)
 	if err != nil {

@@ -48,7 +48,8 @@ func (s resolvingStream) RecvMsg(req any) error {
 	return s.c.resolve(s.Context(), req)
 }
 
-// resolve replaces a reference in the request's job_id or search_id field with the plain id.
+// resolve rewrites the request's job_id or search_id field. If the field holds a cluster.Reference, which combines an
+// id with a submission time, resolve replaces it with the plain id.
 func (c *Coordinator) resolve(ctx context.Context, req any) error {
 	message, ok := req.(proto.Message)
 	if !ok {
@@ -67,8 +68,9 @@ func (c *Coordinator) resolve(ctx context.Context, req any) error {
 	return nil
 }
 
-// awaitID returns the id of the job or search that reference identifies. If the reference is unknown, awaitID waits for
-// returnTimeout, and for any restore in progress, in case the job is recovered.
+// awaitID converts a cluster.Reference, which combines an id with a submission time, to the current id of that job or
+// search. If the job is unknown, it may yet be recovered. awaitID then waits for up to returnTimeout, and for any
+// restore in progress.
 func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string, err error) {
 	for deadline := time.Now().Add(returnTimeout); ; {
 		c.fsm.Read(func(s *cluster.State) { id, err = s.Resolve(reference) })

@@ -94,8 +94,9 @@ type gate struct {
 	raft     *raftnode.Node
 }
 
-// serves returns an error if cert belongs to a user or worker and this node has stopped receiving log entries. Such a
-// node cannot know whether the certificate has been revoked.
+// serves checks whether this node may serve the holder of a client certificate. It returns an error if the holder is a
+// user or worker and this node has stopped receiving Raft log entries. Such a node cannot know whether the certificate
+// has been revoked.
 func (g gate) serves(cert *x509.Certificate) error {
 	if cert == nil || secure.CertifiedRole(cert) == secure.Machine {
 		return nil

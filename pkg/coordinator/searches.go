@@ -166,8 +166,9 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 	return &pb.CancelSearchResponse{Search: m}, err
 }
 
-// toWholeSearch is like toSearch, but also loads the original request from the file store. If the request cannot be
-// read, it is left empty and the error is noted, so that users still see the search's results.
+// toWholeSearch converts a hyperparameter search to the message that users receive. Unlike toSearch, it also loads the
+// original request from the file store. If the request cannot be read, it is left empty and the error is noted, so that
+// users still see the search's results.
 func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Search, error) {
 	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()
@@ -202,7 +203,7 @@ func newSearchDriver(l *leader) *hpsearch.Driver {
 		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return convert.ToJob(j, nil) }}
 }
 
-// trialJobs implements hpsearch.Jobs.
+// trialJobs lets a hyperparameter search manage the jobs of its trials through the leader. It implements hpsearch.Jobs.
 type trialJobs struct{ *leader }
 
 func (l trialJobs) Load(ctx context.Context, h *cluster.Search) (*cluster.Search, error) {

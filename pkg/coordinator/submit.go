@@ -33,7 +33,7 @@ func (c *Coordinator) newChecker() *jobcheck.Checker {
 	})
 }
 
-// knownWorkers implements jobcheck.Workers.
+// knownWorkers gives the job checker access to the cluster's workers. It implements jobcheck.Workers.
 type knownWorkers struct {
 	*sessions.Table
 	*planning.Surveyor

@@ -14,7 +14,8 @@ import (
 // textTimeout is how long an RPC waits for a large job file or manifest that must be fetched from another coordinator.
 const textTimeout = 5 * time.Second
 
-// addSpec loads the job file of j into job.SpecYaml. If the file cannot be read, addSpec adds a warning to job instead.
+// addSpec loads a job's YAML file and puts it into the SpecYaml field of the message for users. If the file cannot be
+// read, addSpec adds a warning to the message instead.
 func (c *Coordinator) addSpec(ctx context.Context, job *pb.Job, j *cluster.Job) {
 	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()

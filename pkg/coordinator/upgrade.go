@@ -68,10 +68,10 @@ func (c *Coordinator) upgrade(ctx context.Context) error {
 	return obstacle
 }
 
-// commonLog returns the newest log version that all members support, including non-voters. If that is older than this
-// program's version, obstacle explains why.
+// commonLog returns the newest version of the Raft log format that all coordinators support, including non-voters. If
+// that is older than this program's version, the returned error explains why.
 //
-// Normally every member must respond. For a newly created cluster a quorum is enough, because there is no earlier
+// Normally every coordinator must respond. For a newly created cluster a quorum is enough, because there is no earlier
 // release to roll back to.
 func (c *Coordinator) commonLog(ctx context.Context, members raftnode.Peers) (version uint32, obstacle error) {
 	version = c.conf.newestLog

@@ -25,8 +25,8 @@ const (
 	maxMessagePoints = 2000
 )
 
-// awaitChange blocks until changed is closed, but at least for the minimum interval between two updates of a watch
-// stream. It returns an error if the RPC is canceled or the leadership ends.
+// awaitChange blocks until the given channel is closed to signal a change. It always waits for at least the minimum
+// interval between two updates of a watch stream. It returns an error if the RPC is canceled or the leadership ends.
 func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
 	if err := ctxtime.Sleep(ctx, l.sessions.Intervals().Watch); err != nil {
 		return status.FromContextError(err).Err()
@@ -104,8 +104,8 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	}
 }
 
-// sendUpdate sends a job's per-step metrics (points), split into messages of limited size. It also sends the job's
-// state with the first message, unless that state equals the previously sent one, before.
+// sendUpdate sends a job's per-step metrics (points), split into messages of limited size. The first message also
+// carries the job's state, if that has changed. The argument before is the state that was sent last time.
 func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.StepPoint) error {
 	if proto.Equal(job, before) {
 		job = nil
@@ -157,8 +157,9 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 	}
 }
 
-// eventsAfter returns the events in the job's log that the client has not received yet. sent is the number of events
-// that the job had logged at the time of the previous response. The log is bounded, so some older events may be gone.
+// eventsAfter returns the events in the job's log that the client has not received yet. The second argument is the
+// number of events that the job had logged at the time of the previous response. The log is bounded, so some older
+// events may be gone.
 func eventsAfter(j *cluster.Job, sent int64) []cluster.Event {
 	n := min(int64(len(j.Events)), max(0, j.Logged-sent))
 	return j.Events[int64(len(j.Events))-n:]

@@ -70,8 +70,8 @@ func OfConn(conn net.Conn) Caller {
 	return Caller{secure.RoleOf(mux.Unwrap(conn)), secure.NameOf(mux.Unwrap(conn))}
 }
 
-// NewContext returns a context for which UserOf returns user. The leader uses it for background work that continues
-// after the user's RPC has ended.
+// NewContext returns a context that carries the given user, so that [UserOf] finds it there. The leader uses such a
+// context for background work that continues after the user's RPC has ended.
 func NewContext(ctx context.Context, user Caller) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{AuthInfo: user})
 }

@@ -19,7 +19,7 @@ import (
 // that anyone may therefore see.
 var publicFindings = []string{"data", "output", "records", "of", "classes", "confusion"}
 
-// SeesRecordsOf reports whether the caller may see the training records of the user owner.
+// SeesRecordsOf reports whether the caller may see training records that belong to the named user.
 func (c Caller) SeesRecordsOf(owner string) bool {
 	return c.Role >= secure.Admin || owner != "" && c.Name == owner
 }
