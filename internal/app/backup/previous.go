@@ -75,8 +75,8 @@ func (p *previous) size(name string) int64 {
 	return 0
 }
 
-// copy writes the content of an entry in the old archive to the writer. It first verifies the entry against the
-// expected hex SHA-256. If the entry is missing or does not match, copy writes nothing and returns nil.
+// copy writes the content of an entry in the old backup's ZIP archive to the writer. It first verifies the entry
+// against the expected hex SHA-256. If the entry is missing or does not match, copy writes nothing and returns nil.
 func (p *previous) copy(to io.Writer, name, sum string) error {
 	want := blobstore.File{SHA256: sum, Size: p.size(name)}
 	read := func(to io.Writer) error {

@@ -28,7 +28,8 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	// Count the jobs that the workers remembered. If they reach the limit, older losses may have gone unnoticed.
+	// Workers remember only their last maxRemembered jobs. If the number of jobs that they reported after the restore
+	// reaches that limit, older losses may have gone unnoticed.
 	remembered := len(r.Lost)
 	for _, f := range r.Found {
 		remembered += int(f.Jobs)

@@ -23,8 +23,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Restore uploads the jobs and models from a backup file that the cluster does not already have. It then prints the
-// [Report] on what was restored and what is lost.
+// Restore reads a backup file, and uploads any of its jobs and models that the cluster does not already have. It then
+// prints the [Report] on what was restored and what is lost.
 func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) error {
 	// A backup with models is a ZIP archive. Any other file is read as the bare cluster state.
 	var state []byte
@@ -98,8 +98,9 @@ func restoreState(ctx context.Context, c *client.Client, state []byte, saved bac
 			ids[j.ID] = id
 		}
 	}
-	// Coordinators of release 0.6 reject the state even from their own backup, but they accept its models. So tolerate
-	// the rejection, unless the cluster lacks revocations from the backup or has none of its jobs.
+	// Coordinators of release 0.6 refuse to restore the cluster state, even from their own backup, but they accept the
+	// backup's models. We therefore tolerate the refusal, unless the cluster lacks some of the backup's certificate
+	// revocations or has none of the backup's jobs.
 	if lacking := now.LacksRevocations(saved); refused != nil && len(lacking) > 0 {
 		return nil, errors.Join(fmt.Errorf("%w; the backup revokes %s, which this cluster does not", refused, strings.Join(lacking, ", ")), err)
 	} else if len(ids) == 0 {

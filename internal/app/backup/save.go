@@ -119,8 +119,10 @@ type archive struct {
 	old    *previous
 	files  *zip.Writer
 
-	sizes    map[string]int64 // bytes written so far, by entry name
-	complete map[string]bool  // complete is the set of models, by weights hash, that the archive contains in full.
+	sizes map[string]int64 // bytes written so far, by entry name
+	// complete is the set of models for which the archive contains every file. Its keys are the hashes of the models'
+	// weights.
+	complete map[string]bool
 	models   int
 	problems []error
 	failed   error // failed is the first error that makes the whole archive unusable.
@@ -159,7 +161,8 @@ func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
 		a.failed = err
 		return a.sizes[name] > 0
 	}
-	// Save the base files first, because a delta can be used only if all of them are present.
+	// A fine-tuned model may be stored as a delta against the weights from which training started. Save the files with
+	// those base weights first, because the delta can be used only if all of them are present.
 	hasBase := len(j.Base()) > 0
 	for _, b := range j.Base() {
 		hasBase = add(basesDir+b.SHA256, b.SHA256, func(w io.Writer) error { return a.client.DownloadBase(ctx, j.ID, b.SHA256, w) }) && hasBase

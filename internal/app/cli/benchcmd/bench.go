@@ -103,7 +103,9 @@ func newBenchAllReduce() *cobra.Command {
 // addBenchRuns adds the flag --runs, which sets how often a benchmark is repeated.
 func addBenchRuns(f *pflag.FlagSet, runs *int, normal int) {
 	f.IntVar(runs, "runs", normal, "number of runs, of which the median counts")
-	config.Rename(f.Lookup("runs"), "bench-runs") // Other commands use --runs for the folder of recorded runs.
+	// Give the flag its own name in the environment and in configuration files, because other commands use --runs for
+	// the folder of recorded runs.
+	config.Rename(f.Lookup("runs"), "bench-runs")
 }
 
 // printAllReduce prints one row of the table of all-reduce results. The first row is preceded by the heading.
@@ -167,7 +169,9 @@ func newBenchScale() *cobra.Command {
 	f.IntVar(&o.Threads, "threads", 1, "compute threads of each worker")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.BoolVar(&o.Limit, "limit", false, "also measure what the machine allows: workers that wait for each other, but exchange no gradients")
-	config.Rename(f.Lookup("limit"), "scale-limit") // The explain command uses --limit for a number of records.
+	// Give the flag its own name in the environment and in configuration files, because the explain command uses
+	// --limit for a number of records.
+	config.Rename(f.Lookup("limit"), "scale-limit")
 	addBenchRuns(f, &o.Runs, 7)
 	addLink(cmd, &o.Link)
 	return cmd

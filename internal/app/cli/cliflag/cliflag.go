@@ -53,7 +53,8 @@ Column types, splits, the model and its training are then chosen from the data.
 func scale(flags *pflag.FlagSet) {
 	set := func(field, value string) error {
 		all := flags.Lookup("set").Value
-		// Clear scale.planned, so that a job that already has a plan is planned again.
+		// scale.planned holds the result of planning the job for its machines. Clear it, so that a job that already has
+		// a plan is planned again.
 		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null"))
 	}
 	add := func(name, field, usage string) {
@@ -113,7 +114,9 @@ func pretrainedModel(a *jobfile.Auto, flags *pflag.FlagSet) {
 		a.Model = model
 		return nil
 	})
-	config.Rename(flags.Lookup("model"), "language-model") // The bench commands use --model for their reference networks.
+	// Give the flag its own name in the environment and in configuration files, because the bench commands use --model
+	// for their reference networks.
+	config.Rename(flags.Lookup("model"), "language-model")
 	flags.StringVar(&a.Prompt, "prompt-column", "", "for a language model: the column or key of the prompts (default: prompt)")
 	flags.StringVar(&a.Answer, "answer-column", "", "for a language model: the column or key of the answers (default: completion)")
 }
@@ -151,7 +154,8 @@ func Runs(f *runlog.Folder, flags *pflag.FlagSet) {
 // are the default counts.
 func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, workers int) {
 	f.IntVar(&c.Coordinators, "coordinators", coordinators, "number of coordinators; with 3, one may fail")
-	// Other commands use --coordinators for a list of addresses.
+	// Give the flag its own name in the environment and in configuration files, because other commands use
+	// --coordinators for a list of addresses.
 	config.Rename(f.Lookup("coordinators"), "coordinator-count")
 	f.IntVarP(&c.Workers, "workers", "n", workers, "number of workers")
 	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
@@ -175,9 +179,9 @@ func Usage(cmd *cobra.Command, err error) error {
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
 }
 
-// settable returns the field path to show in an example of the form --set PATH=VALUE, where VALUE is a scalar. For most
-// job fields, the path is the field's own name. For a section that requires a mapping, it is the path of the section's
-// first field.
+// settable returns the PATH for an example of the form --set PATH=VALUE that sets the given job field to a scalar. For
+// most fields, PATH is just the field's name. If the field is a section with nested fields, PATH leads to the first of
+// them.
 func settable(field nn.Field) string {
 	if field.Name == "data" { // The fields of the data section depend on the data format, so use a fixed example.
 		return "data.train"

@@ -58,8 +58,8 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 	return cmd
 }
 
-// adminCommand returns an administrative command that connects to the cluster and calls do. It adds the connection
-// flags, and applies transferTimeout to the whole command.
+// adminCommand builds an administrative command that connects to the cluster and then runs the given function. It adds
+// the connection flags, and applies transferTimeout to the whole command.
 func adminCommand(use, short, long string, args int, do func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) *cobra.Command {
 	var s connect.Session
 	cmd := &cobra.Command{

@@ -71,8 +71,8 @@ func keepsCallback(j *pb.Job) bool {
 	return w.GetKind() == pb.Wait_KIND_CALLBACK && !(w.Suspended && w.ClientLost)
 }
 
-// eachJob calls do for each job id. If the cluster rejects a request, eachJob continues with the other jobs and returns
-// all rejections together. Any other error stops it immediately.
+// eachJob calls the given function for each job id. If the cluster rejects a request, eachJob continues with the other
+// jobs and returns all rejections together. Any other error stops it immediately.
 func eachJob(s *connect.Session, ctx context.Context, ids []string, do func(ctx context.Context, c *client.Client, id string) error) error {
 	var refused []error
 	for _, id := range ids {

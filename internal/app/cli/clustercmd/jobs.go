@@ -148,8 +148,9 @@ func listJobs(out io.Writer, jobs []*pb.Job, pending []*pb.PendingJob, asJSON bo
 	return display.Table(out, rows)
 }
 
-// reasonOf returns the REASON cell for the list of jobs. It is the first line of the job's error, first warning or
-// reason, in that order of preference. It is "-" if that line adds nothing to the job's state.
+// reasonOf returns the text of the REASON column in the list of jobs. It uses the first line of the job's error if
+// there is one, otherwise of its first warning, and otherwise of the reason for its state. It returns "-" if that line
+// adds nothing to the job's state.
 func reasonOf(j *pb.Job) string {
 	reason := j.GetReason()
 	if w := j.GetWarnings(); len(w) > 0 {

@@ -93,8 +93,8 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 // revokeRequest checks the arguments of `lockstep cluster revoke` and builds the request. It refuses to revoke the
 // caller's own certificate.
 //
-// The keep argument is the path of a certificate that must stay valid. The own argument is the path of the caller's
-// certificate. Either may be empty.
+// The last two arguments are paths, and either may be empty: keep points to a certificate that must stay valid, and own
+// points to the caller's certificate.
 func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	if name == "" || strings.HasSuffix(name, ".pem") {
 		return nil, fmt.Errorf("NAME %q: give the name that the certificate was issued to, such as ben for ben.pem", name)

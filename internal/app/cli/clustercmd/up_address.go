@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// workerPortOffset is the offset of the first worker's port from the coordinator's port.
+// workerPortOffset is added to the coordinator's port to get the port of the first worker.
 const workerPortOffset = 100
 
 // findAddresses validates --listen, and derives the coordinator's local and advertised addresses from it.

@@ -74,7 +74,8 @@ func (u *upCommand) run(cmd *cobra.Command) error {
 	return err
 }
 
-// runAs starts the given coordinator and the workers, and supervises them. It stops the processes before it returns.
+// runAs starts this machine's coordinator with the given membership, starts the workers, and supervises all of them. It
+// stops the processes before it returns.
 func (u *upCommand) runAs(cmd *cobra.Command, m member) (err error) {
 	token, err := u.standingToken(m)
 	if err != nil {
@@ -98,8 +99,8 @@ func (u *upCommand) runAs(cmd *cobra.Command, m member) (err error) {
 	return cluster.Supervise(cmd.Context(), u.info)
 }
 
-// unlessExit calls start. If one of the cluster's processes exits in the meantime, it cancels the call and returns the
-// reason for the exit.
+// unlessExit runs the given startup function. If one of the cluster's processes exits in the meantime, unlessExit
+// cancels the function and returns the reason for the exit.
 func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -111,8 +112,8 @@ func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(c
 	case exit := <-cluster.Exits():
 		cancel()
 		if <-ready == nil {
-			// Startup succeeded anyway and the cluster was announced as ready, so leave it to the supervisor to restart
-			// the process.
+			// A process has exited, but startup succeeded anyway and the cluster was announced as ready. Leave it to
+			// the supervisor to restart that process.
 			return nil
 		}
 		return exit

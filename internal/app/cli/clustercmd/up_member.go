@@ -30,10 +30,11 @@ import (
 // `lockstep up --listen` have this file.
 const memberFileName = "member.json"
 
-// claimWait is how long a new cluster waits before it is declared ready, if its certificate authority already existed.
+// claimWait is how long a newly bootstrapped cluster waits before it is declared ready, if it reuses an existing
+// certificate authority.
 //
-// An existing cluster with the same authority may still list this address as one of its coordinators. That cluster
-// contacts the address within claimWait, and the new coordinator then stops.
+// An older cluster with the same authority may still list the new coordinator's address as one of its members. That
+// cluster contacts the address within claimWait, and the new coordinator then stops.
 const claimWait = 3 * time.Second
 
 // member is the state that `lockstep up --listen` saves about its coordinator, so that a restart needs no flag other
@@ -41,7 +42,8 @@ const claimWait = 3 * time.Second
 type member struct {
 	ID        string `json:"id"`
 	Authority string `json:"authority"` // Authority is the directory of the certificate authority.
-	// Peers maps coordinator names to addresses. It holds the group as of the last --join, including this coordinator.
+	// Peers maps coordinator names to addresses. It lists the cluster's coordinators as of the last --join, including
+	// this one.
 	Peers map[string]string `json:"peers,omitempty"`
 	// Waiting is true while the coordinator is not yet an established member. If Peers is set, the coordinator is
 	// waiting for the other coordinators to add it. Otherwise it is bootstrapping a new cluster, and is waiting for
@@ -196,8 +198,8 @@ func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error
 		m.Peers[m.ID] = u.advertise
 		return err
 	})
-	// The leader normally tells a coordinator that its latency is too high. If the latency is far above the limit, even
-	// connecting fails, so the hint has to come from here.
+	// Normally the leader tells a joining coordinator when the network latency between them is too high. If the latency
+	// is far above the limit, even connecting fails, so we have to add that hint ourselves.
 	if errors.Is(err, client.ErrUnreachable) {
 		return usererr.Hint(err, "if ping shows a round trip above 500 ms, this machine is too far away for a coordinator: choose one nearer to the others")
 	}

@@ -23,9 +23,9 @@ import (
 
 // This file lets `lockstep up` find its cluster again after the machine's name or address has changed.
 
-// reclaim finds this machine's cluster folder again after the host name has changed. It looks in the home directory for
-// a stopped cluster whose coordinator had this machine's address and the port of --listen, and takes over that
-// cluster's folder.
+// reclaim finds the folder of this machine's cluster again after the host name has changed. It searches the home
+// directory for a stopped cluster whose coordinator had this machine's IP address and the port given by --listen. It
+// then takes over that cluster's folder.
 func (u *upCommand) reclaim() error {
 	if u.config.Dir != "" {
 		return nil
@@ -49,9 +49,9 @@ func (u *upCommand) reclaim() error {
 	})
 }
 
-// locateGroup updates the saved peer addresses of a coordinator that is restarting. It records the coordinator's own
-// current address. With --join, it also fetches the others' addresses from a running coordinator, which works even
-// without a quorum.
+// locateGroup updates the addresses that a restarting coordinator has saved for the members of its Raft group. It
+// records the coordinator's own current address. With --join, it also fetches the other members' addresses from a
+// running coordinator, which works even without a quorum.
 func (u *upCommand) locateGroup(ctx context.Context, m *member) error {
 	if u.join != "" && !m.Waiting {
 		switch peers, err := u.askAddresses(ctx, *m); {

@@ -134,8 +134,8 @@ func (s upSettings) args(process string) (args []string) {
 	return args
 }
 
-// workerShare divides the value of the named flag by the number of workers. It is for flags such as --cache-size, which
-// set a budget for the whole machine.
+// workerShare returns one worker's part of a budget for the whole machine, such as --cache-size. It divides the value
+// of the flag with the given name by the number of workers.
 func (s upSettings) workerShare(name string) string {
 	// Ignore the errors, because the flags have already validated both numbers.
 	total, _ := strconv.ParseFloat(s.value(name), 64)

@@ -85,7 +85,8 @@ invalidates copies of a key, with 'lockstep cluster revoke'.`,
 		ValidArgs: []string{join.Kind(false), join.Kind(true)},
 		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// Handle the worker first, because leaving fails while the worker is running.
+			// Handle this machine's worker identity before the user's identity, because leaving the cluster fails while
+			// the worker is running.
 			for _, worker := range []bool{true, false} {
 				if len(args) == 0 || args[0] == join.Kind(worker) {
 					if err := leave(cmd, worker); err != nil {

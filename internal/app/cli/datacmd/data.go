@@ -80,7 +80,8 @@ func typedTrainingFlag(cmd *cobra.Command) (typed bool) {
 	return typed
 }
 
-// describe prints the column profile of a plain table, or a summary of the data that a job would train on.
+// describe implements `lockstep data`. For a table file, it prints each column's type and statistics. For a job, it
+// prints a summary of the training data.
 func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 	switch table, err := f.PlainTable(cmd.Context()); {
 	case err != nil:

@@ -80,9 +80,9 @@ func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profil
 	return t, draft.Review(ctx, spec, f.DataRoot, t)
 }
 
-// trainedTable returns a table's profile as `lockstep validate` and `lockstep train` would compute it, including all
-// their warnings about the data. It returns nil if no job can be derived from the table, and the caller then falls back
-// to the plain profile.
+// trainedTable returns a table's profile (its columns' types and statistics) as `lockstep validate` and `lockstep
+// train` would compute it, including all their warnings about the data. It returns nil if no job can be derived from
+// the table. The caller then uses the profile that was computed without a job.
 func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) *profile.Table {
 	f.Log = io.Discard
 	spec, request, err := f.Read(ctx)
@@ -150,8 +150,9 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	return display.Lines(out, lines)
 }
 
-// summarized selects the columns that get their own line in a table's profile. For a table with many columns, these are
-// the targets and the first three columns of each type. The second result is a line that counts the omitted columns.
+// summarized selects the columns that get their own line when a table's column statistics are printed. For a table with
+// many columns, it selects the target columns and the first three columns of each type. The second result is a line
+// that counts the omitted columns.
 func summarized(columns []profile.Column) (shown []profile.Column, rest []string) {
 	if len(columns) <= defaults.WideColumns {
 		return columns, nil

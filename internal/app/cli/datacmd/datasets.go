@@ -72,8 +72,8 @@ them again makes the next version. A job uses the newest, unless its file names 
 	return cmd
 }
 
-// addData uploads files as a version of a named dataset. The required argument lists the labels that a worker must have
-// to receive the data. If it is nil, the dataset keeps its current labels.
+// addData uploads files as a version of a named dataset. A worker receives the data only if it has all of the required
+// labels. If the list of labels is nil, the dataset keeps its current ones.
 func addData(ctx context.Context, c *client.Client, name string, required []string, files map[string]string, out, info io.Writer) (err error) {
 	t := display.NewTransfer(info, "")
 	show := t.Of(len(files))
@@ -161,8 +161,8 @@ func copyRemote(ctx context.Context, address string, info io.Writer) (string, er
 	return place, nil
 }
 
-// filesBelow lists the files in a folder, keyed by their paths relative to the folder. If place is a single file, its
-// key is "".
+// filesBelow lists the files in a folder, keyed by their paths relative to the folder. If the given path is a single
+// file instead of a folder, the key of that file is "".
 func filesBelow(ctx context.Context, place string) (map[string]string, error) {
 	info, err := os.Stat(place)
 	if err != nil {

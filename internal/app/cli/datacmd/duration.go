@@ -57,8 +57,8 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 	return display.Text(out, strings.Join(advice, "\n"))
 }
 
-// plannedTimesNote returns a note that explains why the speedup reported for a job's plan differs from the ratio of the
-// times in the table of estimates.
+// plannedTimesNote returns a note for a job that was planned for several machines. The note explains why the speedup
+// that the plan predicts differs from the ratio of the estimated training times that printDuration shows.
 func plannedTimesNote(scale *job.Scale, cores int) string {
 	note := "all rows are for the planned job, even on one machine; the speedup above is over the job without a plan"
 	if scale.Cores != cores {

@@ -18,7 +18,8 @@ const (
 	// maxExplainedValue is the width at which a setting's value is truncated in the table. The flags --resolved and
 	// --json show the full value.
 	maxExplainedValue = 28
-	// minReasonWidth is the minimum width that must be available to print the reasons in a separate column.
+	// minReasonWidth is the number of terminal columns that must be available to print the reason for each setting in a
+	// table column of its own.
 	minReasonWidth = 40
 )
 
@@ -57,8 +58,9 @@ func printSettings(out io.Writer, rows [][]string, width int) error {
 	return display.Lines(out, lines)
 }
 
-// spellingNote returns a warning if the job's version field selects an old release, in which the hashes depend on the
-// order and spelling of the job's fields. It returns "" for newer versions, which normalize the job first.
+// spellingNote returns a warning if the job's version field selects the rules of an old release, under which the job's
+// hashes depend on the order and spelling of its fields. It returns "" for newer versions, which normalize the job
+// before hashing it.
 func spellingNote(spec *job.Spec) string {
 	v := defaults.Of(spec).Version
 	if v.Table().NormalForm {

@@ -61,7 +61,8 @@ folder with one subfolder of images per class, the data of a language model with
 	return cmd
 }
 
-// initJob derives a complete job file and writes it to the path out. If out is empty, it prints the job file instead.
+// initJob derives a complete job file and writes it to the given output path. If that path is empty, it prints the job
+// file instead.
 func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
 	if err == nil {
@@ -99,8 +100,8 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellPath(out)))
 }
 
-// movedTo returns a copy of a job for a job file in the folder dir. It rewrites the job's relative paths, which start
-// from the folder root, so that they still refer to the same files.
+// movedTo returns a copy of a job that can be saved in another folder, dir. The job's relative paths currently start
+// from root. They are rewritten to start from dir, so that they still refer to the same files.
 func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

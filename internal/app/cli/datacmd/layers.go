@@ -118,8 +118,8 @@ func describeEntries(out io.Writer, entries []nn.Entry) error {
 	return p.Flush()
 }
 
-// describeFields prints the description of each field, followed by those of its nested fields. The within argument is
-// the path of the enclosing field, with a trailing dot.
+// describeFields prints the description of each field, followed by the descriptions of its nested fields. The string
+// argument is the path of the enclosing field, with a trailing dot.
 func describeFields(p *display.WrappedText, within string, fields []nn.Field) {
 	const nameWidth = 20
 	for _, f := range fields {

@@ -210,7 +210,8 @@ func (v checkedView) inputRows() [][]string {
 	return rows
 }
 
-// printNamed prints the columns that feed each named input, and the target and loss of each named output.
+// printNamed describes a network with named inputs or outputs. It prints the data columns that feed each input, and the
+// target and loss of each output.
 func (v checkedView) printNamed(out io.Writer) {
 	if len(v.Inputs)+len(v.Outputs) > 0 {
 		fmt.Fprintln(out)

@@ -105,7 +105,8 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	total, step, share := p.specs.TotalSteps(j), p.position(j), 0.0
 
 	var result []part
-	// These are the weights of the epoch and speed fields. Higher weights are dropped first from a narrow line.
+	// These weights rank the epoch field and the speed field of the progress line. If the terminal is too narrow, the
+	// fields with the highest weight are dropped first.
 	ofEpoch, ofSpeed := 2, 0
 	// In a job with many epochs, the epochs do not get lines of their own. The progress line must then show the epoch
 	// and its result.
@@ -175,11 +176,11 @@ func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 // minDone is the progress, in steps, that must be observed before the remaining time is estimated.
 const minDone = 0.05
 
-// NaiveTexts formats the metrics of a job's naive baseline, for comparison with the model.
+// NaiveTexts formats the metrics of a job's naive baseline, a trivial predictor to compare the model with. The first
+// argument holds the baseline's metrics, and the second holds the model's.
 //
-// For a forecast, it shows the baseline's values of the metrics that were measured for the model. If there are no such
-// metrics, it shows the baseline's rmse or accuracy. The same metrics of the seasonal naive forecast follow, if the job
-// has one.
+// For a forecast, it shows the baseline's value for each metric that the model also has. If there is no such metric, it
+// shows the baseline's rmse or accuracy. The same metrics of the seasonal naive forecast follow, if the job has one.
 //
 // For a recommender, the baseline recommends the most popular items, and all its metrics are shown.
 func NaiveTexts(naive, measured map[string]float64) []string {

@@ -45,7 +45,8 @@ type progress struct {
 	slowSteps bool          // slowSteps is true if steps are so slow that progress within a step is shown.
 	bar       bool          // bar is true while a progress bar occupies the current line.
 	drawn     time.Time
-	first     sample // first is the sample from which speed is measured to estimate the remaining time.
+	// first is the job's progress at the start of the speed measurement, which is used to estimate the remaining time.
+	first sample
 }
 
 // maxListedEpochs is the largest number of epochs for which a terminal still shows one line per epoch.

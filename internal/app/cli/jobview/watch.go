@@ -23,8 +23,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A step is repeated when its gradients overflow, which happens occasionally even in healthy jobs. The result mentions
-// repeated steps only if they reach both this count and this fraction of all steps.
+// A training step is repeated when its gradients overflow, which happens occasionally even in healthy jobs. These
+// constants are a minimum number of repeated steps and a minimum fraction of all steps. A job's final summary mentions
+// the repeated steps only if they reach both.
 const (
 	minRepeats          = 5
 	minRepeatedFraction = 0.05
@@ -57,9 +58,10 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 	return runner.ClusterOutcome(last)
 }
 
-// Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed. The
-// learned argument holds the additional results on validation and test records that the model file stores, such as the
-// scores of a language model's answers. It is nil if those are not available.
+// Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
+//
+// The model file may store further results on the validation and test records, such as the scores of a language model's
+// answers. The caller passes them as a [model.HeldOut], or nil if they are not available.
 func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
 	if err := runner.ClusterOutcome(j); err != nil {
 		return err

@@ -91,7 +91,8 @@ test data when the values of a column are shuffled.`,
 	flags.StringVar(&e.class, "class", "", "class to explain (default: the likeliest of each record)")
 	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
 	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
-	// The predict command also has --top, but accepts "all" as well as a number.
+	// Give the flag its own name in the environment and in configuration files. The predict command also has --top, but
+	// accepts "all" as well as a number.
 	config.Rename(flags.Lookup("top"), "top-columns")
 	flags.StringVarP(&e.out, "out", "o", "", "image to write for models of images: why.png")
 	cliflag.JSON(cmd, &e.asJSON)
@@ -226,9 +227,9 @@ func newExplained(x model.Explanation, err error) explained {
 	return v
 }
 
-// print prints the explanation of one record. Each effect is the contribution of a column or a word to the prediction.
-// The effects of columns are drawn as bars, and on a terminal the effects of words are shown as colors. If named is
-// true, words are labeled with the name of their column.
+// print prints the explanation of one record, which consists of effects. An effect is the contribution of a column or a
+// word to the prediction. The effects of columns are drawn as bars, and on a terminal the effects of words are shown as
+// colors. The last argument selects whether words are labeled with the name of their column.
 func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error {
 	largest := 0.0
 	for _, f := range x.Effects {
@@ -253,8 +254,8 @@ func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error
 	return errors.Join(display.Table(out, rows), errorOf(fmt.Fprintln(out)))
 }
 
-// printTexts prints each text with its words colored by their effects. It returns the remaining effects, which belong
-// to whole columns.
+// printTexts prints each text of a record, and colors each word by its effect on the prediction. It returns the effects
+// that it did not print, which belong to whole columns.
 func printTexts(out io.Writer, effects []model.Effect, largest float64, named bool) (others []model.Effect) {
 	for len(effects) > 0 {
 		column, n := effects[0].Column, 1
@@ -274,7 +275,8 @@ func printTexts(out io.Writer, effects []model.Effect, largest float64, named bo
 	return others
 }
 
-// marked appends "(missing)" or "(unknown)" to a value for which the model saw a placeholder instead.
+// marked appends "(missing)" or "(unknown)" to the text of an input value, if the model received a placeholder instead
+// of that value.
 func marked(text string, e model.Effect) string {
 	switch {
 	case e.Missing:
@@ -288,7 +290,8 @@ func marked(text string, e model.Effect) string {
 
 func errorOf(_ int, err error) error { return err }
 
-// bar draws an effect as a horizontal bar, which extends left for a negative effect and right for a positive one.
+// bar draws an input's effect on a prediction as a horizontal bar, which extends left for a negative effect and right
+// for a positive one.
 func bar(size, largest float64) string {
 	const half = 12
 	n := 0
@@ -301,7 +304,8 @@ func bar(size, largest float64) string {
 	return strings.Repeat(" ", half) + "│" + strings.Repeat("█", n)
 }
 
-// coloured formats words with a colored background, which is green for a positive effect and red for a negative one.
+// coloured formats words with a background color that shows each word's effect on the prediction: green for a positive
+// effect and red for a negative one.
 func coloured(words []model.Effect, largest float64) string {
 	var b strings.Builder
 	for _, w := range words {

@@ -33,7 +33,8 @@ func drawMaps(all []*model.EffectMap) image.Image {
 	return out
 }
 
-// tinted converts a pixel to grey, and tints it red for a positive effect or blue for a negative one.
+// tinted colors one pixel of a heat map. It converts the pixel to grey, and tints it red if its effect on the
+// prediction is positive or blue if it is negative.
 func tinted(c color.RGBA, size, largest float64) color.RGBA {
 	grey := float64(0.299*float64(c.R)) + float64(0.587*float64(c.G)) + float64(0.114*float64(c.B))
 	share := 0.0

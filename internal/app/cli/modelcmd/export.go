@@ -88,7 +88,8 @@ func NewExport(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// exportLoaded loads the model and writes the formats that need it in memory, which are all formats except GGUF.
+// exportLoaded loads the model into memory and exports it. It handles every format except GGUF, which can be written
+// without loading the model.
 func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFolder string, raw bool, options model.HuggingFaceOptions) error {
 	m, err := u.open(cmd.Context())
 	if err != nil {
@@ -121,8 +122,8 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 	return err
 }
 
-// int8Note begins the note that is printed when an int8 model is exported. The measured difference from
-// Model.ExportDifference follows it.
+// int8Note is the first part of the note that is printed when an int8 model is exported. The second part comes from
+// Model.ExportDifference, which measures how much the export's results differ from the int8 model's.
 const int8Note = "exports have the original weights, not int8 ones; other programs give the results of --precision float32."
 
 // exportFolder writes a Hugging Face folder.

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// In a grid, small images are enlarged by an integer factor to a height of at most tileSide pixels. The images are
-// separated by grey lines, which are seam pixels wide and have the brightness seamGrey.
+// These constants set the layout of a grid of images. Small images are enlarged by an integer factor, to a height of at
+// most tileSide pixels. Grey lines separate the images: seam is their width in pixels, and seamGrey is their
+// brightness.
 const (
 	tileSide = 56
 	seam     = 4

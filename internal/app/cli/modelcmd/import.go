@@ -25,8 +25,10 @@ import (
 
 // importing holds the flags of `lockstep import`.
 type importing struct {
-	to    string // to is the path of the two output files, without their extensions.
-	input []int  // input is the shape of one record from --input, or nil to use the shape in the ONNX file.
+	// The field "to" is the path that the two output files, a job file and a weights file, share apart from their
+	// extensions.
+	to    string
+	input []int // input is the shape of one record from --input, or nil to use the shape in the ONNX file.
 	records
 }
 
@@ -134,8 +136,8 @@ func (i *importing) run(out io.Writer, path string) error {
 		return err
 	}
 	described := metadata != nil
-	// Record that the network masks its padding token. Only networks that read tokens have padding, and describe
-	// returns no metadata for those, so nothing is overwritten here.
+	// Record in the metadata of the weights file that the network masks its padding token. This overwrites nothing:
+	// only networks that read tokens have padding, and the describe function returns no metadata for them.
 	if n.Input.Padding != nil {
 		metadata = map[string]string{model.MetaPadded: "true"}
 	}
