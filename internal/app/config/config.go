@@ -141,8 +141,8 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	return errors.Join(append(errs, fromFile(root, cmd, path, source))...)
 }
 
-// ApplyFile sets the command's remaining unset flags from an additional configuration file. The source argument is the
-// file's content, and path is used in error messages.
+// ApplyFile sets the command's remaining unset flags from an additional configuration file. It takes the file's content
+// as bytes, and uses the path only in error messages.
 func ApplyFile(cmd *cobra.Command, path string, source []byte) error {
 	return fromFile(cmd.Root(), cmd, path, source)
 }
@@ -163,8 +163,8 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 		case s.key == flagName || s.key == "help" || !slices.Contains(known, s.key):
 			errs = append(errs, fmt.Errorf("%s: unknown key %q%s", s.at, s.key, suggest.DidYouMean(s.key, known)))
 		case f == nil && old != nil && !old.Changed:
-			// The key is the original name of a renamed flag. It applies only if the file does not also have the flag's
-			// new name.
+			// The key is the command-line name of a flag to which [Rename] has given a different name for configuration
+			// files. The key applies only if the file does not also contain that different name.
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
 				setIfFits(cmd.Flags(), old, s.values, s.origin())
 			}

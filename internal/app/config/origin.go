@@ -21,8 +21,8 @@ const (
 // Origin describes where a flag's value came from.
 type Origin struct {
 	Source Source
-	// Name identifies the setting in messages. It is the flag, the environment variable, or the file's key with its
-	// position.
+	// Name says in messages where the value was set. It is the name of the flag or of the environment variable, or the
+	// key in the configuration file together with its position.
 	Name string
 	// Borrowed is true if the flag has a separate name for the environment and files (see [Rename]), but its value was
 	// found under its original name. Such a value may have been intended for another command.

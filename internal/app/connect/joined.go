@@ -32,8 +32,8 @@ type Joined struct {
 }
 
 // Resolve returns a copy of the session that uses the coordinator addresses and the certificate saved by `lockstep
-// join`. It returns the session unchanged if the user has specified their own certificate, or only addresses of a
-// different cluster.
+// join`. It returns the session unchanged if the user has specified their own certificate, or if none of the addresses
+// that the user has specified belongs to the joined cluster.
 func (s Session) Resolve() (Session, error) {
 	named := slices.Equal(s.Coordinators, []string{JoinedCluster})
 	if s.Joined == nil || s.Security.Enabled() && !named {
@@ -71,8 +71,8 @@ func (s Session) Resolve() (Session, error) {
 	return s, id.Check(time.Now())
 }
 
-// usesClusterOf reports whether any of the session's coordinator addresses belongs to the cluster that issued the
-// identity.
+// usesClusterOf reports whether any of the session's coordinator addresses belongs to the cluster that issued the given
+// identity, which is a certificate saved by `lockstep join`.
 func (s Session) usesClusterOf(id *join.Identity) bool {
 	return slices.ContainsFunc(s.Coordinators, func(a string) bool { return a == JoinedCluster || slices.Contains(id.Record().Coordinators, a) })
 }

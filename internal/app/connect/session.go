@@ -89,8 +89,8 @@ func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *clie
 	return s.With(ctx, s.Patience, do)
 }
 
-// With connects to the cluster and calls the given function. The patience argument is how long each RPC is retried
-// while no coordinator responds; 0 selects talkPatience.
+// With connects to the cluster and calls the given function. While no coordinator responds, each RPC is retried for the
+// given duration. A duration of 0 selects the default, talkPatience.
 func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
 	return s.withConfig(ctx, client.Config{Patience: cmp.Or(patience, talkPatience)}, do)
 }

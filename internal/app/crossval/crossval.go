@@ -122,7 +122,9 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	switch o := data.Options.(type) {
 	case *dataset.Images:
 	case *dataset.Arrays:
-		classes = false // Do not stratify by default: the labels may be per position instead of per record.
+		// Do not stratify the folds by default, because a record may have a label for each position instead of a single
+		// class.
+		classes = false
 	case *dataset.CSV:
 		classes = o.Columns[o.Target] == "category"
 	default:
@@ -189,7 +191,8 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	if err != nil {
 		return err
 	}
-	// The new result replaces the baselines that Plan has computed, so save them first.
+	// The training result is about to overwrite the fold's baselines, which are the scores of trivial predictors that
+	// Plan has computed. Save them first.
 	baselines := f.Baselines
 	f.Result = runner.NewResult(j, v.On.Local.Workers, time.Since(began))
 	f.Baselines = baselines

@@ -120,7 +120,8 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 	return w.listen(ctx, flags.Changed("listen"))
 }
 
-// unknown returns the addresses that are not among the coordinators in the saved record.
+// unknown returns the given addresses, without those of the coordinators that were saved when this node joined its
+// cluster.
 func unknown(r join.Record, addresses []string) []string {
 	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return slices.Contains(r.Coordinators, a) })
 }
@@ -230,7 +231,7 @@ func retrying(patience time.Duration, report func(error)) func(error) bool {
 }
 
 // listen opens the worker's listening socket, and chooses the listen and advertise addresses if the user has not set
-// them. The given argument is true if the user set --listen.
+// them. The boolean argument is true if the user set --listen.
 func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 	conf, own := &w.conf, join.OwnAddress(ctx, w.conf.Coordinators)
 	// List the addresses to try, in order: the default port, and then any free port.

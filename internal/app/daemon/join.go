@@ -97,7 +97,7 @@ func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	if service.Wanted(cmd) {
 		return w.install(cmd, as)
 	}
-	// This must precede chooseKind, which replaces the path of a token file with the token itself.
+	// Record the path of the token's file now, because chooseKind replaces that path with the token itself.
 	w.conf.Private = tokenFiles(cmd.Flags())
 	asWorker, err := w.chooseKind(cmd, as)
 	if err != nil {
@@ -142,8 +142,8 @@ func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, e
 	if cmd.Flags().Changed("id") {
 		h.WorkerName = w.conf.ID
 	}
-	// Find does not reserve the directory, so another machine that shares this home directory may take it before the
-	// Claim below.
+	// Find only looks up the worker's data directory, and does not reserve it. Another machine that shares this home
+	// directory may therefore take it before we call Claim below.
 	found := h.Find(home.Worker)
 	w.conf.DataDir = found
 	if w.token == "" {

@@ -12,10 +12,11 @@ import (
 
 type programKey struct{}
 
-// Begin must be called first in a program that includes the commands of this package.
+// Begin must be the first call in any program that includes the coordinator or worker command.
 //
-// Nodes run some tasks, such as preparing a job's data, in child processes of the same executable. In such a child,
-// Begin runs the task and exits. Otherwise it returns a context that allows nodes to start these child processes.
+// Coordinators and workers run some tasks, such as preparing a job's data, in child processes of the same executable.
+// In such a child, Begin runs the task and exits. Otherwise it returns a context that allows them to start these child
+// processes.
 func Begin(kinds nn.Kinds) context.Context {
 	if child.Is() {
 		os.Exit(child.Serve(append(intake.Tasks(kinds), offload.Handler())...))

@@ -94,8 +94,8 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		if yields {
 			ctx = session.WithLowPriority(ctx)
 		}
-		// Without a child program, the worker is embedded in another program, such as a test. It must then leave
-		// process-wide settings alone.
+		// If no executable for child processes is configured, the worker is embedded in another program, such as a
+		// test. It must then leave process-wide settings alone.
 		guest := w.conf.Children.Program == ""
 		if !guest {
 			// Keep a processor free for network I/O, which may reduce the number of compute threads. A thread count of

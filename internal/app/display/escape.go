@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// Escape replaces the control characters of a text with Go escape sequences such as \x1b and \n. Characters that appear
-// in keep are left unchanged.
+// Escape replaces the control characters of a text with Go escape sequences such as \x1b and \n. The second argument
+// lists the control characters to leave unchanged.
 //
 // The control characters are C0, DEL, C1 (also as single bytes that are not valid UTF-8), and Unicode's line separators
 // and bidirectional overrides. Backslashes are not escaped, so escaping a text twice has the same result as escaping it

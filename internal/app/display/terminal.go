@@ -26,14 +26,14 @@ func fileOf(out io.Writer) (*os.File, bool) {
 	return f, ok
 }
 
-// IsTerminal reports whether out is a terminal.
+// IsTerminal reports whether the writer is a terminal.
 func IsTerminal(out io.Writer) bool {
 	f, ok := fileOf(out)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // TerminalWidth returns the width of the terminal in columns, or 80 if the terminal does not report its width. It
-// returns 0 if out is not a terminal.
+// returns 0 if the writer is not a terminal.
 func TerminalWidth(out io.Writer) int {
 	if w, ok := out.(untilDone); ok {
 		out = w.Writer
@@ -134,8 +134,8 @@ const (
 
 const Gap = "  " // Gap separates the fields of a line of output.
 
-// During calls do. If out is a terminal, it shows a status text until the call returns, so that the user knows what is
-// taking so long.
+// During runs a function. If the writer is a terminal, it shows a status text until the function returns, so that the
+// user knows what is taking so long.
 func During(out io.Writer, what string, do func()) {
 	if IsTerminal(out) {
 		Redraw(out, what+" …", TerminalWidth(out))

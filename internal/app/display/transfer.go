@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// transfer shows the progress of a transfer. On a terminal it redraws a single line. Elsewhere it prints a new line
-// every few seconds.
+// transfer shows the progress of an upload, a download or a similar long task. On a terminal it redraws a single line.
+// Elsewhere it prints a new line every few seconds.
 type transfer struct {
 	out      io.Writer
 	terminal bool
@@ -107,7 +107,8 @@ func (t *transfer) End() {
 	}
 }
 
-// NewCounter returns a function that displays how many items have been processed. Call end after the last item.
+// NewCounter returns two functions. The first displays how many items have been processed, and the second must be
+// called after the last item.
 func NewCounter(out io.Writer) (show func(doing string, done, total int64), end func()) {
 	t := NewTransfer(out, "")
 	t.counts, t.temporary = true, true
@@ -130,7 +131,7 @@ func Reading(ctx context.Context, out io.Writer) (_ context.Context, end func())
 	return reports.With(ctx, show), end
 }
 
-// ReadingOnTerminal is like [Reading], but shows nothing unless out is a terminal.
+// ReadingOnTerminal shows the progress of reading a job's data, like [Reading], but only if the writer is a terminal.
 func ReadingOnTerminal(ctx context.Context, out io.Writer) (_ context.Context, end func()) {
 	if !IsTerminal(out) {
 		out = io.Discard

@@ -103,8 +103,8 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	return r, ctx.Err()
 }
 
-// Cost returns the job's operation counts for this machine. It also reports whether it was able to correct them by
-// timing real steps.
+// Cost predicts how many arithmetic operations the job needs on this machine. It tries to correct that prediction by
+// timing real training steps, and reports whether it was able to.
 func (m Machine) Cost(ctx context.Context, j *prepare.Job) (c cost.Job, timed bool) {
 	f, err := timeSteps(ctx, j, m)
 	if err != nil { // Fall back to the uncorrected counts. If something is wrong with the job, training will report it.
@@ -132,9 +132,9 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 		steps += 2 // The first and the last step are always verified.
 	}
 	_, epochs := j.Length()
-	// Estimate the size of the weights in bytes, by subtracting the trainable state from the trainer's memory. That
-	// leaves the frozen weights, which may have only 16 bits, and the gradient, which is as large as the trainable
-	// weights.
+	// Estimate the size of the weights in bytes. Start from the trainer's total memory, and subtract the state that
+	// training updates. What remains is the frozen weights, which may have only 16 bits each, and the gradient. The
+	// gradient stands in for the trainable weights, because it has the same size.
 	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0)
 	// Weights that are quantized to int8 in memory take two bytes in their files, so add one byte for each.
 	weights += float64(j.Plan.Int8Weights())

@@ -16,9 +16,9 @@ import (
 // tolerable is the largest slowdown factor that is not reported as a bottleneck.
 const tolerable = 1.3
 
-// limit returns the job setting that wastes the most time on a cluster of the given size, and advice on how to change
-// it. The workers argument lists the machines that the job is allowed to use. Both results are empty if the job uses
-// the cluster efficiently.
+// limit finds the job setting that wastes the most time on a cluster of the given size. It returns the setting's name,
+// and advice on how to change it. Both are empty if the job uses the cluster efficiently. The list of workers describes
+// the machines that the job is allowed to use.
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	setting, advice = unplannedLimit(spec, c, machines, workers, link)
 	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
@@ -30,8 +30,9 @@ func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link
 // unplannedLimit is like limit, but always advises changing the setting directly. It ignores whether the job's scale
 // section has chosen that setting automatically.
 func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
-	// Compute two slowdown factors. The idle factor is lost because the work is not spread evenly over all machines.
-	// The overhead factor is lost to the all-reduce and the optimizer update.
+	// Compute two factors by which a step is slower than the ideal. The first is due to idle machines, because the work
+	// is not spread evenly over all of them. The second is due to the overhead of the all-reduce and the optimizer
+	// update.
 	s := c.Step(workers, link)
 	busiest := (c.Lanes + len(workers) - 1) / len(workers)
 	even := c

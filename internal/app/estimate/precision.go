@@ -14,8 +14,8 @@ const (
 	// A lower precision is suggested for speed only if the job takes at least minSeconds and would become at least
 	// minSpeedup times as fast.
 	minSpeedup, minSeconds = 1.25, 60
-	// minMixedSpeedup decides between the two lower precisions when both would help enough. Int8 is more accurate, so
-	// mixed precision is suggested only if it is at least this many times as fast as int8.
+	// minMixedSpeedup decides between int8 and mixed precision when both would speed up a job enough. Int8 is more
+	// accurate, so mixed precision is suggested only if it is at least minMixedSpeedup times as fast as int8.
 	minMixedSpeedup = 1.1
 )
 
@@ -41,8 +41,8 @@ func Precision(j *prepare.Job, workers int) string {
 // number of workers.
 func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, advice string) {
 	now := j.Cost()
-	// A lower precision speeds up only the counted operations. The rest of the time stays the same: loading the
-	// weights, and any overhead that the timed steps revealed.
+	// A lower precision speeds up only the arithmetic that the cost model counts. The rest of the job's time stays the
+	// same: loading the weights, and any overhead that was found by timing real steps.
 	counted := m.local(now, workers).Seconds
 	rest := max(seconds-counted, 0)
 	speedup := func(c cost.Job) float64 { return (counted + rest) / (m.local(c, workers).Seconds + rest) }

@@ -26,8 +26,8 @@ const (
 	// are timed together.
 	batchSeconds   = 0.4
 	maxLaneSeconds = 0.7
-	// minSteps includes the first step, which is not measured because it chooses the gradient scales and faults in the
-	// memory.
+	// minSteps is the minimum number of training steps in a timing run. It includes the first step, which is not
+	// measured because it chooses the gradient scales and faults in the memory.
 	minSteps = 2
 	maxSteps = 40
 	budget   = 500 * time.Millisecond // budget is the CPU time after which no further step is timed, once minSteps have run.
@@ -145,9 +145,9 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 
 // openFirst opens a prefix of the training set that has at least one batch of records.
 //
-// The take argument is the initial length of the prefix. For plain text it counts characters instead of records, so the
-// prefix may give too few records, or an error because it has no complete record. openFirst then retries with a longer
-// prefix.
+// The last argument is the length of the first prefix to try. For plain text it counts characters instead of records,
+// so the prefix may give too few records, or an error because it has no complete record. openFirst then retries with a
+// longer prefix.
 func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, error) {
 	m, data := j.Train.Manifest, j.Spec.Data
 	for ; ; take *= takeGrowth {
@@ -188,8 +188,8 @@ type timer struct {
 	gradient, cached, update, evaluation ratio
 }
 
-// run times training steps until the CPU budget is used up, and returns the correction factors. It cycles through the
-// given number of complete batches.
+// run times training steps until the CPU budget is used up. For each part of a step, it returns the ratio of the
+// measured time to the predicted time. The steps cycle through the given number of complete batches.
 func (t *timer) run(ctx context.Context, whole int) (factors, error) {
 	begin := machine.CPUTime()
 	for i := 0; i < maxSteps && t.err == nil && (i < minSteps || machine.CPUTime()-begin < budget); i++ {
@@ -225,10 +225,11 @@ func (t *timer) step(step int) {
 }
 
 // train runs one training step on the batch. It returns the measured cost of the forward and backward pass and of the
-// optimizer update, in operations.
+// optimizer update. Both are CPU times, converted to a number of operations at this machine's speed.
 //
-// The cached argument is the operation count of the frozen layers whose output is cached. If it is positive, an extra
-// first pass fills that cache. With local steps, train runs a round of two steps and measures the second.
+// The last argument is the operation count of the frozen layers whose output is cached. If it is positive, an extra
+// first pass fills that cache. If the job takes several local steps between all-reduces, train runs a round of two
+// steps and measures the second.
 func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 	// laps holds the CPU time at the start of each pass and of the update. It is reset if the step is retried.
 	var laps []time.Duration
@@ -280,8 +281,8 @@ func (t *timer) withCache(pass func() error, counted float64) float64 {
 	return second
 }
 
-// operations calls f and returns its CPU time, converted to operations at the machine's speed. It skips f if an earlier
-// call has failed.
+// operations runs a function and measures its CPU time. It returns the number of arithmetic operations that this
+// machine performs in that time. It does not run the function if an earlier one has failed.
 func (t *timer) operations(f func() error) float64 {
 	begin := machine.CPUTime()
 	if t.err == nil {

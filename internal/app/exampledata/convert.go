@@ -138,8 +138,9 @@ const maxCommand = 64
 // commandQueries returns a converter that builds a retrieval dataset, in JSON Lines, from a file of descriptions and a
 // file of the matching shell commands.
 //
-// The converter drops long and duplicate entries, shuffles the remaining rows, and keeps rows[from:to]. If negatives is
-// true, each row also gets a hard negative: the next kept command that runs the same program, if there is one.
+// The converter drops long and duplicate entries, shuffles the remaining rows, and keeps rows[from:to]. If the caller
+// asks for negatives, each row also gets a hard negative, which is a similar but wrong answer. It is the next kept
+// command that runs the same program, if there is one.
 func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error) {
 	return func(downloads [][]byte) ([]byte, error) {
 		queries, commands := strings.Split(string(downloads[0]), "\n"), strings.Split(string(downloads[1]), "\n")

@@ -34,7 +34,8 @@ import (
 )
 
 const (
-	// A shard is uploaded as soon as it reaches shardBytes, or its first batch has waited for the linger time.
+	// The feeder uploads consecutive batches together, as a shard. It sends a shard as soon as the shard holds
+	// shardBytes, or the shard's first batch has waited for the linger time.
 	shardBytes = 16 << 20
 	linger     = 100 * time.Millisecond
 	queueBytes = 2 * maxUploads * shardBytes
@@ -43,13 +44,14 @@ const (
 	pollEvery = time.Second
 )
 
-// Request asks the data loader to send its batches in order, up to but not including the step Until.
+// Request asks the data loader to send its batches in order. The loader must stop just before the step given in the
+// Until field.
 type Request struct {
 	// From, if not nil, is the step that the loader must seek to. It may be earlier than the loader's current step.
 	From  *int64 `json:"from,omitempty"`
 	Until int64  `json:"until"`
-	// Replay asks the loader to also send the batches from step 0 up to From, if it has to produce them anyway in order
-	// to seek. They are compared with the batches that the job has already trained on.
+	// Replay asks the loader to also send the batches that come before the step in the From field, if it has to produce
+	// them anyway in order to seek. They are compared with the batches that the job has already trained on.
 	Replay bool `json:"replay,omitempty"`
 }
 
@@ -71,22 +73,23 @@ type Feeder struct {
 	encoder encoder       // encoder is used only by the goroutine that calls Buffer, Put and End.
 
 	mu sync.Mutex // mu guards the fields below.
-	// queue holds the batches that the job has not accepted yet. They are consecutive, and end just before the expected
-	// step.
+	// queue holds the batches that the job has not accepted yet. They are consecutive, and end just before the step
+	// that the loader will send next.
 	queue    []batchfile.Batch
 	expected int64 // the step that the loader sends next
 	// until is the step up to which batches have been requested from the loader. It is 0 before the first request.
 	until   int64
 	seeking bool // seeking is true after the loader was asked to seek, while batches from its old position may still arrive.
-	// repeated is the digest of the batch that the job has already received for the expected step. It is empty if that
-	// step is new to the job.
+	// repeated is set if the job already has a batch for the step that the loader will send next. It holds that batch's
+	// digest, and is empty if the step is new to the job.
 	repeated string
 	replay   replay
 	largest  int // largest is the largest average record size of any batch so far, in bytes.
 	err      error
 }
 
-// New returns a Feeder. It calls ask whenever it needs more batches from the loader, and writes warnings to warn.
+// New returns a Feeder. The Feeder calls the given function whenever it needs more batches from the data loader, and
+// prints warnings to the given writer.
 func New(ask func(Request), warn io.Writer) *Feeder {
 	return &Feeder{ask: ask, warn: warn, arrived: make(chan struct{}, 1)}
 }
@@ -233,8 +236,9 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 	return ctx.Err()
 }
 
-// chain returns the hash chain over all batches before the given step. It extends the job's chain with the queued
-// batches. The result's All digest is zero if the cluster does not know the job's chain.
+// chain returns the running hash (hash chain) of all batches before the given step. It starts from the cluster's hash
+// of the batches that the job has received, and adds the queued batches. The result's All field is zero if the cluster
+// does not know its hash.
 func (f *Feeder) chain(wanted *pb.PollFeedResponse, end int64) (c batchfile.Chain) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -291,8 +295,9 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	return r
 }
 
-// awaitShard waits for the next batches to upload, and returns them. It skips the given number of queued batches, which
-// are already being uploaded. It returns no batches if none arrives within pollEvery, or if an upload finishes first.
+// awaitShard waits for the next run of consecutive batches to upload, and returns them. It skips the given number of
+// queued batches, which are already being uploaded. It returns no batches if none arrives within pollEvery, or if an
+// upload finishes first.
 func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, ended <-chan struct{}) ([]batchfile.Batch, error) {
 	timer := time.NewTimer(pollEvery)
 	defer timer.Stop()
@@ -320,8 +325,9 @@ func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, 
 	}
 }
 
-// peek returns the queued batches for the next shard, after skipping the given number. It also reports whether the
-// shard should be sent now, because it is full or because the loader is about to pause.
+// peek returns the queued batches that the next upload would contain, after skipping the given number. It also reports
+// whether they should be sent now, because the upload has reached its full size or because the data loader is about to
+// pause.
 func (f *Feeder) peek(skip int, stepsPerEpoch int64) (shard []batchfile.Batch, complete bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -19,22 +19,26 @@ const startOver = "if the data have changed, start over with fresh=True"
 // batch, which is compared directly. The batches in between can only be compared as a whole, through their hash chain,
 // and only if the loader repeats all of them.
 type replay struct {
-	done  bool   // done is true if the job had no earlier batches, or if they have been compared as far as possible.
-	want  string // want is the hash chain of the job's batches. It is empty if the cluster does not know it.
+	// done is true if the restarted client has nothing left to compare. Either the job had received no batches before
+	// the restart, or they have been compared with the loader's as far as possible.
+	done bool
+	// want is the running hash of the batches that the job has already received. It is empty if the cluster does not
+	// know it.
+	want  string
 	chain batchfile.Chain
-	steps int64 // number of batches in chain
+	steps int64 // steps is the number of the loader's batches that have been hashed into the chain field.
 }
 
-// seek records the job's hash chain when the loader has to seek. It reports whether the loader should replay the
-// earlier batches for comparison.
+// seek is called when the data loader has to skip to the job's position. It records the running hash of the batches
+// that the job has received. It reports whether the loader should send those batches again for comparison.
 func (r *replay) seek(wanted *pb.PollFeedResponse) bool {
 	r.done = r.done || wanted.Next == 0
 	r.want = wanted.BatchesSha256
 	return !r.done && r.want != ""
 }
 
-// add is called for every batch that the loader sends. It extends the hash chain as long as the batches are consecutive
-// from step 0.
+// add is called for every batch that the data loader sends. It adds the batch to the running hash of the loader's
+// batches, as long as they are consecutive from step 0.
 func (r *replay) add(step int64, batch batchfile.Batch) {
 	if step == 0 {
 		r.chain, r.steps = batchfile.Chain{}, 0

@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxUploads is the maximum number of shards in flight. Overlapping uploads keep the network busy while the leader
-// syncs, replicates and commits a shard.
+// maxUploads is the maximum number of shards (runs of consecutive batches) that are uploaded at once. Overlapping
+// uploads keep the network busy while the leader syncs, replicates and commits a shard.
 const maxUploads = 3
 
 // uploads pipelines the uploads of consecutive shards. Each upload starts sending once the previous one has sent its
@@ -32,8 +32,8 @@ type upload struct {
 	err    error // err is valid once done is closed.
 }
 
-// start uploads a shard in the background, using the send function. That function must call its callback after it has
-// sent the last byte.
+// start uploads a shard (a run of consecutive batches) in the background, by calling the given function. That function
+// receives a callback, which it must call after it has sent the last byte.
 func (u *uploads) start(ctx context.Context, shard batchfile.Shard, send func(ctx context.Context, sent func()) error) {
 	var earlier <-chan struct{}
 	if n := len(u.running); n > 0 {

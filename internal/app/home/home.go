@@ -112,7 +112,8 @@ func (h Home) Find(kind string) string {
 	}
 	if _, err := os.Readlink(first); err == nil {
 		if _, err := os.Stat(first); errors.Is(err, fs.ErrNotExist) {
-			// A dangling link points to the local disk of another machine.
+			// The directory is a dangling symbolic link, which means that it points to the local disk of another
+			// machine. Use the directory with this machine's name as a suffix instead.
 			return further
 		}
 	}
@@ -122,7 +123,8 @@ func (h Home) Find(kind string) string {
 	return first
 }
 
-// folders returns the names of the directories of the given kind, for all machines.
+// folders returns the names of all machines' directories of the given kind in ~/.lockstep, such as worker and
+// worker@lab2.
 func (h Home) folders(kind string) (names []string) {
 	entries, _ := os.ReadDir(h.Dir) // Ignore the error: ~/.lockstep may not exist yet.
 	for _, e := range entries {
@@ -147,9 +149,9 @@ func (h Home) Reclaim(kind string, own func(dir string) bool) error {
 	return nil
 }
 
-// Joined returns the directory of the worker that has joined a cluster from this machine. Release 0.4 did not record
-// which machine owns a directory. Unlike [Home.Find], Joined falls back to such a directory even if the name of its
-// worker does not match this machine.
+// Joined returns the directory of the worker that has joined a cluster from this machine. Unlike [Home.Find], it falls
+// back to a directory from release 0.4, which records no owner, even if the worker in that directory is not named after
+// this machine.
 func (h Home) Joined() string {
 	dir := h.Find(Worker)
 	if _, named := h.owner(Worker); !named && identity(dir) == nil {

@@ -25,20 +25,20 @@ import (
 // use.
 type Benchmark struct {
 	On runner.Target
-	// Steps is the number of training steps in a trial. Only the second half of them is timed.
+	// Steps is the number of training steps to run for each number of workers. Only the second half of them is timed.
 	Steps int
-	// Wait is how long a trial may wait for its workers.
+	// Wait is how long each of the benchmark's jobs may wait for its workers.
 	Wait time.Duration
 }
 
 // Report is the result of a benchmark, as printed by `lockstep bench job --json`.
 type Report struct {
 	Trials []Trial `json:"trials"`
-	// HashesAgree is true if all trials produced the same model. They must do so if Exact is true, which means that the
-	// job uses deterministic arithmetic.
+	// HashesAgree is true if every number of workers produced the same model. That is required if the Exact field is
+	// true, which means that the job uses deterministic arithmetic.
 	HashesAgree bool `json:"hashes_agree"`
 	Exact       bool `json:"exact"`
-	// Busy is true if other jobs were running on the cluster when a trial began.
+	// Busy is true if other jobs were running on the cluster when one of the benchmark's jobs began.
 	Busy bool `json:"busy"`
 }
 

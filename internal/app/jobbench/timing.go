@@ -30,7 +30,7 @@ const minLimitFraction = 0.25
 // as a fraction of the step time. The threshold is needed because timings of short computations are noisy.
 const minStragglerFraction = 0.1
 
-// Timing describes the mean step of a trial.
+// Timing describes the average training step of a benchmark run on one number of workers.
 type Timing struct {
 	StepSeconds float64 `json:"step_seconds"`
 	Limit       Limit   `json:"limit"`
@@ -56,12 +56,13 @@ type phases struct {
 	data, passes, waiting, update float64
 
 	work float64 // work is the worker's load per step, in records of average length. Workers of release 0.8 report 0.
-	// waits holds the all-reduce wait of each step, divided by the number of steps. Its sum is the waiting field.
+	// waits holds the time that each step waited for the all-reduce, divided by the number of steps. The entries
+	// therefore add up to the average wait per step, which is stored in the field named waiting.
 	waits []float64
 }
 
-// timingOf computes the step time and the bottleneck over the second half of a job that has succeeded. The round
-// argument is the number of steps between two all-reduces.
+// timingOf computes the step time and the bottleneck over the second half of a job that has succeeded. The second
+// argument is the length of a round, which is the number of steps between two all-reduces.
 func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) {
 	var steps int64
 	var seconds float64
@@ -69,15 +70,16 @@ func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) 
 		steps, seconds = epoch.GlobalStep, seconds+epoch.Seconds
 	}
 
-	// start returns the first step of the round that contains the given step. Each epoch starts a new round.
+	// start returns the first step of the round that contains the given step. A round is the run of steps between two
+	// all-reduces, and each epoch starts a new one.
 	start := func(step int64) int64 { return step - (step-1)%j.StepsPerEpoch%round }
 	from := start(steps/2 + 1)
 	for _, w := range workers {
 		// Ignore the spans before the first forward pass, which may belong to the last step of the worker's previous
 		// job.
 		oldest := slices.IndexFunc(w.spans, func(s *pb.Span) bool { return s.Phase == timeline.Forward.String() })
-		// Advance to the start of a round that is complete in the worker's timeline. The oldest round in the timeline
-		// may be cut off.
+		// Advance to the start of a round (the steps between two all-reduces) that the worker's timeline covers
+		// completely. The timeline may hold only the end of its oldest round.
 		for from <= steps && (from != start(from) || oldest < 0 || from <= w.spans[oldest].Step) {
 			from++
 		}

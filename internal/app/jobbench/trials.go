@@ -37,7 +37,8 @@ type trials struct {
 	wait    time.Duration
 }
 
-// submit queues a trial on the given number of workers. If that number is 0, it only validates the job.
+// submit queues a short benchmark run of the job on the given number of workers. If that number is 0, it only validates
+// the job.
 func (t *trials) submit(ctx context.Context, workers int) (*pb.SubmitResponse, error) {
 	r := proto.CloneOf(t.request)
 	r.Benchmark, r.ValidateOnly = &pb.Benchmark{Steps: int32(t.steps), Workers: int32(workers)}, workers == 0
@@ -48,7 +49,8 @@ func (t *trials) submit(ctx context.Context, workers int) (*pb.SubmitResponse, e
 	return answer, err
 }
 
-// run runs and measures one trial. It always deletes the trial's job afterwards, even after an error.
+// run runs the benchmark's job on the given number of workers, and measures it. It always deletes the job afterwards,
+// even after an error.
 func (t *trials) run(ctx context.Context, workers int) (Trial, error) {
 	defer func() {
 		if err := t.deleteAll(ctx); err != nil {

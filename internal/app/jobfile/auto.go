@@ -38,8 +38,8 @@ func (f *File) IsData() bool {
 		// The path is not a local file. It may be a glob pattern, a URL, or a path relative to --data-root.
 		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || inventory.NamesArchives(f.localPath()) || f.DataRoot != "" && (filekind.Is(f.Path, filekind.CSV) || f.isFolder())
 	}
-	// With --model, treat any remaining file except JSON as data. Its content cannot decide, because a plain text may
-	// have lines that look like job fields.
+	// With --model, treat any remaining file except JSON as data. We cannot tell data from a job file by its content
+	// here, because a plain text may have lines that look like job fields.
 	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && !filekind.Is(f.Path, filekind.JSON)
 }
 
@@ -82,7 +82,7 @@ func (f *File) isUnusedPattern() bool {
 	return pattern != "" && f.Auto != nil && f.Content == nil && !f.IsData() && !filekind.Is(f.Path, filekind.Job) && !remote.Is(f.Path)
 }
 
-// command returns the description from which package autojob generates a job for the data at f.Path. f.Auto must not be
+// command collects the settings that package autojob needs to generate a job for the data at f.Path. f.Auto must not be
 // nil.
 func (f *File) command() *autojob.Command {
 	return &autojob.Command{Flags: *f.Auto, Path: f.Path, Name: f.jobName(), Overrides: f.Overrides, IsFolder: f.isFolder(), Contents: &f.folder.Contents}

@@ -47,9 +47,10 @@ type File struct {
 	// calls it to expand "machines: all", and stores the response in Workers.
 	Survey  func(context.Context, *job.Spec) (*survey.Cluster, error)
 	Workers *survey.Cluster
-	// EarlierScale, if not nil, looks for a job that an earlier run of the same command left on the cluster. The digest
-	// is an [Expansion.Digest]. It returns that job's id and the override that replaced its "machines: all", or empty
-	// strings if there is no such job. If there is one, Load reuses the override, and Workers stays nil.
+	// EarlierScale, if not nil, looks for a job that an earlier run of the same command left on the cluster. It takes a
+	// digest of the job as the user wrote it (see [Expansion.Digest]). It returns the earlier job's id and the override
+	// that replaced its "machines: all", or empty strings if there is no such job. If there is one, Load reuses the
+	// override, and Workers stays nil.
 	EarlierScale func(ctx context.Context, digest string) (id, override string, err error)
 	Expansion    Expansion
 	// Auto holds the flags for deriving a job from data. It is nil if Path must be a job file. Completed is set by Load
@@ -61,7 +62,8 @@ type File struct {
 	// gives "reviews". Do not set it for jobs that outlive the command, because scripts rely on their ids and file
 	// names.
 	NameByFolder bool
-	// SearchDropped is set by Read if the job file has a search section that is missing from the submit request.
+	// SearchDropped is set by Read if the job file defines a hyperparameter search, but Read had to leave that section
+	// out of the request that submits the job.
 	SearchDropped bool
 
 	series bool // series is true if Table describes a time series.
@@ -182,8 +184,9 @@ func (f File) CompleteWith(ctx context.Context, root string, overrides []string)
 	return f.pin(ctx, spec, root)
 }
 
-// Repeats reports whether a warning from profiling the table will be issued again when the job's data is read. That is
-// the case for warnings about leaks and about the label -1.
+// Repeats takes a warning that was raised while the table's column types were inferred. It reports whether the same
+// warning will be raised again when the job's data is read. That is the case for warnings about data leakage and about
+// the label -1.
 func (f *File) Repeats(w profile.Warning) bool {
 	return !f.series && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
 }

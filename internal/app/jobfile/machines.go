@@ -18,7 +18,9 @@ import (
 type Expansion struct {
 	Digest   string // Digest identifies the job as the user wrote it, together with its data files on this machine.
 	Override string
-	Earlier  string // Earlier is the id of the earlier job from which Override was reused, if any.
+	// Earlier is the id of the job from an earlier run of the same command, if this run has reused that job's
+	// replacement for "machines: all".
+	Earlier string
 }
 
 // expandMachines adds the override that replaces "machines: all", and decodes the job again.

@@ -35,9 +35,9 @@ func (f *File) ModelName(spec *job.Spec) string {
 	return spec.Name
 }
 
-// Origin returns the paths of the training data and of the job file. They identify the origin of a model file that has
-// its default name. The second path is "" if there is no job file. Both are "" if the user set the job's name on the
-// command line.
+// Origin returns the paths of the training data and of the job file. When a model is saved under its default file name,
+// these paths record what it was trained from. The second path is "" if there is no job file. Both are "" if the user
+// set the job's name on the command line.
 func (f *File) Origin(spec *job.Spec, root string) (data, jobFile string) {
 	data = spec.Data.Train.Path
 	if f.IsData() || f.sets("name") || f.Content != nil || data == "" {

@@ -25,7 +25,7 @@ import (
 
 // importing holds the flags of `lockstep import`.
 type importing struct {
-	// The field "to" is the path that the two output files, a job file and a weights file, share apart from their
+	// to is the path that the two output files, a job file and a weights file, share apart from their
 	// extensions.
 	to    string
 	input []int // input is the shape of one record from --input, or nil to use the shape in the ONNX file.

@@ -42,7 +42,8 @@ func (r *records) check() error {
 }
 
 // describe returns the metadata that turns the imported weights into a complete model file, which `lockstep predict`
-// can use directly. It returns nil if the flags do not describe the preprocessing. The network then needs a job file.
+// can use directly. It returns nil if the command's flags do not say how records are preprocessed. The network can then
+// be used only together with a job file.
 func (r *records) describe(n *importer.Network) (map[string]string, error) {
 	if len(r.columns) == 0 {
 		r.columns = n.Columns
@@ -101,8 +102,8 @@ func (r *records) advice(n *importer.Network, file string, described bool) strin
 	return fmt.Sprintf("apply it to images: lockstep predict %s --records FOLDER\n", file)
 }
 
-// section returns the YAML for a job's data section that matches the preprocessing flags. It returns "" if the flags do
-// not describe the records.
+// section returns the YAML for a job's data section that preprocesses records as the flags of `lockstep import`
+// specify. It returns "" if those flags do not describe the records.
 func (r *records) section(in nn.Value) (string, error) {
 	s, given := in.Shape, len(r.mean)+len(r.std) > 0 || r.scale != ""
 	fits := func(v []float64) bool { return len(v) < 2 || len(v) == s[0] }

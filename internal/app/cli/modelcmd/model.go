@@ -67,7 +67,9 @@ func (u *modelUse) addFlags(cmd *cobra.Command) {
 	u.addJob(cmd)
 	u.split = "test"
 	cmd.Flags().Var((*split)(&u.split), "data", "which records of the job: test, validation or train")
-	config.Rename(cmd.Flags().Lookup("data"), "data-split") // docker-compose.yml already uses LOCKSTEP_DATA for a folder.
+	// Give the flag its own name in the environment and in configuration files, because docker-compose.yml already uses
+	// LOCKSTEP_DATA for a folder.
+	config.Rename(cmd.Flags().Lookup("data"), "data-split")
 	u.addCompute(cmd)
 }
 
@@ -189,8 +191,8 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	}
 	options := u.options()
 	options.Column = strings.Join(u.published.Text, ",")
-	// For the records of a contrastive job, the model embeds the anchor column. Anchors play the role of queries, so
-	// they get the model's query prompt.
+	// A contrastive job trains an embedding model to match each anchor text with a related text. On such a job's
+	// records, the model embeds the anchors. They play the role of queries, so they get the model's query prompt.
 	if u.readsJob() && parts.Job.Contrastive() && len(parts.Data.Fit.Tokenizers) > 0 {
 		options.Prompt = "query"
 	}
@@ -252,7 +254,8 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	return spec, nil
 }
 
-// prepare reads the job's data, and fills in the job, the data's description and the network in the model's parts.
+// prepare reads the job's data. It then sets three fields of the given model.Parts: the job, the description of the
+// data, and the network.
 func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (*jobfile.Checked, error) {
 	if u.job.Path == "" {
 		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path))
@@ -325,7 +328,7 @@ func (u *modelUse) otherData(why error) error {
 
 }
 
-// manifest returns the manifest of the split that --data selects.
+// manifest returns the description of the dataset split (training, validation or test) that --data selects.
 func (o *opened) manifest() (*shard.Manifest, error) {
 	m := map[string]*shard.Manifest{"train": o.checked.Train, "validation": o.checked.Valid, "test": o.checked.Test}[o.use.split]
 	if m == nil {

@@ -264,7 +264,8 @@ func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWrite
 	return &predictionWriter{out: out, format: p.format, verbatim: p.verbatim, model: m.Model, request: q, layout: tasks.Layout(m, q)}
 }
 
-// each predicts the records up to --limit, and calls f with each record's prediction or error.
+// each runs the model on the input records, up to the number given by --limit. It passes each record's
+// prediction or error to the callback.
 func (p *predicting) each(ctx context.Context, m *opened, f func(model.Prediction, error) error) (c failures, err error) {
 	records, err := m.stream()
 	if err != nil {
@@ -319,8 +320,9 @@ func (c *failures) count(err error) {
 	}
 }
 
-// report prints the collected warnings and the number of failed records. If stopped is not nil, it is the error that
-// ended the command early, and is returned. Otherwise report returns an error only if every record failed.
+// report prints the collected warnings and the number of failed records. If the command ended early, the caller passes
+// the error that stopped it, and report returns that error. Otherwise report returns an error only if every record
+// failed.
 func (c *failures) report(warn io.Writer, stopped error) error {
 	warnOfRecords(warn, c.warnings.Warnings())
 	switch {

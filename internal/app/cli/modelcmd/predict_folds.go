@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// foldColumn is the column of out-of-fold predictions that holds the number of the fold.
+// foldColumn is the name of the output column that says which cross-validation fold a prediction comes from.
 const foldColumn = "fold"
 
 // FoldPredictions writes the out-of-fold predictions of a cross-validation, in the same formats as `lockstep predict`.

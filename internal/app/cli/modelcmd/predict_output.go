@@ -158,7 +158,7 @@ func (w *predictionWriter) close(warn io.Writer) error {
 	return err
 }
 
-// topRows collects the n records with the highest rank. It holds at most 2n records in memory.
+// topRows collects the n highest-ranking rows of prediction output. It holds at most 2n rows in memory.
 type topRows struct {
 	n    int
 	rank func(*model.Prediction) float64

@@ -19,8 +19,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	}
 	var c failures
 	var g *grid
-	// A band is a row of input images together with the rows below it that belong to the same records. The variable
-	// done counts the records drawn so far.
+	// The output image is divided into horizontal bands. A band is a row of input images, together with the rows below
+	// it that show the same records with noise or reconstructed. We also count the records that have been drawn so far.
 	rowsPerBand, done := 2, 0
 	for r, err := range m.Reconstruct(ctx, records) {
 		var bad *model.RecordError

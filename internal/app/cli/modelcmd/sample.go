@@ -120,7 +120,7 @@ func (s *sampling) write(m *opened) error {
 	return outfile.Replace(s.out, g.write)
 }
 
-// each generates the images in batches, and calls f with every image and its index.
+// each generates the images in batches, and passes every image and its index to the callback.
 func (s *sampling) each(m *opened, f func(i int, p model.Picture) error) error {
 	for first := 0; first < s.count; first += sampleBatchSize {
 		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampleBatchSize))

@@ -185,7 +185,7 @@ func (s *serving) run(cmd *cobra.Command) error {
 	return server.Run(ctx, l, hangups)
 }
 
-// openModel is like open, but returns only the model.
+// openModel loads the model with [modelUse.open], and returns it without its job and the command's settings.
 func (u *modelUse) openModel(ctx context.Context) (*model.Model, error) {
 	o, err := u.open(ctx)
 	if err != nil {

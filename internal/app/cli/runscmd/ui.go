@@ -135,8 +135,8 @@ func ServeUntilInterrupt(f runlog.Folder, ctx context.Context, out io.Writer) {
 	}
 }
 
-// serveRuns opens a port for the web UI and prints its URL, using text as the format string. It returns a function that
-// serves the UI until ctx ends. If runs are not being recorded, that function does nothing.
+// serveRuns opens a port for the web UI and prints its URL with the given format string. It returns a function that
+// serves the UI until ctx ends. If training runs are not being recorded, that function does nothing.
 func serveRuns(f runlog.Folder, ctx context.Context, out io.Writer, text string) func() {
 	s, ok, err := f.Store()
 	if err != nil || !ok {

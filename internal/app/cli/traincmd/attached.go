@@ -135,8 +135,8 @@ func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCa
 	}
 
 	// There is no --pipe, so the parent is a Python package of release 0.8 or older. It signals Ctrl-C by closing our
-	// input and sending SIGTERM, which looks the same as detaching. The returned context therefore drops the cause of
-	// cancellation, so that the job is always cancelled.
+	// input and sending SIGTERM, which looks the same as a request to exit and leave the job running. The returned
+	// context therefore drops the cause of cancellation, so that the job is always cancelled.
 	a.pipe = pipe.Legacy(cmd.OutOrStdout())
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	context.AfterFunc(cmd.Context(), cancel)

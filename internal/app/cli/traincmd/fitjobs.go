@@ -88,6 +88,7 @@ func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (
 	return found, nil
 }
 
-// namesDraws reports whether a job override sets the field draws. Since release 0.9, lockstep.torch.fit adds such an
-// override when its caller passes the draws argument.
+// namesDraws reports whether a job override sets the field "draws", the number of epochs of data that are written in
+// advance. Since release 0.9, lockstep.torch.fit adds such an override when its caller passes the argument of the same
+// name.
 func namesDraws(setting string) bool { return strings.HasPrefix(setting, "draws=") }

@@ -105,8 +105,9 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
-				// Tell the cluster that the user has received the result. Skip that inside `lockstep run` without
-				// --out, because `lockstep run` saves the undelivered models when its command ends.
+				// Tell the cluster that the user has received the job's result. The exception is a job that was
+				// submitted inside `lockstep run` without --out. Its model must stay marked as undelivered, so that
+				// `lockstep run` saves it at the end.
 				if on.Launch == nil || model != "" {
 					c.Delivered(ctx, answer.GetJobId())
 				}
@@ -126,8 +127,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// submitted prints the notes and the id of a newly queued job. If follow is true, it then shows the job's progress
-// until the job ends.
+// submitted prints the id of a newly queued job, and the notes about it. If the caller asks to follow the job, it then
+// shows the job's progress until the job ends.
 func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, spec *job.Spec, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
 	out := cmd.OutOrStdout()
 	for _, note := range answer.GetNotes() {

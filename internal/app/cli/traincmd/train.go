@@ -230,8 +230,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	return t.printResult(ctx, r, scored, spec, root, stdout)
 }
 
-// printResult prints the result of a successful job, after adding information from the model file. The scored argument
-// holds the scores of a language model's answers, and may be nil.
+// printResult prints the result of a successful job, after adding information from the model file. For a language
+// model, the caller also passes the scores of its answers. Those scores may be nil.
 func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scored *model.HeldOut, spec *job.Spec, root string, stdout io.Writer) error {
 	var recorded model.Provenance
 	out, err := os.Stat(t.Out)

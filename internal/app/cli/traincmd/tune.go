@@ -137,8 +137,9 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	return t.print(stdout, r, err)
 }
 
-// onCluster reports whether the search should run on an existing cluster. Coordinators from the environment or a file
-// are ignored if the command line has a flag that only local searches use.
+// onCluster reports whether the hyperparameter search should run on an existing cluster instead of this machine. If the
+// command line has a flag that only local searches use, coordinator addresses from the environment or a configuration
+// file are ignored.
 func (t *tuneCommand) onCluster(flags *pflag.FlagSet) bool {
 	addresses := strings.Join(t.On.Session.Coordinators, ",")
 	// For `lockstep train` and `lockstep up`, LOCKSTEP_COORDINATORS may be a number of coordinators. Such a value is

@@ -29,8 +29,8 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	case dir == "" && s.kind == Worker && s.value("token") == "":
 		dir = s.home.Joined()
 	case !s.system:
-		// Claim the default directory even if the user chose another, because the claim also reserves the service's name
-		// among machines that share this home directory.
+		// Mark the default data directory as this machine's, even if the user chose a different directory. Doing so
+		// also reserves the service's name among the machines that share this home directory.
 		if note := s.home.Foreign(folder); note != "" && dir == "" && s.kind == Up {
 			fmt.Fprintln(s.out, note)
 		}
@@ -90,9 +90,9 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// adopt moves existing data into the data directory of a system service. It looks for a cluster or worker that root, or
-// the user who ran sudo, has run before without a service. The old directory is replaced by a symbolic link, so that
-// the user's commands still find the data and do not start a second cluster.
+// adopt moves existing data into the data directory of a system service. It looks for the data of a cluster or worker
+// that was previously started without a service, either by root or by the user who ran sudo. The old directory is
+// replaced by a symbolic link, so that the user's commands still find the data and do not start a second cluster.
 func (s *Service) adopt(ctx context.Context, dir string) error {
 	if s.kind == Up && !hasData(dir) && s.is(ctx, "enabled", "lockstep-coordinator") {
 		return usererr.Usage(fmt.Errorf("this machine has a cluster already, the service lockstep-coordinator, whose settings are in %s; "+

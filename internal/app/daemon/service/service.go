@@ -174,9 +174,10 @@ func (s *Service) dir() string {
 
 // Install installs the service and starts it.
 //
-// It stops the service if it is running, chooses the data directory and calls prepare, which may set further flags. It
-// then saves the flags to the settings file, starts the service and waits until ready returns. If any step fails,
-// Install restores the previous settings and the previous owner of the data directory.
+// It stops the service if it is running, chooses the data directory, and calls the prepare callback, which may set
+// further flags. It then saves the flags to the settings file, starts the service, and calls the ready callback to wait
+// until the service is up. If any step fails, Install restores the previous settings and the previous owner of the data
+// directory.
 func (s *Service) Install(ctx context.Context, prepare func() error, ready func(context.Context) error) (err error) {
 	if err := s.prepareAccount(ctx); err != nil {
 		return err

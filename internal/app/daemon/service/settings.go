@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// given returns the value that the user gave a flag in this invocation. It returns "" if the flag is unset or was
-// loaded from the service's settings file.
+// given returns the value that the user set for a flag in this invocation. It returns "" if the flag is
+// unset or was loaded from the service's settings file.
 func (s *Service) given(name string) string {
 	if s.loaded[name] != nil {
 		return ""
@@ -33,7 +33,8 @@ func (s *Service) placeFiles(ctx context.Context) error {
 		return err
 	}
 	cache, err := filepath.Abs(s.given("data-cache"))
-	// Take ownership of the cache only if it is empty, because other users may share a cache that is in use.
+	// Make the service's account the owner of the cache directory only if that directory is empty, because other users
+	// may share a cache that is in use.
 	if err == nil && isEmpty(cache) {
 		if err = mkdirPublic(cache); err == nil {
 			err = s.own(ctx, cache)

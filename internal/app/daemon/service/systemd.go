@@ -120,8 +120,8 @@ func (s *Service) snapshot(ctx context.Context) (restore func() error) {
 	}
 }
 
-// start enables and starts the service, and waits until ready returns. If the service stops in the meantime, start
-// returns an error that includes the end of the service's log.
+// start enables and starts the service, and then calls the given function to wait until the service is ready. If the
+// service stops in the meantime, start returns an error that includes the end of the service's log.
 func (s *Service) start(ctx context.Context, ready func(context.Context) error) error {
 	began := time.Now()
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.name}, {"start", s.name}} {
