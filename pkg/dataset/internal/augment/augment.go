@@ -38,8 +38,8 @@ func AugmentKinds() []augmentKind {
 	return []augmentKind{cropKind(), resizeCropKind(), flipKind(), rotationKind(), colorKind(), eraseKind(), noiseKind(), mixupKind()}
 }
 
-// augmentKind describes one kind of augmentation. Entry is the schema of its job fields, and fit validates the settings
-// against the records and builds the augmenter.
+// augmentKind describes one kind of augmentation. Entry is the schema of its job fields. The function in the field fit
+// checks that the settings suit the dataset's records, and builds the augmenter.
 type augmentKind struct {
 	nn.Entry
 	fit func(s *augmentSite) augmenter
@@ -108,7 +108,7 @@ func recordName(in nn.Value) string {
 	return wording.Shape(in.Shape)
 }
 
-// Check validates a list of augmentations for records with the inputs and targets in, and returns any problems as
+// Check validates a list of augmentations against a dataset's inputs and targets, and returns any problems as
 // nn.Errors. mixed is true if the list includes mixup, which blends pairs of records.
 func Check(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 	fitted, err := fitAugment(nodes, in)
@@ -162,7 +162,7 @@ type Pipeline struct {
 	seed  uint64
 	steps []augmenter
 	pixel pixelScale
-	dims  [3]int // channels, height and width of an image; zero otherwise
+	dims  [3]int // dims holds the channels, height and width of an image. It is zero if the records are not images.
 }
 
 // pixelScale describes how pixels are normalized in a batch. In channel c, an intensity p between 0 (black) and 1
@@ -214,7 +214,8 @@ func unit(w uint32) float64 { return float64(float64(w) * 0x1p-32) }
 // within maps a random word to a number in [lo, hi).
 func within(w uint32, lo, hi float64) float64 { return lo + float64((hi-lo)*unit(w)) }
 
-// Extend allocates the extra fields of a new batch that mixup needs, if the pipeline includes mixup. a may be nil.
+// Extend allocates the extra fields that mixup needs in a new batch, if the pipeline includes mixup. It may be called
+// on a nil Pipeline.
 func (a *Pipeline) Extend(b *nn.Batch) {
 	if a != nil && slices.ContainsFunc(a.steps, mixes) {
 		b.Shares = make([]float32, cap(b.Records))
@@ -222,7 +223,7 @@ func (a *Pipeline) Extend(b *nn.Batch) {
 	}
 }
 
-// Apply augments the records of b in place, one lane's micro-batch at a time. a may be nil.
+// Apply augments the records of the batch b in place, one micro-batch at a time. It may be called on a nil Pipeline.
 func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	if a == nil || b.Len() == 0 {
 		return
@@ -246,7 +247,7 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	}
 }
 
-// rowsOf returns the rows in the range [from, to) of the row-major matrix x. The argument all is the total number of
+// rowsOf returns the rows in the range [from, to) of the row-major matrix x. The last argument is the total number of
 // rows in x.
 func rowsOf[T any](x []T, from, to, all int) []T {
 	each := len(x) / all

@@ -136,7 +136,7 @@ func eraseKind() augmentKind {
 	}
 }
 
-// erase sets h x w pixels to 0.
+// erase sets a rectangle of the image, h pixels high and w pixels wide, to 0.
 func (p *canvas) erase(top, left, h, w int) {
 	for c := range p.c {
 		for y := top; y < top+h; y++ {

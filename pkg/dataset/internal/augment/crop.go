@@ -88,8 +88,8 @@ func (p *canvas) shift(dy, dx int, fill string) {
 	}
 }
 
-// border fills the part of an output row whose source pixels are outside the image. out is that part, first is its
-// first column, and row is the source row.
+// border fills the part of a shifted image row whose source pixels lie outside the image. It writes to out, which
+// begins at the column index given as first. The argument row is the source row in the original image.
 func (p *canvas) border(out, row []float32, dx, first int, fill string, black float32) {
 	for i := range out {
 		if sx := outside(fill, first+i+dx, p.w); sx >= 0 {

@@ -39,7 +39,8 @@ func (a mixup) apply(m *Workspace) {
 	copy(m.others[len(m.classes)-each:], m.classes[:each])
 }
 
-// mixNext blends every row of x with the next row, using the weights in m.shares. x may be empty.
+// mixNext blends every row of the matrix x with the next row, using each record's mixup weight from m.shares. x may be
+// empty.
 func (m *Workspace) mixNext(x []float32) {
 	each := len(x) / m.rows
 	first := m.spare[:each]

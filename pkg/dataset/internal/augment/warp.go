@@ -46,8 +46,8 @@ func resizeCropKind() augmentKind {
 				size := within(w[0], area, 1)
 				ratio := exp(within(w[1], -stretch, stretch))
 				down, across := min(math.Sqrt(size*ratio), 1), min(math.Sqrt(size/ratio), 1)
-				// The crop's height and width are the fractions down and across of the image's. The terms with 0.5
-				// align the centers of the pixels instead of their corners.
+				// The variables down and across hold the crop's height and width, as fractions of the image's height
+				// and width. The terms with 0.5 align the centers of the pixels instead of their corners.
 				top := float64(unit(w[2]) * float64(p.h) * (1 - down))
 				left := float64(unit(w[3]) * float64(p.w) * (1 - across))
 				p.warp(affine{yy: down, y0: top + float64(down*0.5) - 0.5, xx: across, x0: left + float64(across*0.5) - 0.5}, "edge")
@@ -95,7 +95,8 @@ func (p *canvas) interpolate(at int, y, x float64, fill string) {
 	}
 }
 
-// at returns a pixel of p.spare. A negative coordinate stands for a pixel outside the image, which is black.
+// at returns the pixel (y, x) in channel c of the original image, which is kept in p.spare. A negative coordinate
+// stands for a pixel outside the image, which is black.
 func (p *canvas) at(c, y, x int) float32 {
 	if y < 0 || x < 0 {
 		return p.black[c]

@@ -11,8 +11,8 @@ type Files struct {
 	// Path is the split's file, in formats that have one file per split. For a table it may also be a folder or a glob
 	// pattern.
 	Path string
-	// Under is the folder inside Path that contains one folder per class, in format images. If it is empty, the class
-	// folders are directly in Path.
+	// Under applies to image datasets. It names the folder inside Path that contains one subfolder per class. If it is
+	// empty, the class folders are directly in Path.
 	Under string
 	// Images and Labels are the two files of format idx; Labels may be empty.
 	Images, Labels string
@@ -59,8 +59,8 @@ func MainFile(f Files) string {
 // FilesFields returns the schema of the job fields name, train, test and validation for a format. keys lists the
 // per-split settings that the format supports, such as "path" or "stratify". Tabular formats also get the field refit.
 func FilesFields(keys ...string) []nn.Field {
-	// aside lists the settings that the test split accepts in addition to its files, and held lists those that the
-	// validation split accepts. Only the test split can be a cross-validation fold.
+	// The test and validation splits accept further settings besides their files. The list aside holds those of the
+	// test split, and the list held those of the validation split. Only the test split can be a cross-validation fold.
 	aside := []string{"skip", "take", "fraction", "seed"}
 	held := slices.Clone(aside)
 	for _, key := range []string{"stratify", "group", "time"} {

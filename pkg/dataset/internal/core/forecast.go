@@ -55,8 +55,8 @@ func (f *Forecast) Floor(i int) float64 {
 type naiveErrors struct {
 	m              *shard.Manifest
 	last, seasonal errorSums
-	// y and y2 are the sum and the sum of squares of the targets. The first target is subtracted from each value to
-	// avoid a loss of precision.
+	// y and y2 are the sum and the sum of squares of the target values. To avoid a loss of precision, the first target
+	// value is subtracted from each value before it is added.
 	first, y, y2 float64
 }
 
@@ -117,6 +117,6 @@ const (
 	ScalingWindow = "window"
 )
 
-// AheadSuffix is appended to the name of a column whose values are known in advance, to name its feature in
-// shard.Forecast.Ahead.
+// AheadSuffix is the suffix in the names of features that hold a column's future values, which are known in advance.
+// Such a feature is listed in shard.Forecast.Ahead under the column's name plus this suffix.
 const AheadSuffix = " ahead"

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Options are the settings of one format.
+// Options is the interface that the settings of every data format implement.
 type Options interface {
 	// Reader returns the functions that read data with these settings.
 	Reader() Reader
@@ -24,8 +24,9 @@ type Reader struct {
 	// Fit learns the preprocessing from the training split, and sets m.Planes, m.Input and m.Fit. It reads only as much
 	// data as that requires. If it encodes all records along the way, it returns their table, and otherwise nil.
 	Fit func(ctx context.Context, env *Env, s Split, m *shard.Manifest) (*Table, error)
-	// Planes returns the stored columns of a record for m.Input and m.Fit, which an earlier call of Fit has set. If
-	// labelled is false, it omits the target columns. It returns an error if m does not match the options.
+	// Planes returns the columns in which a record is stored, given the inputs and the preprocessing that an earlier
+	// call of Fit has set in m. If labelled is false, it omits the target columns. It returns an error if m does not
+	// match the options.
 	Planes func(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	// Load encodes the records of a split with the preprocessing in m, and returns them as a table that allows random
 	// access.
@@ -41,8 +42,8 @@ type Reader struct {
 }
 
 // ValueEncoder starts a new stream of records and returns the function that encodes them. Earlier streams do not affect
-// it. records yields the whole stream, so that the encoder can detect properties of entire columns, such as the order
-// of day and month in dates.
+// that function. The iterator argument yields the whole stream, so that the encoder can detect properties of entire
+// columns, such as the order of day and month in dates.
 type ValueEncoder func(ctx context.Context, records iter.Seq[any]) EncodeValue
 
 // EncodeValue encodes a Go value as a record with columns and warnings.
@@ -75,7 +76,8 @@ func RulesField() nn.Field {
 		Summary: "version of the rules for reading; by default 5, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4, 3 as 0.5, 4 as 0.6, 5 as 0.7. An automatic job gets 6 if that gives its JSON files other columns, and a new job 7 if that reads its chats differently"}
 }
 
-// CheckEncoding reports an error to bad if name is not a known text encoding. An empty name is valid.
+// CheckEncoding checks that name is a known text encoding, and passes an error to the Reporter if it is not. An empty
+// name is valid.
 func CheckEncoding(name string, bad Reporter) {
 	if name == "" {
 		return

@@ -40,8 +40,8 @@ func (h *Holdout) Size(set shard.Split) int64 {
 	return int64(h.sizes[partition.InValidation])
 }
 
-// Field returns the path of the job field that sets key, which is "group" or "time". The field is under data.test or
-// data.validation.
+// Field returns the path of a job field such as data.test.group or data.validation.time, which selects the column to
+// split by. key is the last element of the path, either "group" or "time".
 func (h *Holdout) Field(key string) string {
 	if h.Test.Group+h.Test.Time != "" {
 		return "data.test." + key
@@ -78,8 +78,8 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 	return s, nil
 }
 
-// Whole returns a split with all records of s's file that remain after skip and take. No fraction, fold or group is
-// held out of it.
+// Whole returns a split with all records of the same file as s, except those that the settings "skip" and "take" leave
+// out. No fraction, fold or group is held out of it.
 func (s Split) Whole() Split {
 	s.Part, s.Holdout, s.Seen = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}, nil, nil
 	return s

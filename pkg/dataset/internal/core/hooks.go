@@ -41,13 +41,13 @@ type Hooks struct {
 
 	// The following hooks control how records are held out.
 
-	// Splitter returns the version of the random split to use for the training file train, given the version that the
-	// job requests. If the hook is nil or returns 0, no records are drawn at random.
+	// Splitter returns the version of the random split algorithm to use. Its arguments are the name of the training
+	// file and the version that the job requests. If the hook is nil or returns 0, no records are drawn at random.
 	Splitter func(train string, given int) int
 	// Groups is true if the format can split records by a group column.
 	Groups bool
-	// NumericStrata reports whether a stratified split would stratify by a numeric target, which FirstSplitter does not
-	// support.
+	// NumericStrata reports whether a stratified split would stratify by a numeric target. The first version of the
+	// random split algorithm (FirstSplitter) does not support that.
 	NumericStrata func() bool
 
 	// The following hooks support pretrained tokenizers.
@@ -66,7 +66,8 @@ type Hooks struct {
 	// returns a copy of the options with another version. It is nil if the format's rules are not versioned.
 	Rules     int
 	WithRules func(version int) Options
-	// As returns a copy of the options that reads data in the same way as the release that produced fit.
+	// As returns a copy of the options that reads data in the same way as the release that fitted the given
+	// preprocessing.
 	As func(fit shard.Fit) Options
 	// Given sets m.Input and m.Fit from the options alone, without reading training data. The tokenizers in m are
 	// already loaded. For a table, columns lists the input columns.
@@ -90,7 +91,8 @@ type Hooks struct {
 	LayOut func(m *shard.Manifest) error
 }
 
-// Changed copies options, applies change to the copy, and returns the copy.
+// Changed returns a modified copy of a format's options. It makes the copy and passes it to the given function to
+// modify.
 func Changed[T any](options *T, change func(*T)) *T {
 	c := *options
 	change(&c)

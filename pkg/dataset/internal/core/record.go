@@ -45,14 +45,17 @@ type Record struct {
 // drift.Of reads the embedded value.
 type changes = drift.Changes
 
-// SetChanges attaches drift information to the record, where drift.Of can read it.
+// SetChanges attaches information about data drift, that is, how the record differs from the training data. drift.Of
+// reads it back.
 func SetChanges(r *Record, c drift.Changes) { r.changes = c }
 
 // recordData holds the fields of a Record that are not part of the public API.
 type recordData struct {
-	Planes [][]byte   // the encoded columns, in the order of shard.Manifest.Planes
-	Window [][]string // Record.Kept for each row of a time series window; nil for a missing row
-	Blank  bool       // true for a table row whose fields are all empty
+	Planes [][]byte // the encoded columns, in the order of shard.Manifest.Planes
+	// Window holds the unparsed values of the kept columns (see Record.Kept) for each row of a time series window. The
+	// entry for a missing row is nil.
+	Window [][]string
+	Blank  bool // true for a table row whose fields are all empty
 }
 
 // DataOf returns the unexported data of a record. It is a function because a method would become part of the public

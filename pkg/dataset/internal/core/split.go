@@ -31,9 +31,9 @@ type Split struct {
 	// Seen, unless it is nil, receives the summary of the records as they are read.
 	Seen   *Part
 	Images int64 // the number of images in the split, for progress reports; 0 if unknown
-	// Tails and Earlier apply to time series. Tails specifies the rows that the test and the validation set hold out at
-	// the end of the training file. Earlier lists the splits in other files that precede this one, oldest first,
-	// because an input window may reach back into them.
+	// Tails and Earlier apply to time series. Tails specifies which rows at the end of the training file are held out
+	// for the test set and for the validation set. Earlier lists the splits whose files cover the time before this
+	// split, oldest first. They are needed because an input window may reach back into them.
 	Tails   [2]timeaxis.Tail
 	Earlier []Split
 	// Derived, unless it is nil, supplies computed rows that are read instead of the file's rows.

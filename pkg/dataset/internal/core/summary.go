@@ -29,9 +29,9 @@ type Part struct {
 	Columns []PartColumn `json:"columns,omitempty"`
 	// Classes holds the number of records of each class, in class order. It is empty unless the target is a class.
 	Classes []Count `json:"classes,omitempty"`
-	// Text is nil if no text is read.
+	// Text summarizes the split's texts. It is nil if no text is read.
 	Text *PartText `json:"text,omitempty"`
-	// Pictures is nil if the records are not image files.
+	// Pictures summarizes the split's images. It is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
 	// BitDepth is the recommended data.bit_depth, which preserves the contrast of the split's 16-bit images. It is 0
 	// unless the images are dim.
@@ -174,7 +174,7 @@ func MostFrequent(names []string, counts []int64) []Count {
 	return slices.Clone(all[:min(len(all), MaxWords)])
 }
 
-// String returns the warning as a line.
+// String formats the warning as one line of text.
 func (w Warning) String() string {
 	e := datafile.Error{Path: w.Field, File: w.File, Line: w.Line, Msg: w.Message}
 	return w.Field + ": " + e.Message()
@@ -201,7 +201,7 @@ func (s Skipped) String() string {
 	return text
 }
 
-// String describes the texts in a line.
+// String returns a one-line summary of the texts.
 func (t *PartText) String() string {
 	text := wording.Plural(int(t.Tokens), "token")
 	if t.Texts > 1 {
@@ -225,8 +225,8 @@ func (t *PartText) String() string {
 	return text
 }
 
-// Frequent formats the first five words and their counts as a list. exist is the total number of distinct words, which
-// may exceed len(words). If it is more than five, the list ends with an ellipsis.
+// Frequent formats the first five words and their counts as a list. The second argument is the total number of distinct
+// words, which may exceed len(words). If that total is more than five, the list ends with an ellipsis.
 func Frequent(words []Count, exist int) string {
 	const most = 5
 	var list []string
@@ -254,7 +254,7 @@ type PartPictures struct {
 	Transparent int64 `json:"transparent"`
 }
 
-// String describes the images in a line.
+// String returns a one-line summary of the images.
 func (p *PartPictures) String() string {
 	span := func(s [2]int) string {
 		if s[0] == s[1] {

@@ -23,9 +23,9 @@ type Table struct {
 	Warnings    []Warning          // the records' warnings, limited by a WarningLog
 }
 
-// TableOf builds a table from the records that the format's Reader.Each yields. The callback bad decides what happens
-// to an invalid record: it returns an error to stop, or nil to skip the record. If the callback is nil, the first
-// invalid record is an error.
+// TableOf builds a table from the records that the format's Reader.Each yields. The last argument is a callback for
+// invalid records: it returns an error to stop, or nil to skip the record. If the callback is nil, the first invalid
+// record is an error.
 func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, bad func(*Record) error) (*Table, error) {
 	var names []string
 	var series []shard.Series
@@ -139,8 +139,8 @@ func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shar
 	return nil
 }
 
-// SameInput returns an error unless the input of m has the shape dims and the vocabulary size tokens. It detects a job
-// whose options produce other records than the model was trained on.
+// SameInput returns an error unless the input that the manifest m describes has the given shape and vocabulary size. It
+// detects a job whose options produce records that differ from those that the model was trained on.
 func SameInput(m *shard.Manifest, dims []int, tokens int) error {
 	if slices.Equal(m.Input.Shape, dims) && m.Input.Tokens == tokens {
 		return nil

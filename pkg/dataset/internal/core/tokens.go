@@ -8,8 +8,8 @@ import (
 
 // Tokens configures the built-in tokenizer, which converts text to token ids.
 type Tokens struct {
-	// By is "word" or "char". A word is a run of letters, digits and apostrophes. Any other character except white
-	// space is a token of its own.
+	// By is the unit into which text is split, either "word" or "char". A word is a run of letters, digits and
+	// apostrophes. Any other character except white space is a token of its own.
 	By string
 	// Lower converts the text to lower case first.
 	Lower bool
@@ -25,8 +25,8 @@ type Tokens struct {
 // maxVocabulary limits the size of a vocabulary, because the whole vocabulary is stored and sent in the manifest.
 const maxVocabulary = 100_000
 
-// TokenFields returns the schema of the job fields that configure the built-in tokenizer. by and length are the
-// format's defaults.
+// TokenFields returns the schema of the job fields that configure the built-in tokenizer. The arguments are the data
+// format's default values for Tokens.By and Tokens.Length.
 func TokenFields(by string, length int) []nn.Field {
 	return []nn.Field{
 		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},

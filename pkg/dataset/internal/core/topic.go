@@ -14,7 +14,8 @@ type Topic struct {
 	Amount string
 }
 
-// About records the topic of w in the split summary p, and returns w. p may be nil.
+// About records the topic of the warning w, by which it is later merged with the same warning from other splits. It
+// stores the topic in the split's summary p, which may be nil, and returns w.
 func About(p *Part, topic Topic, w Warning) Warning {
 	if p == nil {
 		return w

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// A WarningLog keeps at most this many warnings in total, and for each job field.
+// These constants limit how many warnings a WarningLog keeps, both in total and for each job field.
 const (
 	maxWarnings         = 10
 	maxWarningsPerField = 3

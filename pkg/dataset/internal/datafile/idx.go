@@ -32,8 +32,8 @@ const (
 	maxRecordBytes = 1 << 27
 )
 
-// ReadIDXHeader reads and validates the header of an IDX file. The arguments least and most bound the number of
-// dimensions. The argument what describes the file's content in error messages, such as "images".
+// ReadIDXHeader reads and validates the header of an IDX file. The number of dimensions must lie between the two
+// integer arguments. The string argument describes the file's content in error messages, such as "images".
 func (s *File) ReadIDXHeader(r io.Reader, what string, least, most int) (IDXHeader, error) {
 	var h IDXHeader
 	var b [4]byte

@@ -34,7 +34,7 @@ func (e Dir) TableFiles(ctx context.Context, field, name string) ([]inventory.Ta
 // and Under is an optional subfolder.
 type Folder struct{ Field, Name, Under string }
 
-// Walk visits the files of a folder in the order of their paths.
+// Walk calls visit for each file of a folder, in the order of the files' paths.
 func (e Dir) Walk(ctx context.Context, at Folder, ignored func(string) bool, visit func(inventory.File) error) error {
 	folder, done, err := e.Scope.Folder(e.Resolve(at.Name))
 	if err != nil {

@@ -46,7 +46,8 @@ type File struct {
 	Record      *int64                         // points to the current row number if the file has no lines; otherwise nil
 }
 
-// Open opens the data file name. field is the job field that refers to the file, and is used in errors.
+// Open opens the data file with the given name. The argument field is the job field that refers to the file, and is
+// used in errors.
 func (e Dir) Open(field, name string) (*File, error) {
 	full := e.Resolve(name)
 	s := &File{Field: field, Name: name}

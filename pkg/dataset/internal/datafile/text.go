@@ -77,8 +77,8 @@ func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) e
 	}
 }
 
-// firstCharacters returns the size in bytes of the first n characters of b, or len(b) if b has fewer. begun is the
-// number of characters that begin in those bytes.
+// firstCharacters returns the size in bytes of the first n characters of b, or len(b) if b has fewer. The second result
+// is the number of characters that begin in those bytes.
 func firstCharacters(b []byte, n int64) (size int, begun int64) {
 	for ; size+8 <= len(b) && begun+8 <= n; size += 8 {
 		word := binary.LittleEndian.Uint64(b[size:])

@@ -74,8 +74,8 @@ func (e OneHot) width() int {
 	return len(e.words)
 }
 
-// set writes a 1 to the element of out that represents word. It returns the element's index, and whether there is such
-// an element.
+// set writes a 1 to the element of the one-hot vector that represents the given category. It returns the element's
+// index, and whether there is such an element.
 func (e OneHot) set(out []byte, word string) (int32, bool) {
 	i, known := e.Find(word)
 	if !known && e.Other {
@@ -127,7 +127,8 @@ func (e Code) Encode(dst []byte, v Value) ([]byte, Result) {
 	return binary.LittleEndian.AppendUint16(dst, code), Result{Invalid: !known, Index: i}
 }
 
-// Index encodes an id or a class as one int32, which is First plus its index among the categories.
+// Index encodes an id or a class as one int32. The result is the value's index among the categories, plus the offset in
+// the field First.
 type Index struct {
 	Categories
 	First int32

@@ -93,7 +93,9 @@ type DateFitter struct {
 	// Times parses the dates, and collects the evidence for the order of day and month.
 	Times cell.Times
 
-	dmy, mdy calendar // statistics for both orders, because the order is known only after all values
+	// dmy and mdy collect statistics for reading the dates with the day first and with the month first. Both are
+	// needed, because the right order is known only after all values have been seen.
+	dmy, mdy calendar
 }
 
 // calendar records which calendar values occur among a column's dates. Each uint32 is a bit set with one bit per value.

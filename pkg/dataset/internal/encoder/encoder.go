@@ -36,7 +36,8 @@ type Fitter interface {
 	// Add adds one training value. It returns ErrTooMany if there are too many distinct values, and another error for
 	// an invalid date or vector.
 	Add(v Value) error
-	// Fit stores the learned encoding in c. State that several columns share, such as a vocabulary, goes into fit.
+	// Fit stores the learned encoding in the column c. State that several columns share, such as a vocabulary, is
+	// stored in the shard.Fit.
 	Fit(c *shard.Column, fit *shard.Fit)
 }
 
@@ -77,8 +78,8 @@ func New(c shard.Column) Encoder {
 	return e
 }
 
-// extended wraps the encoder of a number or a date, and appends one more feature: the value's rank among the quantiles
-// in one of shard.Column.Extensions.
+// extended wraps the encoder of a number or a date, and appends one more feature. That feature is the value's rank
+// among an additional set of quantiles, which comes from shard.Column.Extensions.
 type extended struct {
 	Encoder
 	rank Quantile

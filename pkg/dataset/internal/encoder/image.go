@@ -41,7 +41,8 @@ func FitChannels(cols []shard.Column, size int, scan func(func(images []byte)) e
 // Pixels converts image bytes to normalized floats, using one lookup table per channel.
 type Pixels [][256]float32
 
-// NewPixels returns tables in which byte v of channel c is (v - Shift) / Scale of channels[c].
+// NewPixels builds a lookup table for each image channel. The table of channel c maps a byte v to (v -
+// channels[c].Shift) / channels[c].Scale.
 func NewPixels(channels []shard.Column) Pixels {
 	tables := make(Pixels, len(channels))
 	for c, col := range channels {

@@ -91,7 +91,9 @@ type ListFitter struct {
 	// The separator is known only after all values, so tags are collected for every separator that is still possible.
 	tags     [len(ListSeparators)]CategoryFitter
 	overflow [len(ListSeparators)]bool
-	first    int // the lowest index in ListSeparators seen so far, or len(ListSeparators)
+	// first is the index in ListSeparators of the highest-priority separator seen so far, or len(ListSeparators) if
+	// none has been seen.
+	first int
 }
 
 // NewListFitter returns a fitter that applies the limits of f to the number of distinct tags.

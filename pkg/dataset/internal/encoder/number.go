@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// robustClip is the soft limit for a robustly scaled number, as in RealMLP (Holzmüller et al., 2024).
+	// robustClip is the magnitude at which numbers are softly clipped under the normalization "robust", as in RealMLP
+	// (Holzmüller et al., 2024).
 	robustClip = 3
 	// quantileSteps is the number of linear pieces of a quantile transform.
 	quantileSteps = 128
@@ -77,7 +78,8 @@ func (q Quantile) Rank(v float64) float64 {
 	return q.rank(v, below)
 }
 
-// rank interpolates the rank of v, given that i knots are less than v.
+// rank interpolates the rank of v between the two neighboring quantiles, given that i of the quantiles in q.knots are
+// less than v.
 func (q *Quantile) rank(v float64, i int) float64 {
 	if i == 0 || i == len(q.knots) || q.knots[i] == v {
 		return q.ranks[min(i, len(q.ranks)-1)]

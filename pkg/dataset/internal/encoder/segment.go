@@ -11,11 +11,11 @@ import (
 // These are the versions of the rules that split text into tokens. A model always uses the version with which its
 // training text was split.
 const (
-	// FirstSplitter is the version of models that do not record one. Letters, digits and apostrophes form words, and
-	// any other character is a token of its own.
+	// FirstSplitter is the first version of the rules for splitting text into words. It applies to models that record
+	// no version. Letters, digits and apostrophes form words, and any other character is a token of its own.
 	FirstSplitter = 1
-	// NewestSplitter also normalizes Unicode text, and keeps accents and emoji sequences together. For ASCII text it is
-	// the same as FirstSplitter.
+	// NewestSplitter is the latest version of the rules for splitting text. Unlike FirstSplitter, it normalizes Unicode
+	// text, and keeps accents and emoji sequences together. The two versions split ASCII text in the same way.
 	NewestSplitter = 2
 )
 
@@ -48,7 +48,7 @@ func (t Splitter) Each(s string, f func(token string) bool) {
 	}
 }
 
-// first returns the length of the first token of s.
+// first returns the length in bytes of the first token of s.
 func (t Splitter) first(s string) int {
 	if t.Version != FirstSplitter {
 		if !t.Chars {

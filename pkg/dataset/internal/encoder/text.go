@@ -92,8 +92,8 @@ func (v *Vocabulary) Encode(dst []int32, text string, maxLength int) (ids []int3
 	return dst, length
 }
 
-// Decode returns the text that the token with the given id adds to the output. before is the output so far. The result
-// is the token's word, preceded by a space if one is needed to separate words.
+// Decode returns the text that the token with the given id adds to the output. The first argument is the output so far.
+// The result is the token's word, preceded by a space if one is needed to separate words.
 func (v *Vocabulary) Decode(before string, id int32) string {
 	word := v.words[id]
 	begins, _ := utf8.DecodeRuneInString(word)
@@ -138,8 +138,8 @@ func (f *TextFitter) Add(v Value) error {
 // Distinct returns the number of different tokens so far.
 func (f *TextFitter) Distinct() int { return len(f.count) }
 
-// Take adds the token counts of other to f, and resets other. It returns ErrTooMany if f then has too many distinct
-// tokens.
+// Take moves the token counts of another fitter into f, and resets that other fitter. It returns ErrTooMany if f then
+// has too many distinct tokens.
 func (f *TextFitter) Take(other *TextFitter) error {
 	if f.count == nil {
 		f.count = map[string]*int64{}

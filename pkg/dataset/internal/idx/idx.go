@@ -169,9 +169,11 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 	return t, h.Dims, nil
 }
 
-// openIDX returns the split's records in an IDX file as a table column. number is the index of that column in the
-// table. least and most are the bounds on the number of dimensions that the file may have. An uncompressed file is used
-// in place, without copying.
+// openIDX returns the split's records in an IDX file as a table column. An uncompressed file is used in place, without
+// copying.
+//
+// The last three arguments are the smallest and the largest number of dimensions that the file may have, and the index
+// of the column in the table.
 func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, least, most, number int) (recordstore.Column, datafile.IDXHeader, error) {
 	src, err := e.Open(s.Path+"."+key, name)
 	if err != nil {

@@ -92,7 +92,7 @@ func (d *Images) Begin() {
 	}
 }
 
-// Note records the image of the current split's next record.
+// Note remembers which image belongs to the next record of the current split, so that a later run can find its pixels.
 func (d *Images) Note(id ID, of imagefile.Image) {
 	if d != nil {
 		d.pending = append(d.pending, decodedImage{id, of.Height, of.Width, of.Bits, of.Low, of.High, of.Turned, of.Transparent})

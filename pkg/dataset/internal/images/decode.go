@@ -142,8 +142,8 @@ func (p *imagePass) depthWarning(result offload.Result) string {
 	return ""
 }
 
-// deliver passes a record to the callback p.f. The summary lists its reasons for skipping files in file order, and
-// reasons is the length that this list had when the record's file was read.
+// deliver passes a record to the callback p.f, and keeps the summary's list of reasons for skipping files in file
+// order. The last argument is the length that this list had when the record's file was read.
 func (p *imagePass) deliver(r *core.Record, doing string, reasons int) error {
 	p.delivered++
 	progress.Report(p.ctx, doing+" the images of "+p.s.Files.Path, p.delivered, p.s.Images)

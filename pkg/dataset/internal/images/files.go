@@ -30,7 +30,9 @@ const (
 // File is one image of a folder or archive.
 type File struct {
 	inventory.File
-	number int64 // the index among all images of the folder, before skip, take and fraction apply
+	// number is the image's index among all images of the folder, before the settings "skip", "take" and "fraction"
+	// select some of them.
+	number int64
 	class  string
 
 	// The remaining fields apply to an image in an archive or a Parquet file. Such an image is read by calling the
@@ -72,8 +74,8 @@ func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(Fi
 	})
 }
 
-// allFiles is like files, but visits every image regardless of skip, take and held-out fractions. Files that are not
-// used as data are counted in the split's summary.
+// allFiles calls f for every image in a split's files, including those that the settings "skip" and "take" or a
+// held-out fraction would leave out. Files that are not used as data are counted in the split's summary.
 func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
 	l, err := list(ctx, e, s)
 	if err != nil {
@@ -180,8 +182,8 @@ func NameUnder(name, folder string) (rest string, ok bool) {
 	return name, !strings.HasPrefix(name, "../")
 }
 
-// rules decides which files count as images. If its field first is set, it applies the rules of FirstDecoder instead of
-// the current ones.
+// rules decides which files count as images. If the field first is true, it applies the oldest version of these rules
+// (FirstDecoder) instead of the current one.
 type rules struct{ first bool }
 
 // hidden reports whether a file is hidden or is inside a hidden folder, such as the metadata that an operating system

@@ -249,8 +249,8 @@ func (f File) Read() ([]byte, error) {
 	return readAll(r, size)
 }
 
-// readAll reads a whole image file, and returns an error if it exceeds maxFileBytes. size is the expected size, which
-// is used to allocate the buffer.
+// readAll reads a whole image file, and returns an error if it is larger than maxFileBytes. The expected size is given
+// so that the buffer can be allocated in advance.
 func readAll(r io.Reader, size int64) ([]byte, error) {
 	buf := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)+bytes.MinRead))
 	n, err := buf.ReadFrom(io.LimitReader(r, maxFileBytes+1))
@@ -305,8 +305,8 @@ func DecodePixels(a nn.Args, bad core.Reporter) Pixels {
 	return p
 }
 
-// PixelChannels returns the shift and the scale for each channel of images with the shape dims. If o.Normalise is true,
-// it measures them on the images in t.
+// PixelChannels returns the shift and the scale that normalize each channel of images with the given shape. If
+// o.Normalise is true, it measures them on the images in the table t.
 func PixelChannels(ctx context.Context, o Pixels, t *core.Table, dims []int) ([]shard.Column, error) {
 	cols, err := GivenChannels(o, dims)
 	if err != nil || !o.Normalise {

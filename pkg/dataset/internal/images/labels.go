@@ -14,8 +14,8 @@ import (
 // errNoLabels is the cause of the error for a split in which every image was skipped for lack of a label.
 var errNoLabels = errors.New("no labels")
 
-// isUnlabeled reports whether m is explicitly marked as having no class. A missing label file does not count, because
-// it may be a mistake.
+// isUnlabeled reports whether an image in an archive or a Parquet file is explicitly marked as having no class. A
+// missing label file does not count, because it may be a mistake.
 func (m member) isUnlabeled() bool {
 	return inventory.IsNoLabel(m.label) || m.label == "" && m.name == ""
 }

@@ -23,7 +23,7 @@ import (
 type listing struct {
 	inventory.PartSet
 	members [][]member // the files of each part
-	errs    []error    // for each part, the error that ended its listing after the members above, or nil
+	errs    []error    // errs holds, for each archive or Parquet file, the error that cut its list of members short, or nil.
 	single  bool       // true if the job refers to one file, not to a folder or a glob pattern
 	byLabel bool       // true if the classes come from labels instead of folder names
 	// badEnd describes damage at the end of a single archive, or is nil. Such damage only causes a warning, because
@@ -34,7 +34,7 @@ type listing struct {
 
 // member is a file of an archive, or a row of a Parquet file.
 type member struct {
-	name    string // empty for a Parquet row
+	name    string // name is the file's path in the archive. It is empty for a Parquet row.
 	label   string
 	flaw    string // the reason why the member has no label, if it is known
 	index   int    // the member's position in its archive or Parquet file
@@ -96,7 +96,8 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 	return l, nil
 }
 
-// read lists all parts in parallel. It returns the error of the first damaged part.
+// read lists the contents of all of the split's archives or Parquet files in parallel. It returns the error of the
+// first one that is damaged.
 func (l *listing) read(ctx context.Context, e *core.Env, s core.Split) error {
 	l.members = make([][]member, len(l.Names))
 	l.errs = make([]error, len(l.Names))
@@ -208,7 +209,7 @@ type partReader struct {
 	err  error // the error from opening the file
 }
 
-// seekFunc skips to a later member of a part, and returns its content.
+// seekFunc skips ahead to the given file of an archive, or row of a Parquet file, and returns its content.
 type seekFunc func(member) ([]byte, error)
 
 var errChanged = errors.New("has changed while it was read; try again")

@@ -99,8 +99,8 @@ func splitsError(s core.Split, train, other, alternative string) error {
 		"name each in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
 }
 
-// foldersAt returns the sorted paths of the folders that contain images and have depth folders above them. onePerPart
-// is true if no archive has more than one such folder.
+// foldersAt returns the sorted paths of the folders that contain images and lie at the given depth, where 0 is the top
+// level of an archive. onePerPart is true if no archive has more than one such folder.
 func foldersAt(parts [][]member, depth int) (folders []string, onePerPart bool) {
 	all := map[string]bool{}
 	onePerPart = true
@@ -128,9 +128,9 @@ func folderAt(name string, depth int) (folder string, ok bool) {
 	return name[:len(name)-len(rest)-1], true
 }
 
-// splitFolders looks for folders that are named like splits. It applies candidate to each folder to get the path to
-// test. It returns one path that is named like a training split and one that is named like a test or validation split.
-// Either may be empty.
+// splitFolders looks for folders that are named like dataset splits. The function argument maps each folder to the path
+// whose name is tested. splitFolders returns one path that is named like a training split and one that is named like a
+// test or validation split. Either may be empty.
 func splitFolders(folders []string, candidate func(folder string) string) (train, other string) {
 	for _, folder := range folders {
 		switch name := candidate(folder); inventory.ExactSplitOf(path.Base(name)) {

@@ -18,8 +18,8 @@ func findParts(ctx context.Context, e *core.Env, s core.Split) (inventory.PartSe
 	return set, core.Public(datafile.Placed(s.Path, s.Files.Path, err))
 }
 
-// partFiles implements core.Hooks.Parts. The result includes the archives that will not be read, so that a job on a
-// cluster warns about them too.
+// partFiles implements core.Hooks.Parts, which lists the archives or Parquet files of a split. The result includes the
+// archives that will not be read, so that a job on a cluster warns about them too.
 func partFiles(ctx context.Context, e *core.Env, s core.Split) (paths []string, err error) {
 	set, err := findParts(ctx, e, s)
 	if len(set.Names) == 0 {
@@ -31,8 +31,8 @@ func partFiles(ctx context.Context, e *core.Env, s core.Split) (paths []string, 
 	return paths, nil
 }
 
-// partWarnings returns warnings based on the file names of a split's parts. The names can show that some parts are
-// missing, or that they belong to different splits.
+// partWarnings returns warnings based on the names of a split's archives or Parquet files. The names can show that some
+// files are missing, or that they belong to different splits.
 func partWarnings(names []string) (all []string) {
 	declared := 0
 	for _, name := range names {

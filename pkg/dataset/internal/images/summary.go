@@ -63,7 +63,7 @@ const (
 const foldersWin = "the folders of a single archive are its classes; to use its .cls or .json labels, add * to its path"
 
 // warnImages adds warnings about skipped images and unused labels to the split summary p. It does nothing if p is nil.
-// l may be nil.
+// The listing of the split's archives, l, may be nil.
 func warnImages(p *core.Part, field string, l *listing) {
 	if p == nil {
 		return

@@ -35,7 +35,8 @@ type extender struct {
 // extension holds one user's history, extended by the items in the prediction input.
 type extension struct {
 	history history
-	leftOut string // leftOut explains why an item was ignored, for the user's first ignored item. It is "" if there is none.
+	// leftOut explains why the first of the user's ignored items was ignored. It is "" if no item was ignored.
+	leftOut string
 	err     error
 	// encoded caches the encoded history. It is nil until a record needs it, and stays nil for short histories.
 	encoded *core.Record

@@ -20,7 +20,7 @@ func (e event) item() int32 { return int32(e >> 1) }
 
 func (e event) liked() bool { return e&1 == 0 }
 
-// as returns a copy of the event with its item index replaced by item.
+// as returns a copy of the event that refers to the item with the given index.
 func (e event) as(item int32) event { return event(item)<<1 | e&1 }
 
 // history lists a user's items in chronological order.
@@ -54,8 +54,8 @@ type log struct {
 	likes     []int64   // likes[i] is the number of times that items[i] is liked.
 	minRating float64
 	seen      core.Part
-	// rows is the number of rows in the file that have all required values. repeated is how many of them were dropped
-	// because the user already has the item.
+	// rows is the number of rows in the file that have all required values. The field repeated counts those of them
+	// that were dropped because the user already has the item.
 	rows, repeated int64
 }
 

@@ -27,9 +27,9 @@ func (o *Interactions) trainedHistories(ctx context.Context, e *core.Env, s core
 	return t.index(), nil
 }
 
-// later returns the records for a separate validation or test file, whose rows come after those of the training file. A
-// user's training history is the input, and the user's items in the later file are the target. It leaves out the users
-// and items that the model cannot predict.
+// later returns the records for a separate validation or test file, whose interactions happened after those in the
+// training file. A record's input is a user's training history, and its target is the user's items in the separate
+// file. Users and items that the model cannot predict are left out.
 func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
 	known, err := o.trainedHistories(ctx, e, s, m)
 	if err != nil {

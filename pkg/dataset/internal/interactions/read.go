@@ -33,8 +33,8 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
-// readOptions returns the options for parsing a table. fit holds the results of reading the training file, and is nil
-// until that file has been read.
+// readOptions returns the options for parsing a table. Its first argument is the preprocessing that was fitted on the
+// training file, or nil if that file has not been read yet.
 func (o *Interactions) readOptions(fit *shard.Fit, unlabelled bool) *tablefile.Options {
 	version := rules.Default
 	// The model is from release 0.4. This format has no data.rules field, so the version must be inferred.
@@ -126,7 +126,9 @@ type row struct {
 // reader collects the rows of a table.
 type reader struct {
 	*tablefile.Rows
-	at           []int // at holds the table's column index for each role, such as userColumn, or -1.
+	// at holds the positions of the user, item, time and rating columns in the table. An absent column has the position
+	// -1.
+	at           []int
 	users, items ids
 	times        cell.Times
 	lookalike    cell.Lookalike // lookalike inspects the times for values that could be misinterpreted.
@@ -211,7 +213,7 @@ func (r *reader) add() (err error) {
 
 // byUser yields each user's number and rows. The rows are sorted by time, and rows with equal times stay in file order.
 func (r *reader) byUser() iter.Seq2[int, []row] {
-	next := make([]int32, len(r.all)) // the following row of the same user, or -1
+	next := make([]int32, len(r.all)) // next[i] is the index of the next row that has the same user as row i, or -1.
 	first := slices.Repeat([]int32{-1}, len(r.users.names))
 	for i, w := range slices.Backward(r.all) {
 		next[i], first[w.user] = first[w.user], int32(i)
@@ -284,7 +286,8 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 		all, liked = all+int64(len(h)), liked+int64(h.liked())
 	}
 	l.rows, l.repeated = int64(len(r.all)), int64(len(r.all))-all
-	// For other files, Interactions.later reports the repeats, because it also counts repeats of training items.
+	// Report repeated items only for the training file here. For a validation or test file, Interactions.later reports
+	// them, because it also counts repeats of training items.
 	if split.Path == "data.train" {
 		l.reportRepeats(&p)
 	}

@@ -13,17 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxTrainedOwned is the maximum number of items in the input "owned" of a training record. Without a limit, the total
-// size of a user's records would be quadratic in the length of the history.
+// maxTrainedOwned is the maximum number of items in a training record's input "owned", which lists the items that must
+// not be recommended to the user. Without a limit, the total size of a user's records would be quadratic in the length
+// of the history.
 const maxTrainedOwned = 200
 
-// cut is a user's history, split in two. past is the input of a record, and next is its target.
+// cut is a user's history, split in two. The earlier part, past, is the input of a record. The later part, next, is its
+// target.
 type cut struct {
 	user       string
 	past, next history
 }
 
-// recordEncoder encodes split histories as records. A record's data are only valid until the next call of encode.
+// recordEncoder encodes a user's history, divided into an input and a target, as a record. A record's data are only
+// valid until the next call of encode.
 type recordEncoder struct {
 	m       *shard.Manifest
 	repeats bool
@@ -31,7 +34,7 @@ type recordEncoder struct {
 	items   []int32
 }
 
-// likedItems appends the liked items of h to dst, until dst has n entries.
+// likedItems appends to dst the items of the history h that do not have a low rating. It stops when dst has n entries.
 func likedItems(dst []int32, h history, n int) []int32 {
 	for _, e := range h {
 		if e.liked() && len(dst) < n {

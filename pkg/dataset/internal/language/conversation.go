@@ -96,7 +96,7 @@ func (e exampleEncoder) RawPrompt(text string) []int32 {
 // Some templates rewrite an answer once further turns follow it. In that case each answer gets its own record, with the
 // history that the model would see when it generates that answer.
 //
-// The result cut describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
+// The second result describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
 func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut truncation, err error) {
 	e, messages = e.dedupeToolMarkup(messages)
 	c, cut, err := e.fit(messages, e.encode)

@@ -81,8 +81,9 @@ func beforeAnswer(messages []tokenizer.Message) []tokenizer.Message {
 	return messages
 }
 
-// shorten tries to remove excess tokens from the longest message before the first answer, but leaves at least minPrompt
-// tokens. It cuts out the middle, because instructions and questions are usually at the beginning or the end.
+// shorten tries to remove the given number of tokens from the longest message before the first answer, but leaves at
+// least minPrompt tokens. It cuts out the middle, because instructions and questions are usually at the beginning or
+// the end.
 func (e exampleEncoder) shorten(messages []tokenizer.Message, excess int) {
 	var longest *string
 	var spans []tokenizer.Span
@@ -119,8 +120,8 @@ func (e exampleEncoder) spans(text string) []tokenizer.Span {
 	return e.Tokenizer.Encode(text, tokenizer.Options{NoSpecialTokens: true}).Spans
 }
 
-// withoutMiddle cuts the middle out of text so that keep tokens remain, half from the beginning and half from the end.
-// spans holds the positions of the text's tokens.
+// withoutMiddle cuts the middle out of a text so that the given number of tokens remain, half from the beginning and
+// half from the end. The argument spans holds the positions of the text's tokens.
 func withoutMiddle(text string, spans []tokenizer.Span, keep int) string {
 	return text[:spans[keep/2].Start] + text[spans[len(spans)-(keep+1)/2].Start:]
 }

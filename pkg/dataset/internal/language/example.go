@@ -41,14 +41,14 @@ type example struct {
 	// HidesChat is true if the record has both a "text" and a conversation with different content. The text is used,
 	// and the conversation is ignored.
 	HidesChat bool
-	// Outdated describes how this record is misread because the job uses an older version of data.rules. It is "" if
-	// the newest version reads the record in the same way.
+	// Outdated describes how this record is misread because the job uses an older version of the parsing rules
+	// (data.rules). It is "" if the newest version reads the record in the same way.
 	Outdated string
 	// Revised is true if the meaning of this record has changed in the newest version of data.rules, the job field that
 	// selects the rules for reading data.
 	Revised bool
-	// Novel is true if older releases reject this record, because they predate the newest version of data.rules (the
-	// rules for reading data) and the form of record that it introduced.
+	// Novel is true if this record has a form that only the newest version of the parsing rules (data.rules) accepts,
+	// so that older releases reject it.
 	Novel bool
 
 	rules  rules.Version
@@ -137,7 +137,7 @@ func isPreference(object fields) bool {
 }
 
 // readCompletion reads a prompt and its completion, each of which is a string or a list of messages. Assistant messages
-// within the prompt are excluded from the loss. If optional is true, the completion may be absent.
+// within the prompt are excluded from the loss. The boolean argument allows the completion to be absent.
 func (e *example) readCompletion(object fields, optional bool) error {
 	quoted := bytes.HasPrefix(object["prompt"], []byte(`"`))
 	promptIsText, err := e.addTextOrMessages(object, "prompt", "user")

@@ -26,8 +26,9 @@ type findings struct {
 	// outdated counts examples that an older version of data.rules misreads. unapplied counts examples with unsupported
 	// loss annotations.
 	outdated, unapplied occurrences
-	consequence         string   // consequence describes how the first outdated example is misread.
-	marks               []string // marks lists the unsupported loss annotations.
+	// consequence describes how an older version of data.rules misreads the first of the examples that it affects.
+	consequence string
+	marks       []string // marks lists the unsupported loss annotations.
 	// contradicted counts examples with conflicting loss annotations. guessed counts prompt strings that were parsed as
 	// messages although the completion is plain text.
 	contradicted, guessed occurrences
@@ -36,7 +37,7 @@ type findings struct {
 	hiding                occurrences // hiding counts records whose conversation is ignored because they also have a different "text".
 
 	length, context int
-	fixed           bool // fixed is true if the length comes from a trained model, so that the user cannot change it.
+	fixed           bool // fixed is true if the maximum record length comes from a trained model, so that the user cannot change it.
 	// These fields count the conversations that were skipped (tooLong) or truncated (cut) because of the maximum
 	// length.
 	tooLong, cut occurrences
@@ -184,8 +185,8 @@ func (f *findings) warnings() []core.Warning {
 	return t.Warnings
 }
 
-// answersAre returns the end of a phrase such as "3 of 10 answers are", namely "10 answers are". In that example, all
-// is 10 and some is 3. The verb is singular if some is 1.
+// answersAre returns the words that follow "of" in a phrase such as "3 of 10 answers are". Its arguments are the total
+// number of answers (10) and the number that are affected (3). The verb is singular if only one is affected.
 func answersAre(all, some int64) string {
 	if some == 1 {
 		return wording.Plural(int(all), "answer") + " is"

@@ -16,8 +16,9 @@ func (m chatMarkup) Has(x example) bool {
 	return !(x.listed && x.rules.MessagesMayQuoteMarkup()) && m.occursIn(x)
 }
 
-// Revise marks x as revised if x is a list of messages that quotes the template's markup. Older versions of data.rules
-// mistake such a list for a chat that is already formatted.
+// Revise sets x.Revised if the example x is a list of messages that quotes the chat template's markup. The meaning of
+// such an example has changed, because older versions of data.rules mistake it for a chat to which the template has
+// already been applied.
 func (m chatMarkup) Revise(x *example) {
 	if x.listed && m.occursIn(*x) {
 		x.revise(x.rules.MessagesMayQuoteMarkup(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")

@@ -16,7 +16,7 @@ import (
 type fieldKeys struct {
 	// Prompt and Answer, if not empty, are the keys to read instead of "prompt" and "completion".
 	Prompt, Answer string
-	// PromptsOnly allows records without an answer. Their examples have Unanswered set.
+	// PromptsOnly allows records without an answer. For such a record, the parser sets example.Unanswered.
 	PromptsOnly bool
 	// Rules is the version of the rules for reading data, from the job field data.rules.
 	Rules rules.Version

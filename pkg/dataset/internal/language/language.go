@@ -233,7 +233,8 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	return t, nil
 }
 
-// write passes the text or the examples of a split to w.
+// write reads the plain text, documents or conversations of a split, and passes them to w to be encoded as token
+// sequences.
 func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequenceWriter) error {
 	if o.HasExamples(s.Files.Path) {
 		return o.examples(ctx, e, s, w.markup, w.example)

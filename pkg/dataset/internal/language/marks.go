@@ -104,8 +104,9 @@ func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	return off, nil
 }
 
-// marksOfAll combines the loss annotations of several JSON objects, keeping the first key of each kind. off is true if
-// objects is not empty and every object disables its loss.
+// marksOfAll combines the loss annotations of several JSON objects. It keeps the first key that disables the loss, the
+// first that enables it, and the first with any other value. The boolean result is true if there is at least one object
+// and every object disables its loss.
 func marksOfAll(objects []value) (first marks, off bool) {
 	off = len(objects) > 0
 	for _, object := range objects {
@@ -126,8 +127,8 @@ func (e *example) unapplyMarksOfRecord(object fields) {
 	}
 }
 
-// unapply records the loss annotation key as unsupported. where is a phrase that describes the key's location. An empty
-// key is ignored.
+// unapply records that the loss annotation with the given JSON key is not supported. The second argument is a phrase
+// that describes the key's location. An empty key is ignored.
 func (e *example) unapply(key, where string) {
 	if key != "" {
 		e.Unapplied = append(e.Unapplied, strconv.Quote(key)+where)

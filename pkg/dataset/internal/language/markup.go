@@ -16,7 +16,7 @@ import (
 type chatMarkup struct {
 	encoder exampleEncoder
 	header  *regexp.Regexp // header matches the markup between a user message and its answer, with any amount of white space.
-	closer  string         // closer is the part of the header that ends the user's turn, or "".
+	closer  string         // closer is the part of the markup before an answer that ends the user's turn, or "" if there is none.
 	opening string         // opening is the text that the template writes before the user message of a one-message prompt.
 	tail    string         // tail is the text that the template writes after the last message of a prompt.
 	// system[0] is the text before a system message. system[1] is the text between the system message and the user
@@ -80,7 +80,8 @@ func (m chatMarkup) withStart(text string) string {
 	return start + strings.TrimPrefix(text, start)
 }
 
-// beginning returns the text or the prompt of a formatted example.
+// beginning returns the text that an example begins with, which is either its whole text or its prompt. The chat
+// template has already been applied to the example.
 func beginning(x example) string {
 	if x.Messages != nil {
 		return x.Messages[0].Content
@@ -88,7 +89,8 @@ func beginning(x example) string {
 	return x.Text
 }
 
-// System returns the system message of a formatted example, or "".
+// System extracts the system message from an example to which the chat template has already been applied. It returns ""
+// if it finds none.
 func (m chatMarkup) System(x example) string {
 	rest, opens := strings.CutPrefix(m.withStart(beginning(x)), m.system[0])
 	// Require a tag after the system message. Gemma's template writes only an empty line there, which is ambiguous.
@@ -110,9 +112,9 @@ func (m chatMarkup) Omitted(x example) string {
 	return ""
 }
 
-// Mismatch reports how the prompts that the template writes at generation time differ from the formatted chat x.
-// unreasoned is true if x contains reasoning, but the template's prompts close the thinking block. other is true if the
-// markup differs in another way.
+// Mismatch compares x, a chat that was already formatted in the training data, with the prompts that the template
+// writes at generation time. The first result is true if x contains reasoning, but the template's prompts close the
+// thinking block. The second is true if the markup differs in another way.
 func (m chatMarkup) Mismatch(x example) (unreasoned, other bool) {
 	text := beginning(x)
 	if x.Messages != nil {

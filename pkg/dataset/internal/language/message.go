@@ -95,7 +95,8 @@ func roleOf(name string) string {
 	return ""
 }
 
-// readMessage parses one message. off is the JSON key that excludes the message from the loss, or "" if there is none.
+// readMessage parses one message. The second result is the JSON key that excludes the message from the loss, or "" if
+// there is none.
 func (e *example) readMessage(object fields) (m tokenizer.Message, off string, err error) {
 	if object == nil {
 		return m, "", errors.New(`expected an object with "role" and "content", or with "from" and "value"`)

@@ -32,7 +32,7 @@ const (
 )
 
 // Needed returns the version of data.rules and the record length that the splits need. It starts from the job's current
-// settings, and raises neither above its value in limit. Only the first split determines the length.
+// settings, and may raise each of them up to the given limit. Only the first split determines the length.
 //
 // The function load returns the model's tokenizer. Needed calls it at most once, and only if a conversation is long or
 // may quote the chat template's markup.
@@ -78,8 +78,8 @@ func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (exampleE
 	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
-// survey scans the records of a split, for one or both of two purposes. If into is not nil, survey offers each record
-// to that sample.
+// survey scans the records of a split, for one or both of two purposes. If the last argument is not nil, survey
+// collects a sample of the records in it.
 //
 // If search is true, survey also parses the records, and reports whether any of them needs the newest version of
 // data.rules. While it parses, it gives up at the first record that is invalid under both the job's rules and the
@@ -189,7 +189,9 @@ func (o *Language) neededLength(ctx context.Context, chats []example, limit int,
 		}
 	}
 
-	if all == 0 { // No sampled answer fits. The limit gives the conversations outside the sample the best chance to fit.
+	// No sampled answer fits, even at the largest allowed length. Use that length, which gives the conversations
+	// outside the sample the best chance to fit.
+	if all == 0 {
 		return limit, nil
 	}
 
