@@ -67,8 +67,8 @@ func (a *activity) await(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// allow extends the watchdog's timeout by d until end is called. Use it around work whose progress cannot be observed,
-// such as syncing a file.
+// allow extends the watchdog's timeout by d until the returned function is called. Use it around work whose progress
+// cannot be observed, such as syncing a file.
 func (a *activity) allow(d time.Duration) (end func()) {
 	before := a.slack.Swap(int64(d))
 	return func() {
@@ -77,8 +77,8 @@ func (a *activity) allow(d time.Duration) (end func()) {
 	}
 }
 
-// watching returns a context whose progress reports (see package progress) are recorded in this activity. The watchdog
-// then does not mistake a long download or similar work for a hang.
+// watching returns a context that forwards progress reports (see package progress) to the watchdog, so that the
+// watchdog does not mistake a long download or similar work for a hang.
 func (a *activity) watching(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { a.advance() })
 }

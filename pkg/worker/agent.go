@@ -51,17 +51,19 @@ type agent struct {
 	newest func(job string, decode checkpoint.Decoder) (*checkpoint.State, error)
 	save   func(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error)
 	remove func(job string) // deletes the files of a job
-	// use protects a job's files from cache eviction until done is called. released notifies the disk cache that the
-	// leader has released this worker from a job, unless the order deletes the job or requests an upload.
+	// use protects a job's files from cache eviction until the function that it returns is called.
+	//
+	// released notifies the disk cache that the leader has released this worker from a job. It is not called if the
+	// leader's order deletes the job or requests an upload.
 	use      func(job string) (done func())
 	released func(*pb.Release)
 	// upload uploads the job's newest checkpoint when the leader requests it with Release.HandOver.
 	upload func(*pb.Release)
-	// watch returns a function that reports whether cached files have been deleted since the call. See
-	// [disk.Disk.Watch].
+	// watch starts watching the disk cache. It returns a function that reports whether cached files have been deleted
+	// since then. See [disk.Disk.Watch].
 	watch func() (deleted func() bool)
-	// stores is the uploader that sends checkpoints to the coordinators, and copies is the one that sends them to S3.
-	// restore downloads a checkpoint from either place.
+	// stores uploads checkpoints to the coordinators, and copies uploads them to S3. The restore function downloads a
+	// checkpoint from either place.
 	stores, copies *disk.Replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
 	memory         *budget
@@ -78,8 +80,9 @@ type agent struct {
 	job *assigned // nil if the worker is free
 }
 
-// assigned holds the state of the job to which this worker is assigned. While the training goroutine runs, only it may
-// use the fields task, replica and saver. The channel ended is closed when that goroutine exits.
+// assigned holds the state of the job to which this worker is assigned. While the training goroutine runs, no other
+// goroutine may use the fields task, replica and saver. When the training goroutine exits, the channel in the "ended"
+// field is closed.
 type assigned struct {
 	id         string
 	generation uint64
@@ -132,7 +135,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
 		// The coordinator has dropped any earlier warning about failed checkpoint uploads for this job. Drop the
-		// worker's own record of the warning too, so that a new failure raises it again.
+		// worker's own record of the warning too, so that the next failed upload raises the warning again.
 		a.stores.Forget(want.JobId)
 	} else {
 		a.job.stop()
@@ -221,8 +224,9 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 	if wrong, ok := errors.AsType[*mismatchError](err); ok {
 		j.mismatch = wrong // generation.run has already reported the mismatch to the coordinator.
 	} else if softStop.Err() == nil {
-		// Blame only this worker for an error while it was merely invited to prepare the job. The report may arrive
-		// after the invitation has ended, and must not fail the whole job then.
+		// If an error occurs while this worker is only invited (asked to prepare the job, not yet to train it), blame
+		// this worker alone. The error report may arrive after the invitation has ended, and must not fail the whole
+		// job then.
 		if want.Invited {
 			err = &localError{err: err}
 		}

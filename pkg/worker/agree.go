@@ -22,16 +22,18 @@ import (
 //   - the number of recent steps for which the rank has metrics
 const agreeWords = 6
 
-// releaseVote is a marker that exists only for compatibility with workers of release 0.10. When the ranks all-reduce
-// their positions, every worker adds the marker to the last of each rank's values. Release 0.10 counts the markers, and
-// would mistake a worker that adds none for one of release 0.8. This release does not count them.
+// releaseVote is a marker that exists only for compatibility with workers of release 0.10. Before training, the ranks
+// compare their training states by all-reducing a vector with agreeWords values per rank. Every worker adds the marker
+// to the last value of each rank. Release 0.10 counts the markers, and would mistake a worker that adds none for a
+// worker of release 0.8. This release does not count them.
 //
-// The marker is larger than reporterPoints, so it can be separated from the step count in the same value.
+// The same value also holds a count of steps. The marker is larger than the maximum count, reporterPoints, so the two
+// can be separated.
 const releaseVote = 1 << 16
 
 // stagesVote is a marker with which a worker announces that it can all-gather the Muon optimizer's updates in stages.
-// When the ranks all-reduce their positions, every worker of release 0.10 or later adds it to the same values as
-// releaseVote. The feature is used only if all workers have done so.
+// When the ranks compare their training states, every worker of release 0.10 or later adds the marker to the last of
+// each rank's values in the all-reduced vector. The feature is used only if all workers have done so.
 //
 // The sum of these markers stays below releaseVote, so it does not affect workers of release 0.9.
 const stagesVote = 1
@@ -78,11 +80,11 @@ func (g *generation) agree(ctx context.Context) error {
 	return nil
 }
 
-// share does this rank's part in copying the most advanced training state to the ranks that are behind. Depending on
-// its place, the rank serves the state, downloads it, or does both. holders lists the ranks that have the state, and
-// behind lists the others.
+// share does this rank's part in copying the most advanced training state to the ranks that are behind. This rank may
+// serve the state, download it, or do both. The two lists hold the ranks that have the state and the ranks that need
+// it.
 //
-// The caller must call withdraw once all ranks have the state, and also after an error.
+// The caller must call the returned function once all ranks have the state, and also after an error.
 func (g *generation) share(ctx context.Context, at position, holders, behind []int) (withdraw func(), err error) {
 	through, withdraw := func(r io.Reader) io.Reader { return r }, func() {}
 	source, copied := chain(holders, behind, g.rank)
@@ -97,8 +99,8 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 	return withdraw, g.copyFrom(ctx, source, at, through)
 }
 
-// furthest exchanges the positions of all ranks. It returns the most advanced position, the ranks whose state is at
-// that position, and the remaining ranks.
+// furthest exchanges how far each rank's training state has advanced. It returns the most advanced position, the ranks
+// whose state is at that position, and the remaining ranks.
 //
 // It also chooses the rank that reports progress: of the most advanced ranks, the one that has metrics for the most
 // steps. Finally, it enables newer protocol features if all ranks support them.
@@ -147,7 +149,8 @@ func (g *generation) wanted(at position) *pb.FetchStateRequest {
 	return &pb.FetchStateRequest{JobId: g.task.job, Generation: g.assignment.Generation, Cursor: at.cursor()}
 }
 
-// offer lets other ranks download this rank's training state. The state must not change until withdraw is called.
+// offer lets other ranks download this rank's training state. The state must not change until the returned function has
+// been called, which withdraws the offer.
 func (g *generation) offer() (withdraw func(), err error) {
 	state, err := g.replica.view(g.task)
 	if err != nil {
@@ -177,8 +180,8 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 	g.reporter.work.resume()
 	if err != nil {
 		failure := &brokenError{err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
-		// Blame the source unless it replied with FailedPrecondition. That reply means that the source is alive, but
-		// has left the ring or could not get the state itself.
+		// Blame the rank that was to send the state, unless it replied with FailedPrecondition. That reply means that
+		// the rank is alive, but has left the ring or could not get the state itself.
 		if status.Code(err) != codes.FailedPrecondition {
 			failure.suspect = who.WorkerId
 		}

@@ -31,7 +31,8 @@ const (
 	// longer.
 	speedInterval = 10 * time.Second
 	// spareFactor limits load balancing: a rank computes at most spareFactor times the number of lanes (slices of the
-	// batch) that the leader assigned to it. Ranks take on additional lanes only if those need almost no memory.
+	// batch) that the leader assigned to it. Ranks take on additional lanes only if the buffers for them need almost no
+	// memory.
 	spareFactor = 2
 	// maxSpareBytes is the amount of memory that is considered negligible. If the buffers for all lanes of a job need
 	// no more than this, every rank allocates them.
@@ -46,9 +47,9 @@ type movable struct {
 	spare bool
 	// tooLarge is true if the job's shards do not fit into this worker's cache.
 	tooLarge bool
-	// open returns a loader of training batches that starts at the given position. In each step, the loader calls the
-	// function choose with the token count of every lane, and loads the lanes that it returns. The argument room is the
-	// maximum number of lanes per step.
+	// open returns a loader of training batches that starts at the given position. In each step, the loader passes the
+	// token count of every lane (slice of the global batch) to the callback, and loads the lanes that the callback
+	// returns. The integer argument is the maximum number of lanes per step.
 	open func(ctx context.Context, choose func(tokens []float64) []int, room int, from position) batches
 	// tokens returns the token count of each lane in the given step.
 	tokens func(at position) ([]float64, error)
@@ -109,14 +110,16 @@ func (t *task) work(b *nn.Batch) float64 {
 // balancer loads a rank's training batches for a job that balances its load. In each step, it selects the lanes (slices
 // of the global batch) that this rank must compute.
 type balancer struct {
-	batches // The embedded batch loader is nil until the ranks have first exchanged their speeds.
-	g       *generation
+	// The embedded loader reads the batches for the selected lanes. It is nil until the ranks have first exchanged
+	// their speeds.
+	batches
+	g *generation
 	// divider computes which lanes the other ranks have in each step, so that this rank can verify their work. It is
 	// nil if the lanes stay fixed. The batch loader does not share it, but has a Divider of its own.
 	divider *balance.Divider
 
-	// steps is the length, in training steps, of the current interval between two exchanges of the ranks' speeds. left
-	// is the number of steps that remain until the next exchange.
+	// The ranks exchange their speeds at intervals. The field "steps" is the length of the current interval in training
+	// steps, and "left" is the number of steps that remain in it.
 	steps, left int
 	// exchangedAt is the time of the last exchange of speeds, or zero before the first.
 	exchangedAt time.Time
@@ -125,8 +128,8 @@ type balancer struct {
 	exchanged effort
 }
 
-// before rebalances the work among the ranks, and must be called before each step. From time to time it all-gathers the
-// speeds of the ranks, and restarts the loader with a new division of the work.
+// before is called before each training step, and rebalances the work among the ranks. From time to time it all-gathers
+// the speeds of the ranks, and restarts the batch loader with a new division of the work.
 //
 // The interval between these exchanges starts at one step and at most doubles each time, because the speed of a newly
 // joined worker is unknown at first.
@@ -214,7 +217,8 @@ func (g *generation) openTraining(ctx context.Context) (batches, error) {
 	return g.balancer, nil
 }
 
-// stepBatch returns the current step's batch for the rank that is offset places further along the ring.
+// stepBatch returns another rank's batch for the current step. offset is that rank's distance from this rank along the
+// ring.
 func (g *generation) stepBatch(offset int) (*nn.Batch, error) {
 	at := g.replica.at
 	if g.balancer == nil || g.balancer.divider == nil {

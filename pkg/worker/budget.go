@@ -33,11 +33,12 @@ type budget struct {
 // exceeds reports whether bytes is more than the memory limit.
 func (b *budget) exceeds(bytes float64) bool { return b.limit > 0 && bytes > float64(b.limit) }
 
-// train reserves memory for a job's trainer, replacing any earlier reservation for a trainer. need is the trainer's
-// size in bytes. cache is the desired size of the cache for the outputs of frozen layers. train grants as much of that
-// cache as the limit allows, and returns the granted size.
+// train reserves memory for a job's trainer, replacing any earlier reservation for a trainer. The arguments are the
+// job's id, the trainer's size in bytes, and the desired size of the cache for the outputs of frozen layers. It returns
+// as much of that cache size as the memory limit allows.
 //
-// If a finished model is being run on test data and holds memory that the trainer needs, train waits for that to end.
+// If a finished model is being run on test data and holds memory that the trainer needs, the call waits for that run to
+// end.
 func (b *budget) train(job string, need float64, cache int64) int64 {
 	if b.limit > 0 {
 		cache = max(min(cache, b.limit-int64(need)), 0)
@@ -66,7 +67,8 @@ func (b *budget) release() {
 }
 
 // examine reserves the given number of bytes for running a finished job's model on test data. It first waits for that
-// job's trainer to be freed. The caller must call release once it has dropped all references to the memory.
+// job's trainer to be freed. The caller must call the returned function once it has dropped all references to the
+// memory.
 func (b *budget) examine(ctx context.Context, job string, need float64) (release func(), err error) {
 	if b.exceeds(4 * need) {
 		return nil, fmt.Errorf("the model needs about %.1f GB, more than a quarter of this worker's memory", need/1e9)
@@ -125,7 +127,7 @@ func (b *budget) releaseCopy() {
 	b.copying = 0
 }
 
-// await polls ok, with b.mu held, until ok returns true or ctx is done.
+// await repeatedly checks the given condition, with b.mu held, until the condition is true or ctx is done.
 func (b *budget) await(ctx context.Context, ok func() bool) error {
 	for {
 		b.mu.Lock()

@@ -16,8 +16,8 @@ import (
 // The client receives it if it sets StepCallbacks.with_order.
 const remainingRecords = "lockstep.remaining_records"
 
-// callbackDue reports whether the client has requested a callback after the step that just finished. With local steps,
-// it checks every step of the round that just finished.
+// callbackDue reports whether the client has requested a callback after the step that just finished. If the job uses
+// local steps, which runs several steps between two all-reduces, it checks every step of the round that just finished.
 func (g *generation) callbackDue() bool {
 	wanted, r := g.assignment.StepCallbacks, g.replica
 	if wanted == nil || r.at.Step == 0 || r.refitSteps() > 0 {
@@ -55,8 +55,8 @@ func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err er
 	return true, g.endEpoch(ctx, softStop, true)
 }
 
-// recordsFrom lists the training records that the epoch will use from position at onward. Each record is identified by
-// its index in the original data files.
+// recordsFrom lists the training records that the epoch will use from the given position onward. Each record is
+// identified by its index in the original data files.
 func recordsFrom(sampler *shard.Sampler, m *shard.Manifest, at position) []int32 {
 	var all []int32
 	var own []int64

@@ -39,8 +39,8 @@ func viewOf(t *task, r *replica) (_ *checkpoint.State, err error) {
 
 // These constants schedule checkpoints by elapsed time. They apply unless the job sets checkpoint.every.
 const (
-	// saveFactor is the minimum ratio of training time to the time for a regular checkpoint. It limits the cost of
-	// checkpoints to about 3% of the time.
+	// saveFactor is the minimum ratio of the training time between two regular checkpoints to the time that saving one
+	// takes. It limits the cost of checkpoints to about 3% of the time.
 	saveFactor = 33
 	// minSaveInterval is the minimum time between two checkpoints within an epoch.
 	minSaveInterval = time.Minute
@@ -56,8 +56,8 @@ const (
 	assumedDiskSpeed = 500 << 20
 )
 
-// checkpointDue reports whether to save a checkpoint now. unsaved is the training time since the last checkpoint, step
-// is the duration of a step, and pause is the duration of a checkpoint.
+// checkpointDue reports whether to save a checkpoint now. The three durations are the training time since the last
+// checkpoint, the time that one step takes, and the time that saving a checkpoint takes.
 func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
 	cheap := unsaved >= saveFactor*pause && (epochEnded || unsaved >= minSaveInterval)
 	urgent := unsaved+step > maxUnsaved && unsaved >= minSaveFactor*pause

@@ -14,8 +14,8 @@ import (
 const (
 	// cloneChunk is the number of floats that a thread copies at a time.
 	cloneChunk = 1 << 20
-	// minCloneThreads and minCloneBytes are the thread count and the state size from which it pays to copy the training
-	// state in memory before writing a checkpoint. A copy takes about as much CPU time as writing the file (see
+	// It pays to copy the training state in memory before writing a checkpoint only with at least minCloneThreads
+	// threads and a state of at least minCloneBytes. A copy takes about as much CPU time as writing the file (see
 	// BenchmarkPause). However, several threads can share the copying, whereas file systems serialize the writes to one
 	// file.
 	minCloneThreads, minCloneBytes = 4, 64 << 20
@@ -37,8 +37,8 @@ func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written f
 	written()
 
 	watched := *c
-	// The copy has no progress callbacks, so attach the original's for this write. The next checkpoint may have to wait
-	// for the write, which must not look like a hang.
+	// The copy of the state has no progress callbacks, so attach those of the original state while the copy is written.
+	// The next checkpoint may have to wait for this write, and the watchdog must not mistake that wait for a hang.
 	watched.Progress, watched.Sealed = s.Progress, s.Sealed
 	entry, err := a.save(j.id, t.checkpointKeep, &watched, func() {})
 	j.saveFailed = err != nil
@@ -47,8 +47,8 @@ func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written f
 }
 
 // ownFraction returns the fraction of the memory limit that a job and a copy of its state may use together. Other
-// workers on the same machine see the same memory limit. The result is therefore the fraction of the machine's cores
-// that this worker uses, and at most one half.
+// workers on the same machine see the same memory limit, so this worker must leave some for them. The result is the
+// fraction of the machine's cores that this worker uses, but at most one half.
 func (a *agent) ownFraction() float64 {
 	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
 	return min(float64(a.threads)/cores, 0.5)

@@ -18,7 +18,8 @@ type mismatchError struct {
 	// what describes the result that differs.
 	what     string
 	suspects []*pb.Member
-	// outvoted is true if all suspects are known to be faulty. Otherwise at least one of them is faulty.
+	// outvoted is true if all suspected workers are known to be faulty, because a majority disagreed with them.
+	// Otherwise it is only known that at least one of them is faulty.
 	outvoted bool
 }
 
@@ -53,7 +54,8 @@ func (g *generation) compareReplicas(ctx context.Context) error {
 	return g.compare(ctx, digest)
 }
 
-// compare returns a mismatchError unless all ranks have the same digest.
+// compare exchanges the given hash with the other ranks, and returns a mismatchError unless all ranks passed the same
+// value.
 func (g *generation) compare(ctx context.Context, digest uint64) error {
 	all, err := g.allGather(ctx, digest)
 	if err != nil {

@@ -24,8 +24,8 @@ type conclusion struct {
 	// test data (see task.jobEnd).
 	TestLoss    exactFloat   `json:"test_loss"`
 	TestMetrics []exactFloat `json:"test_metrics,omitempty"`
-	// Calibrated is the result of repeating the per-epoch evaluation after temperature scaling. It is nil if the model
-	// has no temperature.
+	// Calibrated is the result of repeating the end-of-epoch evaluation after the model has been calibrated by
+	// temperature scaling. It is nil if the model was not calibrated in that way.
 	Calibrated *evaluation `json:"calibrated,omitempty"`
 	// HeldOut holds what was derived from the held-out records, such as a calibration or a threshold. It is stored in
 	// the model file, and may be nil.
@@ -233,8 +233,8 @@ func (g *generation) results(c *conclusion) []*pb.EpochResult {
 	return history
 }
 
-// replace stores the calibrated evaluation e in an epoch's result. The original evaluation moves to the field
-// Uncalibrated.
+// replace overwrites the evaluation in an epoch's result with e, which was measured after calibration. The original
+// evaluation moves to the result's Uncalibrated field.
 func (e *evaluation) replace(epoch *pb.EpochResult, names []string) {
 	epoch.Uncalibrated = &pb.EpochResult{Epoch: epoch.Epoch, TrainLoss: epoch.TrainLoss, TrainMetrics: epoch.TrainMetrics,
 		TestLoss: epoch.TestLoss, TestMetrics: epoch.TestMetrics, ValidationLoss: epoch.ValidationLoss, ValidationMetrics: epoch.ValidationMetrics}

@@ -74,9 +74,9 @@ type Config struct {
 	// SentData limits the size in bytes of the cache for data that users upload with their jobs. 0 means 100 GiB. If it
 	// is negative, the worker accepts no uploads.
 	SentData int64
-	// ShardCache limits the size in bytes of the cache for dataset shards. The cache must be large enough for the
-	// shuffle windows from which this worker reads. If it is 0, the limit is the smallest of 100 GiB, CacheSize, and
-	// half of the disk space that is free or already holds shards.
+	// ShardCache limits the size in bytes of the cache for dataset shards. Records are shuffled within windows of the
+	// dataset, and the cache must be large enough for the windows from which this worker reads. If it is 0, the limit
+	// is the smallest of 100 GiB, CacheSize, and half of the disk space that is free or already holds shards.
 	ShardCache int64
 	// ImageCache is a directory for caching prepared datasets, which the workers and coordinators on one machine can
 	// share. If it is empty, there is no shared cache. Jobs may not read its files as their data.

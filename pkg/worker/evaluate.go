@@ -43,8 +43,8 @@ func (g *generation) trainedResult() epochResult {
 	return result
 }
 
-// endEpoch evaluates the model and advances to the next epoch. stopped is true if the client's callback has ended the
-// job in the middle of the epoch.
+// endEpoch evaluates the model and advances to the next epoch. The boolean argument is true if the client's callback
+// has ended the job in the middle of the epoch.
 //
 // The training state changes only after the evaluation, so an interrupted call can be repeated with the same result.
 func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error {
@@ -104,11 +104,11 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 	return l.EvalResult()
 }
 
-// sumOverLanes computes a vector of evaluation statistics on every rank, and all-reduces it in place. The function
-// compute returns the vector for a given set of lanes (slices of each batch).
+// sumOverLanes computes a vector of evaluation statistics on every rank, and all-reduces it in place. The callback
+// returns the vector for a given set of lanes (slices of each batch).
 //
-// If this evaluation is selected for verification, each rank first computes the next rank's lanes too, and the ranks
-// compare their results.
+// Some evaluations are verified in order to detect faulty machines. Each rank then first computes the next rank's lanes
+// too, and the ranks compare their results.
 func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int) (words []int32, finite bool, err error)) error {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	v := g.verifierIn(ctx)

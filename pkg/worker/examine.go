@@ -34,8 +34,8 @@ func newExaminer(w *worker) *examiner {
 	return &examiner{examine: w.examine, turn: make(chan struct{}, 1)}
 }
 
-// of runs the requested job's model on the job's data, and returns the examination. If the previous request was for the
-// same job, it returns the cached result.
+// of runs the requested job's model on the job's data, and returns the result as JSON. If the previous request was for
+// the same job, it returns the cached result.
 func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error) {
 	select {
 	case e.turn <- struct{}{}:
@@ -94,8 +94,8 @@ func (w *worker) scoredAnswers(job string, scores *heldout.Answers) ([]byte, err
 	return json.Marshal(model.Examination{Answers: scores})
 }
 
-// examineFile runs the model in file on the job's records, and returns the result as JSON. It stops after roughly the
-// time given by budget.
+// examineFile runs the model from the given file on the job's records, and returns the result as JSON. It stops after
+// roughly the given duration.
 func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	if p, err := file.Provenance(); err == nil && p.HeldOut != nil && p.HeldOut.Answers != nil {
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)

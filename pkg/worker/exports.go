@@ -44,8 +44,9 @@ func exportOf(r *pb.FetchStateRequest) export {
 
 func newExports() *exports { return &exports{changed: make(chan struct{})} }
 
-// publish offers a training state to other workers. The state must not change until the caller has called withdraw.
-// Calling withdraw fails any transfers in progress, and does not wait for their receivers.
+// publish offers a training state to other workers. The state must not change until the caller has withdrawn the offer
+// by calling the returned function. That call makes any transfers in progress fail, and does not wait for their
+// receivers.
 func (e *exports) publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func()) {
 	e.put(exportOf(want), size, encode)
 	return func() { e.put(export{}, 0, nil) }
@@ -87,7 +88,7 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	return out.Flush()
 }
 
-// unlocked releases the read lock, calls wait, and acquires the lock again.
+// unlocked releases the read lock on e.mu, calls the given function, and acquires the lock again.
 func (e *exports) unlocked(wait func()) {
 	e.mu.RUnlock()
 	defer e.mu.RLock()
@@ -97,8 +98,8 @@ func (e *exports) unlocked(wait func()) {
 // errWithdrawn aborts the transfer of a training state that is no longer offered, and may therefore have changed.
 var errWithdrawn = errors.New("the generation ended during the transfer of its state")
 
-// chunkWriter splits an encoded training state into chunks and sends them as they are written. The caller must hold the
-// read lock of exports.
+// chunkWriter splits an encoded training state into chunks and sends them as they are written. The caller must hold
+// exports.mu for reading.
 type chunkWriter struct {
 	exports *exports
 	// offer is the channel that exports.changed held when the transfer began. If exports.changed holds a different

@@ -31,8 +31,8 @@ type localError struct{ err error }
 func (e *localError) Error() string { return e.err.Error() }
 func (e *localError) Unwrap() error { return e.err }
 
-// broken wraps an error from the all-reduce ring in a brokenError. If the error identifies a neighbor, that neighbor
-// becomes the suspect, unless it left the ring cleanly.
+// broken wraps an error from the all-reduce ring in a brokenError. If the error identifies a neighbor in the ring, the
+// result blames that neighbor for the failure, unless the neighbor left the ring cleanly.
 func broken(members []*pb.Member, err error) error {
 	if err == nil {
 		return nil

@@ -27,16 +27,20 @@ const feedRetry = 200 * time.Millisecond
 type feedGate struct {
 	*generation
 	loader *fedLoader
-	// until is the first global step that the ranks may not take without asking the leader again.
+	// until is the first step, counted from the start of the job, that the ranks may not take without asking the leader
+	// again.
 	until int
 	saves saveBackoff
-	// failing is the time since which all requests to the leader have failed, or zero if the last request succeeded.
+	// failing is the time at which the current run of failed requests to the leader began. It is zero if the last
+	// request succeeded.
 	failing time.Time
 }
 
-// saveBackoff rate-limits the checkpoints that the leader requests so that it can discard the batches that a client has
-// sent. The leader can discard batches only after rank 0 has uploaded a checkpoint. If rank 0's disk is full, that may
-// never happen, and without a backoff all ranks would save a useless checkpoint after every step.
+// saveBackoff limits how often the ranks save a checkpoint at the leader's request.
+//
+// The leader requests checkpoints because it can discard the batches that a client has sent only after rank 0 has
+// uploaded a checkpoint. If rank 0's disk is full, that may never happen. Without a backoff, all ranks would then save
+// a useless checkpoint after every step.
 type saveBackoff struct {
 	last time.Time
 	// pause is how long to wait after the last checkpoint, in addition to pollInterval.

@@ -33,8 +33,8 @@ type fedData struct {
 	work *activity
 }
 
-// fedBatch is the result of reading one step's batch from the leader. Batch holds only the requested lanes (slices of
-// the global batch), while digest covers the whole global batch.
+// fedBatch is the result of reading one step's batch from the leader. Its Batch field holds only the requested lanes
+// (slices of the global batch), while its digest is a hash of the whole global batch.
 type fedBatch struct {
 	*nn.Batch
 	digest batchfile.Digest
@@ -119,15 +119,16 @@ func readAhead(m *shard.Manifest, records int) int {
 	return min(max(readAheadBytes/bytes, minReadAhead), maxReadAhead)
 }
 
-// fedLoader loads the batches that a job's client has uploaded to the leader. It prefetches batches up to the step set
-// by allow. It implements batches, and is not safe for concurrent use.
+// fedLoader loads the batches that a job's client has uploaded to the leader. It prefetches batches up to the limit
+// that [fedLoader.allow] sets. It implements the [batches] interface, and is not safe for concurrent use.
 type fedLoader struct {
 	data  *fedData
 	lanes []int
 	// readers is a circular buffer of batch decoders, which successive steps use in turn. One of them always holds the
 	// batch that Next returned last.
 	readers []*dataset.FedReader
-	// others reads the records of other ranks, for verification.
+	// others is the decoder for the records of other ranks. This rank reads those records in order to verify the other
+	// ranks' work.
 	others *dataset.FedReader
 	ctx    context.Context
 
@@ -164,8 +165,8 @@ func (d *fedData) open(ctx context.Context, lanes []int, step int) (_ *fedLoader
 	return &fedLoader{data: d, lanes: lanes, readers: readers[1:], others: readers[0], ctx: ctx, next: step}, nil
 }
 
-// allow sets the first step whose batch the coordinators have not stored yet, and starts prefetching the batches before
-// it.
+// allow tells the loader how far it may prefetch, and starts prefetching. The argument is the first step whose batch
+// the coordinators have not stored yet.
 //
 // If that limit has moved back, the client may upload different batches for the same steps. The loader then discards
 // what it has prefetched and fetches it again.
@@ -192,7 +193,7 @@ func (l *fedLoader) begin(until int) {
 	}
 }
 
-// Next implements batches.
+// Next implements [batches.Next].
 func (l *fedLoader) Next(ctx context.Context) (*nn.Batch, error) {
 	l.data.work.pause()
 	defer l.data.work.resume()
@@ -221,7 +222,7 @@ func (l *fedLoader) readLanes(ctx context.Context, lanes []int, step int) (*nn.B
 	return b.Batch, b.err
 }
 
-// Close implements batches. It cancels the fetches in progress and waits for them to end.
+// Close cancels the fetches in progress and waits for them to end.
 func (l *fedLoader) Close() {
 	for _, r := range l.reads {
 		r.cancel()

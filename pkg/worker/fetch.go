@@ -12,7 +12,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// fetch implements world.
+// fetch implements [world.fetch]. It downloads the training state of another worker.
 func (p *peers) fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
 	return p.receive(ctx, source, want, func(from io.Reader) error {
 		if whole {
@@ -22,7 +22,7 @@ func (p *peers) fetch(ctx context.Context, source *pb.Member, want *pb.FetchStat
 	})
 }
 
-// receive requests a training state from another worker, and calls use with a reader that streams it.
+// receive requests a training state from another worker, and passes a reader that streams the state to the callback.
 func (p *peers) receive(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, use func(io.Reader) error) error {
 	conn, err := p.endpoint.NewClient(source)
 	if err != nil {

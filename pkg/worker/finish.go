@@ -28,8 +28,9 @@ type finished struct {
 	store func(ctx context.Context) error
 }
 
-// then chains another upload after the model's. It returns a copy of f whose store function first stores the model and
-// then calls the function next. If only next fails, a retry does not upload the model again. next may be nil.
+// then adds a second upload after the upload of the model. It returns a copy of f whose store function first stores the
+// model and then calls the given function, which may be nil. If only the second upload fails, a retry does not upload
+// the model again.
 func (f finished) then(next func(context.Context) error) finished {
 	if next == nil {
 		return f
@@ -95,9 +96,9 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // lastCheckpointPays reports whether to save a checkpoint after the last step, when only the model file remains to be
 // written.
 //
-// A job that schedules its checkpoints by time saves one only if it would do so at the end of any other epoch. However,
-// the checkpoint is always saved if the job pauses for its client's callbacks, or if the client has asked for the
-// optimizer's state.
+// A job that schedules its checkpoints by elapsed time treats the end of the last epoch like the end of any other, and
+// saves a checkpoint only if one is due. However, the checkpoint is always saved if the job pauses for its client's
+// callbacks, or if the client has asked for the optimizer's state.
 func (g *generation) lastCheckpointPays() bool {
 	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
 		return true
@@ -118,7 +119,8 @@ func (g *generation) modelGoesFirst() bool {
 	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }
 
-// savePostponed saves the last checkpoint if it was postponed in favor of the model (see modelGoesFirst).
+// savePostponed saves the job's last checkpoint if it was postponed so that the model file could be written first (see
+// modelGoesFirst).
 func (g *generation) savePostponed(ctx context.Context) error {
 	if !g.modelGoesFirst() {
 		return nil

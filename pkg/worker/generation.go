@@ -19,15 +19,16 @@ import (
 // world is the interface through which a training worker communicates with the other workers of its job. Tests replace
 // it with a simulation.
 type world interface {
-	// connect joins the all-reduce ring described by the assignment. Calling leave disconnects from the ring and
-	// notifies any neighbors that are still waiting.
+	// connect joins the all-reduce ring described by the assignment. The returned function disconnects from the ring
+	// and notifies any neighbors that are still waiting.
 	connect(ctx context.Context, a *pb.Assignment, rank int) (r ring, leave func(), err error)
-	// fetch downloads the encoded training state of another worker, and passes it to the callback use.
+	// fetch downloads the encoded training state of another worker, and passes it to the last callback.
 	//
-	// If the flag whole is set, the state is first written to disk and verified, unless the disk is full. The callback
-	// through wraps the incoming stream, which lets the caller forward the bytes as they arrive.
+	// If the boolean argument is true, the whole state is first written to disk and verified, unless the disk is full.
+	// The first callback wraps the incoming stream, which lets the caller forward the bytes as they arrive.
 	fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
-	// publish offers an encoded training state of the given size to other workers, until withdraw is called.
+	// publish offers an encoded training state of the given size to other workers, until the returned function is
+	// called.
 	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
 }
 
@@ -128,7 +129,8 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 }
 
 // readAhead starts downloading the first shards of a new job, so that they arrive while the ranks are still connecting.
-// Calling stop closes the temporary loader, but downloads that have started continue.
+// It does so by opening a temporary batch loader. The returned function closes that loader, but downloads that have
+// started continue.
 func (g *generation) readAhead(ctx context.Context) (stop func()) {
 	if g.task.begin == nil || g.task.feed != nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
 		return func() {}
@@ -168,8 +170,8 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 // lanes returns the lanes (slices of the global batch) that the leader has assigned to this rank.
 func (g *generation) lanes() []int { return g.lanesAt(0) }
 
-// lanesAt returns the lanes (slices of the global batch) assigned to the rank that is offset places further along the
-// ring.
+// lanesAt returns the lanes (slices of the global batch) that are assigned to a rank. offset is that rank's distance
+// from this rank along the ring.
 func (g *generation) lanesAt(offset int) []int {
 	own := g.members[(g.rank+offset)%len(g.members)].Lanes
 	lanes := make([]int, len(own))

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// openMetrics opens the listener for Prometheus metrics, if Config.Metrics is set. The caller must call serve, which
-// handles requests until its context is done.
+// openMetrics opens the listener for Prometheus metrics, if Config.Metrics is set. The caller must call the returned
+// function, which handles requests until its context is done.
 func (w *worker) openMetrics() (serve func(context.Context) error, err error) {
 	address := w.config.Metrics
 	if address == "" {

@@ -14,7 +14,7 @@ import (
 
 const (
 	networkEvery  = 5 * time.Second // time between two reports to the coordinator
-	networkCovers = 3               // number of reporting intervals that each report covers
+	networkCovers = 3               // number of reporting intervals over which each report's measurements are taken
 	// probeEvery is the time between network probes while the worker spends most of its time waiting for other ranks.
 	// At other times, the worker probes only every slowProbeEvery.
 	probeEvery     = time.Second
@@ -24,9 +24,9 @@ const (
 	// probeFraction is the largest fraction of the time that probes may occupy a link whose speed has already been
 	// measured.
 	probeFraction = 0.1
-	// saturatedRest is the pause between network probes when the probes to all other workers time out. Such probes
-	// cannot show which link is slow. They also cost more than their duration suggests, because their data are still
-	// sent after the timeout.
+	// saturatedRest is the pause between network probes (timed test transfers) when the probes to all other workers
+	// time out. Such probes cannot show which link is slow. They also cost more than their duration suggests, because
+	// their data are still sent after the timeout.
 	saturatedRest = 5 * time.Minute
 	// maxProbeTargets is the maximum number of other workers that one worker probes. It chooses the workers that follow
 	// it in the ring.
@@ -63,8 +63,8 @@ type tuning struct {
 
 const selectorUpdates = 7
 
-// stepped counts a parameter update, and records when the ring's warm-up has ended. It must be called after every
-// update. The argument grouped is true once the ranks have chosen how to group their gradient buckets.
+// stepped counts a parameter update, and records when the all-reduce ring's warm-up has ended. It must be called after
+// every update. The boolean argument is true once the ranks have chosen how to group their gradient buckets.
 func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
 	t.updates++
 	if t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
@@ -72,15 +72,15 @@ func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
 	}
 }
 
-// after reports whether the ring's warm-up ends after the given snapshot of the timeline, that is, whether the snapshot
-// was taken during the warm-up.
+// after reports whether the given snapshot of the worker's step counts and times was taken before the all-reduce ring
+// finished warming up.
 func (t *tuning) after(at timeline.Totals) bool {
 	ended := t.endedAt.Load()
 	return ended == 0 || at.Steps < ended
 }
 
-// watchNetwork starts a goroutine that monitors the network. The caller must call stop, which ends the goroutine and
-// waits for it.
+// watchNetwork starts a goroutine that monitors the network. The caller must call the returned function, which ends the
+// goroutine and waits for it.
 func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 	if g.probe == nil {
 		return func() {}
@@ -98,7 +98,8 @@ func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 	}
 }
 
-// remoteMembers returns the workers to probe: those that follow rank in the ring and run on other machines.
+// remoteMembers returns the workers whose network links the given rank should measure. They are the workers that follow
+// it in the ring and run on other machines.
 func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 	host := func(m *pb.Member) string {
 		// Ignore the error: the ring has already connected to this address, so it is valid.

@@ -134,7 +134,7 @@ type peers struct {
 	timeout func() time.Duration // how long to wait for the next chunk of a state
 }
 
-// connect implements world.
+// connect implements [world.connect]. It joins the all-reduce ring that the assignment describes.
 func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank int) (ring, func(), error) {
 	m := allreduce.Membership{Job: a.JobId, Generation: a.Generation, Rank: rank}
 	for _, w := range a.Members {

@@ -15,8 +15,8 @@ import (
 
 const (
 	pollInterval = time.Second
-	// pollFactor is the minimum ratio of the training time between two polls to the duration of a poll. It keeps the
-	// cost of polling at about 1%.
+	// pollFactor keeps the cost of polls, the small all-reduces in which the ranks agree on checkpoints and on
+	// stopping, at about 1%. The training time between two polls is at least pollFactor times the duration of a poll.
 	pollFactor = 100
 	// maxPollSteps bounds the steps between two polls.
 	maxPollSteps = 256
@@ -49,8 +49,8 @@ func newPoller(ranks int) *poller {
 	return &poller{words: make([]int32, pollWords*ranks), ended: time.Now(), distance: 1}
 }
 
-// between is called before every step and every evaluation. If a poll of the other ranks is due, between runs it and
-// saves a checkpoint if enough time has passed. It returns an error if this rank or another one is leaving the ring.
+// between is called before every step and every evaluation. From time to time it polls the other ranks, and then saves
+// a checkpoint if enough time has passed. It returns an error if this rank or another one is leaving the ring.
 func (g *generation) between(ctx, softStop context.Context) error {
 	p := g.poller
 	epochEnded := p.epochEnded

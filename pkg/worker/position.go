@@ -84,5 +84,5 @@ func (s span) globalStep(p position) int {
 	return min(p.Epoch*s.StepsPerEpoch+p.Step, s.Steps)
 }
 
-// over reports whether the job is done at p.
+// over reports whether a job has finished its last epoch once it has reached position p.
 func (s span) over(p position) bool { return p.Epoch >= s.Epochs }

@@ -30,8 +30,8 @@ type preparation struct {
 	stalled bool
 }
 
-// ready starts preparing job j unless a preparation is already running, waits for it to finish, and returns the
-// prepared job.
+// ready returns job j once its files have been fetched and opened. It starts that preparation unless one is already
+// running, and waits for it to finish.
 func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*task, error) {
 	if j.preparing == nil {
 		j.deleted = a.watch()
@@ -66,7 +66,7 @@ func (a *agent) begin(ctx context.Context, want *pb.Assignment) *preparation {
 	return p
 }
 
-// abandon cancels the preparation, if there is one, and waits until it has ended.
+// abandon cancels any background work that is fetching and opening the job's files, and waits until it has ended.
 func (j *assigned) abandon() {
 	p := j.preparing
 	if p == nil {

@@ -185,15 +185,15 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	l.KeepFeatures(bytes, records[0], records[1])
 }
 
-// splits holds the opened datasets of a job. Every field except train may be nil.
+// splits holds the opened datasets of a job. Only the training set is always present; every other field may be nil.
 type splits struct {
 	train, test, validation, refit *split
 	shards                         *jobShards // nil if the worker reads the raw data files instead of shards
 	feed                           *disk.Feed // nil unless the client streams the training batches
 }
 
-// openData opens all datasets of a job. Shards are not fetched until they are read. The returned job differs from j if
-// its data must be parsed by the rules of an older release (data.rules).
+// openData opens all datasets of a job. Shards are not fetched until they are read. It returns j itself, or a modified
+// job if the data must be parsed by the rules of an older release (data.rules).
 func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job) (*prepare.Job, *splits, error) {
 	if a.Shards == "" {
 		return w.openFiles(ctx, j)

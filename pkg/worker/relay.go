@@ -15,9 +15,9 @@ import (
 //	holder 1 -> behind 1 -> behind 3
 
 // chain determines from which rank a given rank downloads the newest training state, and whether it must pass the state
-// on. holders lists the ranks that have the state, and behind lists those that need it.
+// on. The two lists hold the ranks that have the state and the ranks that need it.
 //
-// The result source is the rank to download from, or -1 if the given rank already has the state. The result copied is
+// The first result is the rank to download from, or -1 if the given rank already has the state. The second result is
 // true if another rank downloads from the given rank.
 func chain(holders, behind []int, rank int) (source int, copied bool) {
 	all := slices.Concat(holders, behind)
@@ -75,7 +75,8 @@ func (r *relay) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// encode copies the bytes of the download to the writer as they arrive. Only the first call can succeed.
+// encode copies the training state that this worker is downloading to the writer, as its bytes arrive. Only the first
+// call can succeed.
 func (r *relay) encode(to io.Writer) error {
 	defer r.out.Close()
 	_, err := io.Copy(to, r.out)

@@ -105,7 +105,7 @@ type epochResult struct {
 	// Seen is used only in the evaluation of the job's initial weights. It is true if those weights may already have
 	// been trained on the records that they were evaluated on.
 	Seen bool `json:"seen,omitempty"`
-	// Start is the evaluation of the start weights. It is set only in the result of the first epoch.
+	// Start is the evaluation of the job's initial weights. It is set only in the result of the first epoch.
 	Start *epochResult `json:"start,omitempty"`
 	// RefitSteps is the number of steps in the final retraining on all records (data.refit), if that follows this
 	// epoch. Otherwise it is 0.
@@ -199,8 +199,8 @@ func (r *replica) start() {
 	r.batches = batchfile.Chain{}
 }
 
-// startEvaluated stores the evaluation of the job's initial weights, which completes the initial training state. The
-// flag counts selects whether early stopping and the learning rate schedule take the result into account.
+// startEvaluated stores the evaluation of the job's initial weights, which completes the initial training state. If the
+// boolean argument is true, early stopping and the learning rate schedule take the result into account.
 func (r *replica) startEvaluated(result epochResult, counts bool) {
 	result.Seen = !counts
 	if counts {
@@ -227,7 +227,8 @@ func (r *replica) commit() {
 }
 
 // overflow records an attempt at a step that only adjusted the scale of the integer gradients and did not update the
-// parameters. probe is true if the attempt was an initial estimate of the scale rather than an overflow.
+// parameters. The argument is true if the attempt made an initial estimate of the scale, and false if a gradient
+// overflowed.
 func (r *replica) overflow(probe bool) {
 	if !probe {
 		r.repeats++
@@ -305,7 +306,7 @@ type record struct {
 	Batches    batchfile.Chain `json:"batches,omitzero"`
 }
 
-// describe encodes the replica's metadata (see record) as JSON. Equal replicas produce identical text.
+// describe encodes the replica's metadata, which is a [record], as JSON. Equal replicas produce identical text.
 func (r *replica) describe() (string, error) {
 	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped,
 		Conclusion: r.conclusion, Batches: r.batches})

@@ -21,7 +21,8 @@ const (
 
 const (
 	// smoothing and smoothingTime control the exponential moving average of the reported throughput. The weight of the
-	// latest step is its duration divided by smoothingTime, clamped to the range from smoothing to 1.
+	// latest step is its duration divided by smoothingTime. The constant "smoothing" is the minimum weight, and the
+	// maximum is 1.
 	smoothing     = 0.1
 	smoothingTime = 30 * time.Second
 	// longStep is how long a step must have been running before the worker reports which fraction of it is done.
@@ -50,8 +51,8 @@ type reporter struct {
 	names   []string
 	at      position
 	history []epochResult
-	// points holds the loss and other measurements of consecutive steps, oldest first. The last one ends at the
-	// position measuredTo.
+	// points holds the loss and other measurements of consecutive steps, oldest first. The measuredTo field holds the
+	// training position at which the last of these steps ended.
 	points []point
 	// metrics holds the metric values of the buffered steps, with one row of len(names) values for each entry in
 	// points.
@@ -74,14 +75,14 @@ type reporter struct {
 	// current is the id of the job to which this worker is assigned. next is the id of a job whose new assignment has
 	// arrived, but has to wait for the current training step to finish. Each is empty if there is no such job.
 	current, next string
-	// passes is the number of passes through the network that the current step needs, and pass is how many have
-	// finished.
+	// A step may need several passes through the network. The field "passes" is the number that the current step needs,
+	// and "pass" is the number that have finished.
 	passes, pass int
 	done         float64 // finished fraction of the current pass
 
 	// These fields let reporter.take detect progress since its previous call. takenAt is the training position at that
-	// call, and takenCount is the progress counter. reportedNext is true if that call reported on the job whose
-	// assignment is waiting.
+	// call, and takenCount is the value that the watchdog's progress counter had. reportedNext is true if that call
+	// reported on the next job, whose assignment is waiting for the current step to finish.
 	takenAt      position
 	takenCount   uint64
 	reportedNext bool
@@ -115,7 +116,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	p.rate, p.last, p.changed, p.nextEpoch, p.timed, p.untimed, p.passes = 0, time.Now(), true, 0, 0, 0, 0
 }
 
-// measured returns the number of steps immediately before position at for which this worker still has metrics.
+// measured returns the number of steps immediately before the given position for which this worker still has metrics.
 func (p *reporter) measured(t *task, at position) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -189,8 +190,8 @@ func (p *reporter) training() int {
 	return p.lanes
 }
 
-// keep records the position of the training state that stays in memory after the ring has broken. That can happen
-// before begin has been called.
+// keep records the position of the training state that stays in memory after the ring has broken. The ring can break
+// before [reporter.begin] has been called.
 func (p *reporter) keep(job string, at position) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -238,7 +239,7 @@ func (p *reporter) step(at position, o *nn.Outcome) {
 	p.metrics = append(p.metrics, o.Metrics[:n]...)
 }
 
-// dropLocked drops the oldest n points.
+// dropLocked drops the buffered metrics of the oldest n steps.
 func (p *reporter) dropLocked(n int) {
 	p.points = p.points[:copy(p.points, p.points[n:])]
 	p.metrics = p.metrics[:copy(p.metrics, p.metrics[n*len(p.names):])]
@@ -280,7 +281,7 @@ func (p *reporter) extend(s span) {
 }
 
 // take returns the progress since the previous call, or nil if there is nothing to report. After reconnecting to a
-// leader, the caller sets the flag all, to get the results of all epochs and the recent step metrics again.
+// leader, the caller passes true, to get the results of all epochs and the recent step metrics again.
 //
 // Only one rank of a job sends its position and metrics. Any other rank sends a message without a position, and only to
 // show that it is still working during a long step or transfer.
@@ -326,7 +327,7 @@ func (p *reporter) take(all bool) *pb.Progress {
 	return m
 }
 
-// pointsLocked converts the buffered step metrics from index first onward to their protobuf form.
+// pointsLocked converts the buffered step metrics to their protobuf form, starting at the given index.
 func (p *reporter) pointsLocked(first int) []*pb.StepPoint {
 	out := make([]*pb.StepPoint, 0, len(p.points)-first)
 	n := len(p.names)

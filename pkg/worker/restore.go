@@ -122,8 +122,8 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 
 // replicate queues the checkpoint that was just saved for upload. It does nothing except on rank 0.
 //
-// If the checkpoint could not be written to disk, replicate calls inMemory to get a copy of the state, and uploads that
-// instead. inMemory may return nil, in which case nothing is uploaded.
+// If the checkpoint could not be written to disk, replicate calls the inMemory callback to get a copy of the state, and
+// uploads that copy instead. If the callback returns nil, nothing is uploaded.
 func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry checkpoint.Entry, inMemory func() *checkpoint.State) {
 	if !j.first.Load() {
 		return

@@ -19,10 +19,10 @@ type slowStart struct {
 	tuner   *congestion.Tuner
 	warning *session.Warning
 
-	// trip is the round-trip time of a ring connection for which the worker was not allowed to change the TCP settings.
-	// It is 0 if there is no such connection.
+	// trip is the round-trip time of a ring connection whose TCP settings the worker was not allowed to change, so that
+	// it may still suffer from slow start. It is 0 if there is no such connection.
 	trip time.Duration
-	// last holds the timeline's totals after the previous step.
+	// last holds the worker's cumulative step counts and times as they were after the previous step.
 	last timeline.Totals
 }
 

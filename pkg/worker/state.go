@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// metaReplica is the key in a checkpoint's metadata under which the JSON part of the training state (see record) is
-// stored.
+// metaReplica is the key in a checkpoint's metadata that holds the training state other than the tensors. Its value is
+// a [record] encoded as JSON.
 const metaReplica = "replica"
 
 // view returns the training state in the form of a checkpoint. The tensors are not copied, but share the trainer's
@@ -39,10 +39,11 @@ func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// decoder returns a function that decodes a checkpoint directly into the trainer's memory. Pass its result to restore.
+// decoder returns a function that decodes a checkpoint directly into the trainer's memory. The state that this function
+// returns must then be passed to [replica.restore].
 //
 // A checkpoint of another job is rejected before anything is overwritten. Once decoding has begun, the replica has no
-// valid state until restore succeeds.
+// valid state until it has been restored successfully.
 func (r *replica) decoder(t *task) checkpoint.Decoder {
 	return func(from io.Reader) (*checkpoint.State, error) {
 		return checkpoint.DecodeInto(progressReader{from, r.progress}, func(head *checkpoint.State) ([]checkpoint.Tensor, error) {
@@ -55,8 +56,8 @@ func (r *replica) decoder(t *task) checkpoint.Decoder {
 	}
 }
 
-// progressReader calls progress before each read. It limits the size of a read, so that progress is reported
-// frequently.
+// progressReader wraps a reader, and calls a progress callback before each read. It limits the size of a read, so that
+// progress is reported frequently.
 type progressReader struct {
 	from     io.Reader
 	progress func() // may be nil

@@ -86,9 +86,9 @@ func (g *generation) stepUnlessStopped(ctx, softStop context.Context, step func(
 	return err
 }
 
-// afterStep does the periodic work that follows a parameter update, which may span several steps. If either is due, it
-// checks that all ranks have the same state, or saves a checkpoint. A checkpoint always includes the check, so that a
-// corrupt state is never saved.
+// afterStep does the periodic work that follows a parameter update, which may span several steps. At some steps it
+// checks that all ranks have the same state, and at some it saves a checkpoint. A checkpoint always includes the check,
+// so that a corrupt state is never saved.
 func (g *generation) afterStep(ctx context.Context, steps int) error {
 	done := g.span().globalStep(g.replica.at)
 	due := func(every int) bool { return every > 0 && done/every > (done-steps)/every }

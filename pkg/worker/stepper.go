@@ -24,13 +24,13 @@ type stepper struct {
 	*generation
 	ctx    context.Context
 	loop   *trainloop.Loop
-	rounds bool // true if the job uses local steps
+	rounds bool // true if the job uses local steps, which run in rounds of several steps between all-reduces
 	// sources holds the data loaders. There is normally just one, but with local steps each lane (slice of the global
 	// batch) has its own.
 	sources []batches
 	// fed is the data loader if the client streams the batches, and nil otherwise.
 	fed      *fedLoader
-	pipeline *overlap.Pipeline // nil on a worker that trains alone
+	pipeline *overlap.Pipeline // overlaps the all-reduce with the backward pass; nil on a worker that trains alone
 
 	// These fields describe the parameter update that is in progress.
 	//
@@ -182,7 +182,7 @@ func (s *stepper) attempts(steps int, verified bool) (nn.Outcome, error) {
 	}
 }
 
-// next returns the next batch from source, and checks that it belongs to position at.
+// next returns the next batch from the given loader, and checks that it belongs to the given training position.
 func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 	if s.ctx.Err() != nil {
 		return nil, context.Cause(s.ctx)
@@ -232,8 +232,8 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	return batch, nil
 }
 
-// neighbor returns a source for the batches of the rank that is offset places further along the ring. It is used to
-// verify that rank's work.
+// neighbor returns a source for another rank's batches, so that this rank can verify that rank's work. offset is that
+// rank's distance from this rank along the ring.
 func (s *stepper) neighbor(offset int) trainloop.Source {
 	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
 		switch {

@@ -77,8 +77,8 @@ func (s *supervision) forget() {
 	}
 }
 
-// await blocks until done returns true, or for at most pollInterval. It calls done with s.mu held, once at the start
-// and again after every change.
+// await blocks until the given condition is true, or for at most pollInterval. It checks the condition with s.mu held,
+// once at the start and again whenever the fields of s change.
 func (s *supervision) await(ctx context.Context, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()
@@ -120,8 +120,8 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 // decisionOn returns what the client's poll has decided about a given epoch or step result: to continue (goOn), to stop
 // (halt), or nothing yet (undecided).
 func decisionOn(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
-	// A poll identifies the result that it answers by its fields Decided and DecidedStep. Compute the values that
-	// identify this result, so that they can be compared with the poll's.
+	// The client's poll says which result it answers in its fields Decided and DecidedStep. Compute the values that
+	// these fields would have for result e, so that they can be compared.
 	epochs, step := e.Epoch+1, int64(0)
 	if e.Partial {
 		epochs, step = e.Epoch, e.GlobalStep
@@ -211,8 +211,9 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 	return all[0][0], leaves
 }
 
-// showEpoch offers the result and the current weights to the client until withdraw is called. If the client has asked
-// for them, it adds the optimizer state, the order of the remaining records and the losses of single steps.
+// showEpoch offers an epoch's result and the current weights to the client, until the returned function is called. If
+// the client has asked for them, it adds the optimizer state, the order of the remaining records and the losses of
+// single steps.
 func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	l := g.replica.learner
 	tensors := evaluatedTensors(l.ParamTensors(), l.Checkpoint())
@@ -231,9 +232,9 @@ func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	return g.showTensors(result, tensors)
 }
 
-// showTensors offers a result and tensors to the client until withdraw is called. The leader downloads the tensors with
-// the same RPC that ranks use to copy a training state. That RPC takes a generation (ring) number, so the tensors are
-// published under the number 0, which no ring uses.
+// showTensors offers a result and tensors to the client, until the returned function is called. The leader downloads
+// the tensors with the same RPC that ranks use to copy a training state. That RPC takes a generation (ring) number, so
+// the tensors are published under the number 0, which no ring uses.
 func (g *generation) showTensors(result *pb.EpochResult, tensors []nn.Tensor) (withdraw func()) {
 	at := &pb.Cursor{Epoch: result.Epoch}
 	if result.Partial {

@@ -39,8 +39,8 @@ type learner interface {
 	// Evaluated records an evaluation result in the training state. The returned Verdict states whether the current
 	// parameters are kept as the best so far, and whether training should stop.
 	Evaluated(loss float64, metrics []float64) nn.Verdict
-	// OnModel calls do. During the call, evaluations use the parameters of the final model, which with early stopping
-	// may be older than the current ones.
+	// OnModel calls the given function. During the call, evaluations use the parameters of the final model, which with
+	// early stopping may be older than the current ones.
 	OnModel(do func() error) error
 	// AtTemperature is like OnModel, but also divides the model's logits by temperature. During the call, ParamTensors
 	// returns the scaled model.
@@ -136,7 +136,7 @@ type task struct {
 	// begin, if not nil, is called whenever the worker is about to join a new ring. ctx is cancelled when training on
 	// that ring is stopped.
 	begin func(ctx context.Context, members []*pb.Member)
-	// train returns a loader for the training batches that starts at position from and continues through all later
+	// train returns a loader for the training batches that starts at the given position and continues through all later
 	// epochs.
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.
@@ -144,9 +144,11 @@ type task struct {
 	// remaining lists the training records that the epoch will use from the given position onward. It is nil if the
 	// client streams the batches.
 	remaining func(from position) []int32
-	// feed is used instead of train and batch if the client streams the batches. Otherwise it is nil.
+	// feed reads the training batches if the client streams them, and then replaces the "train" and "batch" functions
+	// above. Otherwise it is nil.
 	feed *fedData
-	// movable is nil unless the job redistributes its work among the ranks in every step to balance the load.
+	// movable gives access to the training data for load balancing. It is nil unless the job redistributes its work
+	// among the ranks in every step.
 	movable *movable
 	// meanTokens is the mean number of tokens in a training record, or 0 if all records cost the same to compute.
 	meanTokens float64
@@ -172,7 +174,7 @@ type task struct {
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
 	// refit supplies the data for the final retraining on all records. It is nil unless the job sets data.refit.
 	refit *refitData
-	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. The argument learned
+	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. The second argument
 	// holds what was derived from the held-out records, such as a threshold, and is stored in the file.
 	saveModel func(r *replica, learned *heldout.Result) (finished, error)
 	// saveOptimizer returns a function that uploads the given optimizer state to the coordinators.

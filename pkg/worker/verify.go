@@ -14,7 +14,7 @@ import (
 type verifier struct {
 	verify.Verifier
 	steps, evaluations sampler
-	// started is true once verifies has been called for the first step on this ring.
+	// started is true once [generation.verifies] has been called for the first step on this ring.
 	started bool
 }
 

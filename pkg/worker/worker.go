@@ -47,8 +47,8 @@ type worker struct {
 	address     string // the address that the worker advertises to other machines
 	incarnation string
 	revoked     *secure.RevocationList
-	engine      *tensor.Engine // only the agent may use it
-	dataThreads int            // for decoding and encoding data
+	engine      *tensor.Engine // runs the tensor kernels; only the agent, which trains the jobs, may use it
+	dataThreads int            // the number of threads for decoding and encoding data
 	speed       cost.Worker
 	// throttled is the fraction of the time in which a CPU quota stops the worker's threads.
 	throttled float64
@@ -215,8 +215,8 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 	reflection.Register(server)
 }
 
-// newSession returns the worker's session with the leader. Once finish is closed, the session sends its remaining
-// reports and ends.
+// newSession returns the worker's session with the leader. When the channel in the last argument is closed, the session
+// sends its remaining reports and ends.
 func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
 	c := w.config
 	return &session.Session{

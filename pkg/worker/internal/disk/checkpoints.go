@@ -34,7 +34,7 @@ func (d *outputs) warn(job string, skipped []checkpoint.Skipped) {
 }
 
 // Save writes a checkpoint, and then deletes the job's oldest checkpoints so that no more than the given number remain.
-// It calls the function written as soon as training may modify the state's tensors again (see [checkpoint.SaveLive]).
+// It invokes the callback as soon as training may modify the state's tensors again (see [checkpoint.SaveLive]).
 func (d *outputs) Save(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
 	if d.conf.CheckpointDir == "" {

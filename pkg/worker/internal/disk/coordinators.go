@@ -27,8 +27,8 @@ type coordinators struct{ Cluster }
 // to the file's size.
 const commitTimeout = time.Minute
 
-// inTurn calls do for one coordinator after another, until do succeeds or returns fs.ErrNotExist. If all calls fail,
-// inTurn returns the first error.
+// inTurn calls the given function for one coordinator after another, until a call succeeds or returns fs.ErrNotExist.
+// If all calls fail, inTurn returns the first error.
 func (c coordinators) inTurn(do func(blobstore.Source) error) error {
 	var first error
 	for _, address := range c.Coordinators() {
@@ -57,8 +57,8 @@ type output struct {
 	content blobstore.Content
 }
 
-// store uploads a job's checkpoint or model, and returns once a quorum of the coordinators has it. For a checkpoint,
-// the argument at is its training position. For a model, at is nil.
+// store uploads a job's checkpoint or model, and returns once a quorum of the coordinators has it. The cursor is the
+// training position of a checkpoint, and is nil for a model.
 func (c coordinators) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
 	return c.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
 }
@@ -125,8 +125,8 @@ func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload)
 	return c.store(ctx, job, cursorOf(u.State.Cursor), f, content)
 }
 
-// load downloads file f from a coordinator and passes it to use. If that fails, load tries again with the next
-// coordinator's copy.
+// load downloads file f from a coordinator and passes its content to the callback. If that fails, load tries again with
+// the next coordinator's copy.
 func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Reader) error) error {
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }

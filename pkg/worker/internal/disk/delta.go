@@ -27,8 +27,8 @@ type splitModel struct {
 	baseChanged bool
 }
 
-// split tries to express a model as a delta against the pretrained files in sources. It returns nil if the model should
-// be stored whole instead.
+// split tries to express a model as a delta, which holds only the tensors that are not in the given pretrained files.
+// It returns nil if the model should be stored whole instead.
 func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) *splitModel {
 	if len(sources.Files) == 0 {
 		return nil

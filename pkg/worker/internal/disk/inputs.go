@@ -105,8 +105,8 @@ type filesServer struct {
 	shards blobstore.Server
 }
 
-// Fetch sends the requested files from the shard cache and from the cache of user uploads. If the request sets Follow,
-// to also stream files that are still arriving, only the cache of user uploads is used.
+// Fetch sends the requested files from the shard cache and from the cache of user uploads. A request can set Follow in
+// order to also stream files that are still arriving. Only the cache of user uploads is used for such a request.
 func (s *filesServer) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	if r.GetFollow() {
 		return s.Server.Fetch(r, stream)
