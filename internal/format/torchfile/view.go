@@ -24,8 +24,8 @@ type view struct {
 	entries []entry // entries lists the tensors in the order of their data in the virtual file.
 
 	mu sync.Mutex
-	// latest is the non-contiguous tensor that is being read. The buffer gathered holds its elements in row-major
-	// order.
+	// These fields cache the non-contiguous tensor that is being read: its entry, and a copy of its elements in
+	// row-major order.
 	latest   *entry
 	gathered []byte
 }
@@ -69,8 +69,8 @@ func newView(file io.ReaderAt, size int64, root any, stored map[string]extent) (
 	return io.NewSectionReader(v, 0, int64(len(v.header))+end), err
 }
 
-// place builds the entry for a tensor whose data starts at the offset begin in the virtual file. ok is false if the
-// tensor does not lie within its storage.
+// place builds the entry for a tensor, given the offset at which its data starts in the virtual safetensors file. ok is
+// false if the tensor does not lie within its storage.
 func place(t *tensor, storage extent, begin int64) (e entry, ok bool) {
 	e = entry{tensor: t, contiguous: true}
 	// Count the tensor's elements, and the storage elements that lie between its first and its last.

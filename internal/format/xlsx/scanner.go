@@ -27,8 +27,10 @@ type scanner struct {
 
 	text             []byte // text is the character data before the current tag, with XML escapes not yet decoded.
 	name, attributes []byte
-	closing, empty   bool // closing is true for a tag such as </name>, and empty for a tag such as <name/>.
-	tag              []byte
+	// These flags give the form of the current tag. The first is true for a closing tag, </name>, and the second for an
+	// empty element, <name/>.
+	closing, empty bool
+	tag            []byte
 }
 
 func newScanner(r io.Reader) *scanner { return &scanner{r: bufio.NewReaderSize(r, 1<<16)} }

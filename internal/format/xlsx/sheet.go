@@ -41,12 +41,12 @@ type Rows struct {
 	// that was read in advance.
 	texts, aheadTexts []int
 
-	// pending holds the merged ranges that have not started yet, sorted by their top row. active holds the ranges that
-	// cover the current row.
+	// These lists hold ranges of merged cells. The pending ranges start below the current row, and are sorted by their
+	// top row. The active ranges cover the current row.
 	pending, active []merge
 
 	mu        sync.Mutex
-	durations []int // guarded by mu
+	durations []int // durations lists the columns in which a duration has occurred so far. It is guarded by mu.
 }
 
 // merge is a range of merged cells that spans several rows. The value of its top left cell is repeated in the first

@@ -32,8 +32,8 @@ func main() {
 	}
 }
 
-// aliases returns the source of aliases.go for the package in dir, which has the given import path. Each element of
-// lists has the form DIR:TYPE,TYPE….
+// aliases returns the source of aliases.go for the package in dir, which has the given import path. The last argument
+// lists the types to re-export, in elements of the form DIR:TYPE,TYPE….
 func aliases(dir, importPath string, lists []string) ([]byte, error) {
 	var imports, body bytes.Buffer
 	for _, list := range lists {

@@ -136,8 +136,8 @@ func allowed(constraint types.Type) (all []types.Type) {
 	return all
 }
 
-// assign returns a declaration that compiles only if value is assignable to the type t. If other modules cannot refer
-// to that type, the declaration omits it, because programs can still use such a value.
+// assign returns a declaration that compiles only if the given expression is assignable to the type t. If other modules
+// cannot refer to that type, the declaration omits the type, because programs can still use the expression.
 func (w *writer) assign(t types.Type, value string) string {
 	return fmt.Sprintf("var _ %s = %s", w.spell(types.TypeString(t, nil)), value)
 }

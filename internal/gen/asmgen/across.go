@@ -150,8 +150,8 @@ func (a *across) threes() {
 	a.Label("kDone")
 }
 
-// three applies three horizontally adjacent filter taps to a range of output pixels, which includes from and excludes
-// to. w holds the weights of the taps, and x is the address that the first tap reads for pixel 0.
+// three applies three horizontally adjacent filter taps to the output pixels in the half-open range [from, to). w holds
+// the weights of the taps, and x is the address that the first tap reads for pixel 0.
 func (a *across) three(w [3]reg.VecVirtual, x operand.Mem, from, to int) {
 	load := func(tap, r int) reg.VecVirtual {
 		v := a.take()
@@ -181,8 +181,8 @@ func (a *across) three(w [3]reg.VecVirtual, x operand.Mem, from, to int) {
 	a.give(mid...)
 }
 
-// place accumulates one filter tap for output pixel r of the tile. w holds the tap's weights, and at holds the tap's
-// byte offset in the image.
+// place accumulates one filter tap for output pixel r of the tile. The other arguments hold the tap's byte offset in
+// the image, and its weights.
 func (a *across) place(r int, at reg.GPVirtual, w []reg.VecVirtual) {
 	from := operand.Mem{Base: a.x, Index: at, Scale: 1, Disp: 4 * r}
 	if r >= a.rows/2 {
@@ -269,9 +269,9 @@ func (a *across) finish() {
 	a.Label("stored")
 }
 
-// findMinus sets the kernel argument minus if any sum is -0, because skipping the zero padding may have changed such a
-// sum. The check runs only if the argument edge is set. It uses an integer minimum, since the bits of -0 are the
-// smallest int32.
+// findMinus sets the kernel argument "minus" if any sum is -0, because skipping the zero padding may have changed such
+// a sum. The check runs only if the kernel argument "edge" is set. It uses an integer minimum, since the bits of -0 are
+// the smallest int32.
 func (a *across) findMinus() {
 	a.CMPQ(a.field("edge"), operand.Imm(0))
 	a.JEQ(operand.LabelRef("edged"))
@@ -291,7 +291,7 @@ func (a *across) findMinus() {
 	a.Label("edged")
 }
 
-// take returns an unused vector register. It prefers registers that were released with give, because the tile's
+// take returns an unused vector register. It prefers registers that [across.give] has released, because the tile's
 // accumulators leave only a few free.
 func (a *across) take() reg.VecVirtual {
 	if n := len(a.spare); n > 0 {

@@ -72,8 +72,8 @@ func (g amxWriter) tileZero(tile int) {
 	g.encode(fmt.Sprintf("tilezero %%tmm%d", tile), []byte{0xc4, 0xe2, 0x78 | prefixF2, 0x49, byte(0xc0 | tile<<3)})
 }
 
-// tileDot multiplies the signed bytes in tile register a by the unsigned bytes in tile register b, and adds the matrix
-// product to the tile register sums.
+// tileDot multiplies the signed bytes in tile register a by the unsigned bytes in tile register b. It adds the matrix
+// product to the accumulating tile register, which is the first argument.
 func (g amxWriter) tileDot(sums, a, b int) {
 	text := fmt.Sprintf("tdpbsud %%tmm%d, %%tmm%d, %%tmm%d", b, a, sums)
 	g.encode(text, []byte{0xc4, 0xe2, byte(0x78 ^ b<<3 | prefixF3), 0x5e, byte(0xc0 | sums<<3 | a)})
@@ -103,8 +103,8 @@ func (g amxWriter) move(format string, prefix byte, tile int, m operand.Mem) {
 	g.encode("{disp32} "+fmt.Sprintf(format, address, tile), binary.LittleEndian.AppendUint32(code, uint32(m.Disp)), m.Base, m.Index)
 }
 
-// encode emits an instruction as raw bytes, with its assembly text as a comment. reads lists the general-purpose
-// registers that the instruction reads, so that avo keeps them live.
+// encode emits an instruction as raw bytes, with its assembly text as a comment. The remaining arguments are the
+// general-purpose registers that the instruction reads, so that avo keeps them live.
 func (g amxWriter) encode(text string, code []byte, reads ...operand.Op) {
 	g.Comment("AMX: " + text)
 	for ; len(code) >= 4; code = code[4:] {

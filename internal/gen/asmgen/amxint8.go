@@ -20,9 +20,11 @@ const amxRecord = 80
 // sums of the previous step instead of its own.
 type amxInt8 struct {
 	amxWriter
-	arg                   func(string) operand.Mem
-	rows                  int
-	a, b, spare           operand.Mem // The index register of each address holds the row stride.
+	arg  func(string) operand.Mem
+	rows int
+	// These are the addresses of the matrices that tile registers load and store. The index register of each address
+	// holds the row stride.
+	a, b, spare           operand.Mem
 	scales, blocks, ahead reg.GPVirtual
 	c                     reg.GPVirtual // c points to the output rows of the previous step.
 
@@ -83,8 +85,8 @@ func (t *amxInt8) startPanel() {
 	t.ADDQ(t.line, t.ahead)
 }
 
-// advance moves the pointers to the next block, or else to the next panel. It jumps to the label last when no panel
-// remains. The caller must emit the label step directly afterwards.
+// advance moves the pointers to the next block of columns, or else to the next panel of rows. When no panel remains, it
+// jumps to the second of the given labels. The caller must emit the first label directly afterwards.
 func (t *amxInt8) advance(step, last string) {
 	t.ADDQ(t.arg("aBlock"), t.a.Base)
 	t.ADDQ(operand.U32(4096), t.b.Base)

@@ -35,8 +35,8 @@ func (g amxWriter) mixedKernel(arg func(string) operand.Mem) {
 	t.end()
 }
 
-// point sets up the addresses of the upper and lower 16 rows of a matrix. first and step are the names of the kernel
-// arguments that hold the matrix's address and row stride.
+// point sets up the addresses of the upper and lower 16 rows of a matrix. The two strings name the kernel arguments
+// that hold the matrix's address and its row stride.
 func (t amxMixed) point(halves [2]operand.Mem, first, step string) {
 	t.MOVQ(t.arg(first), halves[0].Base)
 	t.MOVQ(t.arg(step), halves[0].Index)

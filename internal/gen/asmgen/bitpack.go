@@ -41,7 +41,7 @@ type bitPacker struct {
 
 	arg, block   reg.GPVirtual
 	bytes, limit reg.GPVirtual // These delimit the remaining part of the buffer of encoded bytes.
-	top, shift   reg.GPVirtual // The bit planes from shift up to top, exclusive, remain to be processed.
+	top, shift   reg.GPVirtual // The bit planes that remain to be processed are those in the half-open range [shift, top).
 }
 
 func (p *bitPacker) begin(name string) {
@@ -119,11 +119,13 @@ func (p *bitPacker) span() reg.VecVirtual {
 
 func (p *bitPacker) spanKernel() {
 	p.begin("spanKernel")
-	p.VMOVDQU(p.span(), p.field("changes")) // This 16-byte store also fills the next field, set.
+	// This 16-byte store also fills the argument struct's next field, which is named "set".
+	p.VMOVDQU(p.span(), p.field("changes"))
 	p.end()
 }
 
-// loop writes a kernel that repeats a body for every block, or until it jumps to the label done.
+// loop writes a kernel that repeats a body for every block of 64 values. The body can end the loop early by jumping to
+// the label "done".
 func (p *bitPacker) loop(name string, body func()) {
 	p.begin(name)
 	blocks := p.load("blocks")
@@ -148,7 +150,7 @@ func (p *bitPacker) address(m operand.Mem) reg.GPVirtual {
 	return r
 }
 
-// need exits the loop if the address end lies beyond the buffer of encoded bytes.
+// need exits the loop if the given address lies beyond the buffer of encoded bytes.
 func (p *bitPacker) need(end operand.Mem) {
 	p.CMPQ(p.address(end), p.limit)
 	p.JHI(operand.LabelRef("done"))
@@ -247,8 +249,8 @@ func (p *bitPacker) addBlock() {
 	p.Label("next")
 }
 
-// addGroup decodes a group of bit planes and adds it to the block. right is the right-shift instruction: arithmetic for
-// the group that contains the sign bit, and logical otherwise.
+// addGroup decodes a group of bit planes and adds it to the block. The argument is the right-shift instruction to use:
+// arithmetic for the group that contains the sign bit, and logical otherwise.
 func (p *bitPacker) addGroup(right func(...operand.Op)) {
 	planes, from, width := p.group()
 	t := p.transpose([2]reg.VecVirtual{p.read(operand.Mem{Base: planes}), p.read(operand.Mem{Base: planes, Disp: 32})})
@@ -295,8 +297,8 @@ const (
 	wyKey       uint64 = 0xe7037ed1a0b428db
 )
 
-// roundKernel writes the kernel for stochastic rounding. It adds random bits to the low bits of each value, as selected
-// by the mask argument low, and then clears those bits.
+// roundKernel writes the kernel for stochastic rounding. It adds random bits to the low bits of each value, and then
+// clears those bits. The kernel argument "low" is the mask that selects them.
 func (p *bitPacker) roundKernel() {
 	p.begin("roundKernel")
 	times := func(n uint64) uint64 { return n * wyIncrement }

@@ -59,8 +59,8 @@ func (t *tile) winograd(m neon.Transform) {
 	t.RET()
 }
 
-// chains multiplies the Winograd transform matrix by a column of vectors, skipping zero coefficients. in and out return
-// the addresses of the input and output elements.
+// chains multiplies the Winograd transform matrix by a column of vectors, skipping zero coefficients. The two callbacks
+// return the addresses of the input and output elements.
 func (t *tile) chains(m neon.Transform, matrix reg.GPVirtual, in, out func(i int) operand.Mem) {
 	x := make([]reg.VecVirtual, len(m.Rows[0]))
 	for i := range x {
@@ -133,8 +133,8 @@ func (t *tile) depthwise() {
 	t.RET()
 }
 
-// prefetchRun prefetches consecutive cache lines into L2 and advances the address past them. address and lines are the
-// names of the kernel arguments that hold the address and the number of lines.
+// prefetchRun prefetches consecutive cache lines into L2 and advances the address past them. The two strings name the
+// kernel arguments that hold the address and the number of lines.
 func (t *tile) prefetchRun(address, lines string) {
 	at, n := t.load(address), t.load(lines)
 	t.TESTQ(n, n)
@@ -148,8 +148,8 @@ func (t *tile) prefetchRun(address, lines string) {
 	t.Label(address + "Done")
 }
 
-// stencilSums accumulates all filter taps for a group of output pixels, with one accumulator per pixel. end holds the
-// end address of the table of tap offsets.
+// stencilSums accumulates all filter taps for a group of output pixels, with one accumulator per pixel. The argument
+// named end holds the address at which the table of tap offsets ends.
 func (t *tile) stencilSums(acc []reg.VecVirtual, ins, end operand.Mem, disp int) {
 	step, done := fmt.Sprint("step", disp), fmt.Sprint("done", disp)
 	rows, table, x := make([]reg.GPVirtual, len(acc)), t.GP64(), t.load("x")

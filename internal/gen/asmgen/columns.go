@@ -68,8 +68,8 @@ func (l *columnSums) write() {
 	l.RET()
 }
 
-// block sums the next vecs vectors of columns over all rows, and advances past them. If m is not nil, it masks the
-// last, partial vector.
+// block sums the next group of columns over all rows, and advances past that group, which is vecs vectors wide. If m is
+// not nil, it masks the last, partial vector.
 func (l *columnSums) block(label string, vecs int, m *mask) {
 	acc := make([]reg.VecVirtual, vecs)
 	for i := range acc {

@@ -40,24 +40,28 @@ type prog struct {
 
 	outs    []output
 	reduces []reduce
-	ahead   []string // ahead lists the operands to prefetch, as set by prefetchOnly. nil means all operands.
-	ofRows  []value  // ofRows lists the scalars that change from row to row, in a multi-row kernel.
+	// ahead lists the operands that the kernel prefetches, as set by prefetchOnly. If it is nil, all operands are
+	// prefetched.
+	ahead  []string
+	ofRows []value // ofRows lists the scalars that change from row to row, in a multi-row kernel.
 }
 
 // prefetchOnly restricts the kernel's prefetching on x86 to the given operands, at the byte distance passed in the
-// scalar argument s8. By default, a kernel prefetches past the end of all operands. That is useless if its next call
-// does not continue there.
+// scalar argument s8. By default, a kernel prefetches past the end of all operands. That is useless if the kernel's
+// next call does not read the memory that follows.
 func (p *prog) prefetchOnly(fields ...string) { p.ahead = append([]string{}, fields...) }
 
-// output describes a store of the kernel. A pair stores two values, at indexes 2i and 2i+1.
+// output describes one store to an output of an elementwise kernel. A paired store writes two values for each index i,
+// at the positions 2i and 2i+1.
 type output struct {
 	place int
 	v     value
-	odd   value // odd is the value for index 2i+1 of a pair.
+	odd   value // odd is the value that a paired store writes at position 2i+1.
 	pair  bool
 }
 
-// reduce describes a reduction, which folds the value of element i into partial result i mod 16.
+// reduce describes a reduction in an elementwise kernel. A reduction keeps 16 partial results, and folds element i into
+// partial result i mod 16.
 type reduce struct {
 	op   string // op is "add", "fma", "max" (float32 maximum) or "top" (int32 maximum).
 	v, w value

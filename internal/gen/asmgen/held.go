@@ -8,7 +8,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// heldRows is the number of rows that a held kernel computes at once, to hide the latency of a multiply-add.
+// heldRows is the number of rows that are computed at once by the kernels that hold a strip of the right matrix in
+// registers. Several rows hide the latency of a multiply-add.
 const heldRows = 4
 
 // helds writes the "held" kernels, for matrix products A·B with a very small inner dimension. Such a kernel holds a
@@ -47,8 +48,9 @@ type held struct {
 	columns    []reg.VecVirtual  // columns holds the strip of B, with one register for each index k.
 	spare      [4]reg.VecVirtual // spare holds scratch registers. The accumulators also serve as scratch while B is transposed.
 	bias       reg.VecVirtual
-	more       reg.GPVirtual       // more is nonzero if a bias or a ReLU must be applied to the sums.
-	parts      []reg.OpmaskVirtual // parts holds one mask for each 128-bit quarter of a vector, for gather.
+	more       reg.GPVirtual // more is a register that is nonzero if a bias or a ReLU must be applied to the sums.
+	// parts holds one mask for each 128-bit quarter of a vector. [held.gather] uses them for its masked loads.
+	parts []reg.OpmaskVirtual
 }
 
 func (h *held) write() {
@@ -174,7 +176,7 @@ func (h *held) gather(to reg.VecVirtual, row func(q int) operand.Mem) {
 }
 
 // masks creates one mask for each 128-bit quarter of a vector. Each mask selects as many elements as the product's
-// depth, up to four.
+// inner dimension has, up to four.
 func (h *held) masks() {
 	for q := range h.isa.lanes / 4 {
 		r, k := h.GP32(), h.K()

@@ -72,12 +72,13 @@ type int8Form string
 const (
 	formWide int8Form = ""     // The inputs are int16, and are multiplied with VPMADDWD.
 	formVNNI int8Form = "vnni" // The inputs are int8, and are multiplied with VPDPBUSD.
-	// formPaired stores int8 inputs and multiplies them with VPMADDUBSW. To avoid saturation, the magnitudes in each
-	// pair of inputs add up to at most 128.
+	// With formPaired, the inputs are int8, and are multiplied with VPMADDUBSW. To avoid saturation, they are quantized
+	// so that the magnitudes in each pair add up to at most 128.
 	formPaired int8Form = "paired"
 )
 
-// suffix returns the suffix of a kernel's name, which identifies the instruction set and the form.
+// suffix returns the suffix of an int8 kernel's name. It identifies the instruction set, and how the inputs are stored
+// and multiplied.
 func (g *int8Writer) suffix(form int8Form) string { return "_" + g.isa.name + string(form) }
 
 // values returns the number of bytes that a block of 64 quantized inputs takes, without its scale and corrections.
@@ -100,7 +101,7 @@ func (g *int8Writer) table(name string, word func(i int) uint32) operand.Mem {
 	return g.tables[name]
 }
 
-// splat returns the address of a constant vector whose elements all equal word.
+// splat returns the address of a constant vector whose elements all equal the given 32-bit value.
 func (g *int8Writer) splat(word uint32) operand.Mem {
 	return g.table(fmt.Sprintf("words%08x", word), func(int) uint32 { return word })
 }
@@ -119,8 +120,8 @@ func (g *int8Writer) field(from operand.Mem) reg.GPVirtual {
 	return r
 }
 
-// begin starts a new kernel whose argument is a pointer to the struct type kind. It returns a function that gives the
-// address of a field of that struct.
+// begin starts a new kernel, which takes a pointer to a struct. The argument kind is the name of that struct type.
+// begin returns a function that gives the address of a field of the struct.
 func (g *int8Writer) begin(name, kind string, f layout) func(field string) operand.Mem {
 	arg := function(g.Context, name, kind)
 	return func(field string) operand.Mem {

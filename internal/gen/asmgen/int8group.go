@@ -22,8 +22,9 @@ const (
 	int8NormOfB = math.MaxInt16 / (neon.Int8NormOfA + 2)
 )
 
-// boundNorm raises top, the magnitude that is quantized to 127, so that no group of values in the block v exceeds the
-// allowed Euclidean norm. It is the vector version of groupSquares and boundNorm in package tensor.
+// boundNorm enlarges the quantization scale of the block v, so that no group of 16 quantized values exceeds the allowed
+// Euclidean norm. It does so by raising the register top, which holds the magnitude that is quantized to 127. It is the
+// vector version of groupSquares and boundNorm in package tensor.
 func (g *int8Writer) boundNorm(v []reg.VecVirtual, top reg.Register) {
 	chains, limit := make([]reg.VecVirtual, 16/g.isa.lanes), g.XMM()
 	for i, x := range v {
@@ -51,8 +52,8 @@ func (g *int8Writer) boundNorm(v []reg.VecVirtual, top reg.Register) {
 	g.VPMAXUD(norm, top, top)
 }
 
-// biasOf replaces each pair of bytes in v with 128 times the pair's sum, as an int16. This is the error that the
-// weights' bias of 128 adds to the pair's products.
+// biasOf replaces each pair of bytes in v with 128 times the pair's sum, as an int16. The weights are stored with 128
+// added, and this is the error that the addition causes in the pair's products.
 func (g *int8Writer) biasOf(v reg.VecVirtual) {
 	g.VPMADDUBSW(v, g.load(g.splat(0x80808080)), v)
 }
@@ -64,8 +65,8 @@ func (g *int8Writer) negated(v reg.VecVirtual) reg.VecVirtual {
 	return t
 }
 
-// groupOffsets stores the four int16 corrections that cancel the weights' bias, one for each group of a quantized
-// block. The block's packed int8 values are in every fourth register of v.
+// groupOffsets stores four int16 corrections for a block of 64 quantized inputs, one for each group of 16. They cancel
+// the 128 that is added to the stored weights. The block's packed int8 values are in every fourth register of v.
 func (g *int8Writer) groupOffsets(v []reg.VecVirtual, to operand.Mem) {
 	for i := 0; i < len(v); i += 4 {
 		g.biasOf(v[i])
@@ -89,7 +90,9 @@ func (g *int8Writer) groupedKernels(rows, tile layout) {
 	arg := g.begin("int8Excess_"+g.isa.name, "int8Rows", rows)
 	src, n, greatest := g.field(arg("src")), g.count(512/g.isa.bytes()), g.load(g.splat(0))
 	bias := g.load(g.splat(0x80808080))
-	g.Label("columns") // The loop covers the columns of the even words first, and then those of the odd words.
+	// The loop passes over the weight tile's columns twice: first for the even 32-bit words along the inner dimension,
+	// and then for the odd words.
+	g.Label("columns")
 	sums := g.load(g.splat(0))
 	for i := range groupWords {
 		v := g.isa.vec(g.Context)

@@ -132,8 +132,8 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	g.end()
 }
 
-// roundBlock rounds the rotated block in the pipeline slot to integers. It stores the integers and their bias
-// corrections at dst.
+// roundBlock rounds a block of 64 Hadamard-rotated inputs to integers. The block waits in the given buffer (slot) of
+// the software pipeline. roundBlock stores the integers and their bias corrections at dst.
 func (g *int8Writer) roundBlock(slot, dst reg.GPVirtual, form int8Form) {
 	v, inverse := g.block(slot), g.load(operand.Mem{Base: slot, Disp: 256})
 	for _, x := range v {

@@ -108,8 +108,8 @@ func (t *int8Tile) prefetchOut(arg func(string) operand.Mem) {
 }
 
 // tile multiplies the inputs by the weight tile at b, and advances b to the next tile. Meanwhile it prefetches later
-// weights at the pointer ahead, which it also advances. It returns the number of prefetched cache lines, which is a
-// whole tile for kernels that process only one panel.
+// weights through the pointer named ahead, which it also advances. It returns the number of prefetched cache lines.
+// Kernels that process only one panel of rows prefetch a whole tile.
 func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem) (lines int) {
 	width := t.vecs * t.isa.bytes()
 	rounds := 256 / width * 16 / int8Unroll
@@ -167,8 +167,9 @@ func (t *int8Tile) sumWords(a, b reg.GPVirtual, fetch func(i int)) {
 	t.SUBQ(operand.U32(4096), b)
 }
 
-// addWord accumulates word i, which holds four int8 values along k. If the inputs are int16, it needs two passes: one
-// widens the even bytes of the weights, and the other widens the odd bytes.
+// addWord accumulates the products for the i-th 32-bit word, which holds four int8 values along the inner dimension. If
+// the inputs are int16, it needs two passes: one widens the even bytes of the weights, and the other widens the odd
+// bytes.
 func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 	for half := range t.form.values() / 64 {
 		for v := range t.vecs {
@@ -191,8 +192,8 @@ func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 	}
 }
 
-// row multiplies the loaded weights by the broadcast input word, and adds the products to the sums of row r. If first
-// is set, the sums start from the bias correction that startGroup has loaded.
+// row multiplies the loaded weights by the broadcast 32-bit word of inputs, and adds the products to the sums of row r.
+// If the flag is true, the sums start from the bias correction that startGroup has loaded.
 func (t *int8Tile) row(r int, first bool) {
 	if t.form == formVNNI {
 		for v := range t.vecs {
@@ -232,8 +233,8 @@ func (t *int8Tile) ones() operand.Op {
 	return t.splat(0x00010001)
 }
 
-// loadOnes loads the vector of ones into its register, if the kernel uses one. It must be called before the first call
-// of row.
+// loadOnes loads the vector of int16 ones into its register, if the kernel uses one. It must be called before
+// [int8Tile.row].
 func (t *int8Tile) loadOnes() {
 	if ones := t.ones(); t.form == formPaired && !t.grouped && operand.IsRegister(ones) {
 		t.VMOVUPS(t.splat(0x00010001), ones)

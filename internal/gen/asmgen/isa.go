@@ -147,8 +147,8 @@ func (s isa) swap(c *build.Context, v reg.VecVirtual, d int) reg.VecVirtual {
 	return t
 }
 
-// function starts a new kernel with the signature func name(p *kind), where kind is the name of an argument struct. It
-// returns the register that holds p.
+// function starts a new kernel, which takes a pointer to an argument struct. The two strings are the names of the
+// kernel and of the struct type. It returns the register that holds the pointer.
 func function(c *build.Context, name, kind string) reg.GPVirtual {
 	pkg := types.NewPackage("tensor", "tensor")
 	arg := types.NewNamed(types.NewTypeName(token.NoPos, pkg, kind, nil), types.NewStruct(nil, nil), nil)

@@ -3,7 +3,7 @@ package main
 import "github.com/mmcloughlin/avo/operand"
 
 // laneLoop computes a separate matrix product for each lane (slice of the batch), quantizes it, and adds it to the
-// integer matrix C. The lanes follow each other along the inner dimension, and the argument laneSize lists their
+// integer matrix C. The lanes follow each other along the inner dimension, and the kernel argument laneSize lists their
 // lengths.
 func (t *tile) laneLoop() {
 	sizes, end := t.load("laneSize"), t.load("lanes")

@@ -106,7 +106,7 @@ type lowerer struct {
 
 	// The loop body interleaves the computation of several vectors. These fields belong to the vector whose code is
 	// being emitted.
-	at     int // at is the vector's byte offset from i.
+	at     int // at is that vector's byte offset from the loop's position, i.
 	vecs   map[value]reg.VecVirtual
 	truths map[value]mask
 }

@@ -15,7 +15,7 @@ type neonLowerer struct {
 	*neon.Asm
 	p    *prog
 	root []value // root maps each bit cast to the original value, whose register it shares.
-	last []int   // last holds the index of the last expression that reads each original value.
+	last []int   // last maps each value that is not a bit cast to the index of the last expression that reads it.
 
 	n, index, part, table neon.Reg
 	ptr                   map[string]neon.Reg
@@ -229,8 +229,8 @@ func (l *neonLowerer) store(o output, j int) {
 	l.Free(v)
 }
 
-// reduce folds interleaved vector j into the partial results of reduction r. The main loop keeps the partial results in
-// registers, and the tail loops keep them in memory.
+// reduce folds the j-th of the loop's interleaved vectors into the partial results of reduction r. The main loop keeps
+// the partial results in registers, and the tail loops keep them in memory.
 func (l *neonLowerer) reduce(r, place, j int) {
 	var acc neon.Vec
 	if l.acc != nil {

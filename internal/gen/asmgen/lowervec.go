@@ -32,7 +32,7 @@ func (l *lowerer) expr(i value, m []mask) {
 	case "even":
 		l.loadPair(i, l.doubled(inputField(int(x.imm))), m)
 	case "odd":
-		// The preceding "even" expression has already loaded this value.
+		// The second half of a pair needs no code, because the preceding "even" expression has loaded both halves.
 	case "index":
 		l.vecs[i] = l.indices()
 	case "cmp", "ieq", "both":
@@ -178,7 +178,8 @@ func (l *lowerer) compare(x *expr) mask {
 	return mask{v: v}
 }
 
-// blend sets each element of dst to the element of yes where the mask is set, and to the element of no elsewhere.
+// blend selects elementwise between two vectors, and writes the result to dst. It takes the first vector's element
+// where the mask is set, and the second's elsewhere.
 func (l *lowerer) blend(m mask, yes, no, dst reg.VecVirtual) {
 	if l.wide() {
 		l.VBLENDMPS(yes, no, m.k, dst)
@@ -219,7 +220,8 @@ func (l *lowerer) loadPair(i value, from operand.Mem, m []mask) {
 	}
 }
 
-// oddKey returns the key in prog.known of the "odd" expression that belongs to the given "even" expression.
+// oddKey returns the key in prog.known of the expression that reads the odd elements of an input, given the expression
+// that reads its even elements.
 func (l *lowerer) oddKey(even value) string { return key("odd", float, l.p.exprs[even].imm) }
 
 // storePair interleaves two vectors and stores them, so that they fill the even and the odd elements of the output.

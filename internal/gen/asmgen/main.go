@@ -103,7 +103,8 @@ func run(dir string) error {
 	if err != nil {
 		return err
 	}
-	// A vectorTile embeds a vector, so its own fields start after the two 64-byte arrays at the end of the vector.
+	// The kernels' argument struct tensor.vectorTile embeds tensor.vector. Its own fields therefore start after the two
+	// 64-byte arrays at the end of the embedded struct.
 	for name, at := range fields["vectorTile"] {
 		fields["vector"][name] = fields["vector"]["part0"] + 2*64 + at
 	}
@@ -204,8 +205,8 @@ func portable(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "vec_portable.go"), src, 0o644)
 }
 
-// vectorTable returns the Go source of the table of elementwise kernels. If loops is set, each multi-row kernel is
-// wrapped in a Go loop over its rows.
+// vectorTable returns the Go source of the table of elementwise kernels. If the last argument is true, each multi-row
+// kernel is wrapped in a Go loop over its rows.
 func vectorTable(all []*prog, suffix string, loops bool) string {
 	name := strings.TrimPrefix(suffix, "_")
 	if name == "" {
@@ -255,12 +256,12 @@ func structFields(file string) (map[string]layout, error) {
 // layout holds the offset of each field of a struct, in bytes.
 type layout map[string]int
 
-// write writes base.s and base.go for package tensor. The Go file holds the function declarations, followed by the
-// source text in more.
+// write writes the assembly file base.s and the Go file base.go for package tensor. The Go file holds the function
+// declarations, followed by the source text of the last argument.
 func write(c *build.Context, base, more string) error { return writePackage(c, "tensor", base, more) }
 
 // writePackage writes the assembly file base.s and the Go file base.go for the package pkg. The Go file holds the
-// function declarations, followed by the source text in more.
+// function declarations, followed by the source text of the last argument.
 func writePackage(c *build.Context, pkg, base, more string) error {
 	f, err := c.Result()
 	if err != nil {

@@ -97,9 +97,9 @@ func (p *prog) steps(scaled bool) (v [4]value) {
 	return v
 }
 
-// squares accumulates sums of squares of the four scaled inputs. The first two inputs go to the output q, and the other
-// two go to the output r. Both sums restart from 0 if the scalar mask s4 is 0. The operand a tracks the largest sum so
-// far.
+// squares accumulates sums of squares of the kernel's four scaled inputs. The squares of the first two inputs are added
+// to the output q, and the other two to the output r. Both sums restart from 0 if the scalar mask s4 is 0. The kernel
+// input named "a" tracks the largest sum so far.
 func (p *prog) squares() {
 	v, greatest := p.steps(true), p.in(4)
 	for half := range 2 {

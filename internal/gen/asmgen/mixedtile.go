@@ -29,8 +29,8 @@ const groupedRows = 6
 // mixedUnroll is the unroll factor of the VNNI kernel's inner loop, in 32-bit words.
 const mixedUnroll = 2
 
-// mixedKernel writes the mixed-precision kernel for one form, and returns the Go source of a function that describes
-// the kernel to package tensor.
+// mixedKernel writes the mixed-precision kernel for one way of multiplying int8 values, such as VNNI. It returns the Go
+// source of a function that describes the kernel to package tensor.
 func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
 	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, form: form, rows: g.isa.rows, vecs: panelVecs, grouped: form == formPaired}}
 	name, depth, more := "mixedMultiply"+g.suffix(form), mixedUnroll, ""
@@ -123,8 +123,8 @@ func (t *mixedTile) prefetchRow(row operand.Mem) {
 	}
 }
 
-// prefetchLeft prefetches one more row of the caller's result. If all rows have been prefetched, it jumps to the label
-// none.
+// prefetchLeft prefetches one more row of the caller's result. If all rows have been prefetched, it jumps to the given
+// label.
 func (t *mixedTile) prefetchLeft(none string) {
 	t.DECQ(t.left)
 	t.JLT(operand.LabelRef(none))
@@ -254,8 +254,8 @@ func (t *mixedTile) eachSum(f func(sum reg.Physical, c operand.Mem)) {
 	})
 }
 
-// eachRow calls f for each row of a matrix, with the address at the byte offset column in that row. first and step hold
-// the matrix's address and row stride.
+// eachRow calls f for each row of a matrix, with the address of one column in that row. The other arguments hold the
+// matrix's address, its row stride, and the column's byte offset.
 func (t *mixedTile) eachRow(first, step operand.Mem, column reg.GPVirtual, f func(r int, row operand.Mem)) {
 	at := t.field(first)
 	t.ADDQ(column, at)
@@ -265,8 +265,8 @@ func (t *mixedTile) eachRow(first, step operand.Mem, column reg.GPVirtual, f fun
 	}
 }
 
-// step multiplies word i of B by one 32-bit word from each row of A, and accumulates the products. first is true at the
-// start of an int16 group.
+// step multiplies the i-th 32-bit word of B's columns by one word from each row of A, and accumulates the products. The
+// flag is true at the start of a group of products that is summed in int16.
 func (t *mixedTile) step(i int, first bool, word func(r int) operand.Mem) {
 	for v := range t.vecs {
 		b := operand.Mem{Base: t.b, Disp: i*t.width() + v%panelVecs*t.isa.bytes()}

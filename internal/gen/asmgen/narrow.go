@@ -21,8 +21,9 @@ func narrows(c *build.Context, s isa, f layout) {
 	}
 }
 
-// narrowCols returns the maximum number of columns of the narrow kernels with one row, two rows, and so on. The limit
-// is the number of registers. With AVX2, each output needs two registers for its 16 partial sums.
+// narrowCols returns the maximum number of columns in the kernels for products with few columns. The first entry is for
+// kernels with one row, the second for two rows, and so on. The limit is the number of registers. With AVX2, each
+// output needs two registers for its 16 partial sums.
 func (s isa) narrowCols() []int {
 	if s.wide() {
 		return []int{6, 6, 6, 6}
@@ -50,7 +51,7 @@ func narrowTable(s isa) string {
 type narrow struct {
 	tile
 	cols     int
-	as       []reg.GPVirtual // as points to each row of A.
+	as       []reg.GPVirtual // The registers in this slice point to the rows of the left matrix A.
 	bs       []reg.GPVirtual // bs points to each stored row of B.
 	at       reg.GPVirtual   // at is the current byte offset within the rows.
 	prefetch reg.GPVirtual   // prefetch is the byte offset from the rows of A at which to prefetch.
@@ -129,8 +130,8 @@ func (n *narrow) begin() {
 	}
 }
 
-// step accumulates the next 16 elements of each dot product. With AVX2, that takes two halves of 8 elements. get
-// returns the function that loads a vector for the given half.
+// step accumulates the next 16 elements of each dot product. With AVX2, that takes two halves of 8 elements. The
+// callback returns the function that loads a vector for a given half.
 func (n *narrow) step(get func(half int) func(m operand.Mem, v reg.VecVirtual)) {
 	for half := range 16 / n.isa.lanes {
 		load := get(half)

@@ -46,8 +46,8 @@ func (p *philoxer) spread(from operand.Mem) reg.VecVirtual {
 	return v
 }
 
-// loop writes a loop that generates 8*eights Philox blocks per iteration. The register n counts the remaining groups of
-// 8 blocks, and the loop ends when too few remain.
+// loop writes a loop that generates Philox blocks in groups of 8. The last argument is the number of groups per
+// iteration. The register n counts the remaining groups, and the loop ends when too few remain.
 func (p *philoxer) loop(label string, n reg.GPVirtual, eights int) {
 	p.Label(label)
 	p.CMPQ(n, operand.Imm(uint64(eights)))
@@ -99,7 +99,7 @@ func (p *philoxer) counters() [4]reg.VecVirtual {
 	return [4]reg.VecVirtual{low, p.spread(p.field("s2").Offset(4)), p.spread(p.field("s3")), p.spread(p.field("s4"))}
 }
 
-// mix XORs word with the high 32 bits of product and with key.
+// mix XORs one word of the Philox state with the high 32 bits of the given product, and with the given key.
 func (p *philoxer) mix(word, product, key reg.VecVirtual) {
 	high := p.vec(p.Context)
 	p.VPSHUFD(operand.Imm(0xb1), product, high)

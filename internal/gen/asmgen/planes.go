@@ -2,9 +2,11 @@ package main
 
 // rectifier is an activation function that can be fused into the batch normalization kernels.
 type rectifier struct {
-	name    string
-	doc     string // doc is appended to the description of the forward kernels.
-	passes  string // passes describes, for the backward kernels, the inputs for which the gradient is nonzero.
+	name string
+	doc  string // doc is appended to the description of the forward kernels.
+	// passes is text for the documentation of the backward kernels. It describes the inputs for which the gradient is
+	// nonzero.
+	passes  string
 	forward func(p *prog, x value) value
 	// open computes whether the gradient passes through the activation at x. It is nil if the gradient always passes.
 	open func(p *prog, x value) value

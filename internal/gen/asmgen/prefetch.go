@@ -19,7 +19,7 @@ const (
 type prefetcher struct {
 	at    [2]reg.GPVirtual
 	step  [2]operand.Mem
-	all   int // all is the loop's unroll factor.
+	all   int // This is the loop's unroll factor: the number of steps in the unrolled body.
 	steps int // steps counts the steps emitted so far. The step after the unrolled ones is the remainder loop.
 }
 

@@ -71,8 +71,8 @@ func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t.RET()
 }
 
-// byLines writes the loop over k. It processes two 8-word blocks per iteration, and a single block at the end if one
-// remains. steps is the number of values in each 32-bit word of B.
+// byLines writes the loop over the inner dimension. It processes two blocks of eight 32-bit words per iteration, and a
+// single block at the end if one remains. The first argument is the number of values in each word of B.
 //
 // Two blocks consume a whole cache line of each row at once. This matters because 32 rows that lie half a page apart do
 // not all fit in L1.

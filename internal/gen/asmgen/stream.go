@@ -12,7 +12,9 @@ import (
 // many shuffles.
 type formatOfB struct {
 	bf16 bool
-	high operand.Mem // high is a stack slot with the mask 0xffff0000, for which no register is free.
+	// high is a stack slot with the mask 0xffff0000, which selects the upper bfloat16 of a word. No register is free
+	// for that mask.
+	high operand.Mem
 }
 
 // kernel returns the name of the kernel for a number of rows.
@@ -31,7 +33,7 @@ func (f formatOfB) steps() int {
 	return 1
 }
 
-// prepare stores the mask that widen needs for bfloat16 on the stack.
+// prepare stores a bit mask on the stack, which [formatOfB.widen] needs to convert bfloat16 to float32.
 func (f *formatOfB) prepare(t *tile) {
 	if f.bf16 {
 		f.high = t.AllocLocal(8)
@@ -39,8 +41,8 @@ func (f *formatOfB) prepare(t *tile) {
 	}
 }
 
-// widen converts a vector of words of B to float32. For bfloat16, step selects the low (0) or the high (1) half of each
-// word.
+// widen converts a vector of 32-bit words of B to float32. For bfloat16, the last argument selects the low (0) or the
+// high (1) half of each word.
 func (f formatOfB) widen(t *tile, words reg.VecVirtual, step int) reg.VecVirtual {
 	if !f.bf16 {
 		return words
@@ -58,8 +60,8 @@ func (f formatOfB) widen(t *tile, words reg.VecVirtual, step int) reg.VecVirtual
 	return v
 }
 
-// prefetchLines prefetches cache lines into L2, starting at the address stored in next, and advances that address. It
-// does nothing if the address is nil. p is a scratch register, and id makes the label unique.
+// prefetchLines prefetches cache lines into L2. It starts at the address that the given memory operand holds, and
+// advances that address. It does nothing if the address is nil. p is a scratch register, and id makes the label unique.
 //
 // The kernels read 32 short rows at once. For that pattern, the hardware prefetcher reaches less than half the
 // bandwidth of one linear stream.

@@ -59,7 +59,7 @@ type tile struct {
 
 	t        reg.GPVirtual
 	a        reg.GPVirtual
-	odd      map[int]reg.GPVirtual // odd holds odd multiples of the row stride of A.
+	odd      map[int]reg.GPVirtual // odd maps each odd number n to a register that holds n times the row stride of A.
 	b        reg.GPVirtual
 	bRow     reg.GPVirtual
 	bRow3    reg.GPVirtual
@@ -85,8 +85,8 @@ func (t *tile) load(name string) reg.GPVirtual {
 	return r
 }
 
-// frameArgs lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot for the
-// argument lanes is reused to hold the end address of the list of lane sizes.
+// frameArgs lists the arguments that a kernel modifies, and therefore copies to its stack frame. The slot of the
+// argument "lanes" is reused. It holds the end address of the list with the size of each lane (slice of the batch).
 var frameArgs = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
 
 // frameVars lists a kernel's other stack variables: the remaining steps along k, the address and number of the rows of
@@ -152,8 +152,8 @@ func (t *tile) advance(names ...string) {
 	}
 }
 
-// rowsOfA loads the strides that are needed to address all rows of A relative to the first row. It returns first
-// unchanged.
+// rowsOfA loads the strides that are needed to address all rows of A relative to the first row. Its argument points to
+// that row, and is returned unchanged.
 func (t *tile) rowsOfA(first reg.GPVirtual) reg.GPVirtual {
 	t.odd = t.oddMultiples(t.load("aRow"), t.rows)
 	return first
@@ -170,8 +170,9 @@ func (t *tile) oddMultiples(step reg.GPVirtual, rows int) map[int]reg.GPVirtual 
 	return odd
 }
 
-// multiple returns the address of row r of a matrix that starts at first. It factors r into an odd number and a power
-// of two. The map odd provides the odd multiple of the row stride, and the addressing mode scales it by 1, 2, 4 or 8.
+// multiple returns the address of row r of a matrix, given a pointer to its first row. It factors r into an odd number
+// and a power of two. The given map provides the odd multiple of the row stride, and the addressing mode scales it by
+// 1, 2, 4 or 8.
 func multiple(first reg.GPVirtual, odd map[int]reg.GPVirtual, r int) operand.Mem {
 	m := operand.Mem{Base: first}
 	if r > 0 {
@@ -183,8 +184,8 @@ func multiple(first reg.GPVirtual, odd map[int]reg.GPVirtual, r int) operand.Mem
 // rowOfA returns the address of the current element in row r of A.
 func (t *tile) rowOfA(r int) operand.Mem { return multiple(t.a, t.odd, r) }
 
-// loop writes a loop over the inner dimension k that is unrolled by the factor steps, followed by a loop for the
-// remainder. step emits one step.
+// loop writes an unrolled loop over the inner dimension k, followed by a loop for the remainder. It is given the unroll
+// factor, and a callback that emits one step.
 func (t *tile) loop(name string, steps int, step func()) {
 	t.SUBQ(operand.Imm(uint64(steps)), t.k)
 	t.JLT(operand.LabelRef(name + "Rest"))

@@ -51,13 +51,13 @@ func transposedTable(s isa) string {
 type transposed struct {
 	tile
 	format  formatOfB
-	as      []reg.GPVirtual // as points to the first rows of A.
-	aHigh   reg.GPVirtual   // aHigh is the offset from the rows in as to the remaining rows of A.
+	as      []reg.GPVirtual // The registers in this slice point to the first few rows of the left matrix A.
+	aHigh   reg.GPVirtual   // aHigh is the offset from the rows of A that have their own pointer to the remaining rows.
 	bs      []reg.GPVirtual // bs points to every eighth stored row of B.
 	bOdd    map[int]reg.GPVirtual
 	columns [2][8]reg.VecVirtual // columns holds two partly transposed blocks of B: the current one and the next.
 	upper   reg.OpmaskVirtual    // upper is the mask for the upper half of a vector.
-	second  reg.OpmaskVirtual    // second is the mask for every second element. Only the single-row kernel uses it.
+	second  reg.OpmaskVirtual    // This mask selects every second element. Only the single-row kernel uses it.
 }
 
 func (t *transposed) write() {
@@ -198,8 +198,8 @@ func (t *transposed) vector(block int) int { return block / 2 }
 // place returns the offset of a block along k, in 32-bit words.
 func (t *transposed) place(block int) int { return block % 2 * 8 }
 
-// block emits the multiply-adds for one block of B. It interleaves them with the instructions in meanwhile, which
-// transpose the next block, because the CPU's out-of-order window is shorter than a block.
+// block emits the multiply-adds for one block of B. It interleaves them with the given instructions, which transpose
+// the next block, because the CPU's out-of-order window is shorter than a block.
 func (t *transposed) block(block int, meanwhile []func()) {
 	// No register is free, so borrow bOdd[7] as scratch and restore it afterwards.
 	t.prefetchLines(2*block+min(len(meanwhile), 1), t.local.Offset(32), 8, t.bOdd[7])
@@ -222,8 +222,8 @@ func (t *transposed) block(block int, meanwhile []func()) {
 	}
 }
 
-// turning returns the instructions that partly transpose one block of B, of 16 columns by 8 steps along k. from is an
-// extra offset along k, in words.
+// turning returns the instructions that partly transpose one block of B, of 16 columns by 8 steps along k. The second
+// argument is an extra offset along k, in 32-bit words.
 //
 // The result is eight vectors. For i below 4, vector i holds columns 0 to 3 for k = i and for k = i+4, followed by the
 // same for columns 4 to 7. Vector 4+i holds columns 8 to 15 in the same way. Columns i and i+4 are loaded into one

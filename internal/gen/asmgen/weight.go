@@ -72,7 +72,7 @@ type weight struct {
 	rows, span, vecs int
 
 	first []reg.GPVirtual // first holds each tile row's image address for the first output pixel.
-	at    reg.GPVirtual   // at is the byte offset in the image from the first pixel to the current one.
+	at    reg.GPVirtual   // This register holds the byte offset in the image from the first pixel to the current one.
 	dy    reg.GPVirtual
 	acc   [][]reg.VecVirtual
 	local operand.Mem
@@ -210,7 +210,8 @@ func (w *weight) oneLine() {
 	}
 }
 
-// enter handles the first image values of a row, which the later of the adjacent filter taps do not read.
+// enter handles the start of an image row, in kernels that compute three adjacent filter taps together. The row's first
+// values are read only by the taps on the left.
 func (w *weight) enter(dy []reg.VecVirtual) {
 	n := w.span - 1
 	for i := range n {
@@ -221,7 +222,8 @@ func (w *weight) enter(dy []reg.VecVirtual) {
 	w.advance(n)
 }
 
-// leave handles the last image values of a row, which only the later of the adjacent filter taps read.
+// leave handles the end of an image row, in kernels that compute three adjacent filter taps together. The row's last
+// values are read only by the taps on the right.
 func (w *weight) leave(dy []reg.VecVirtual) {
 	for i := range w.span - 1 {
 		w.multiply(dy, i+1, w.span-1, i)
@@ -263,7 +265,7 @@ func (w *weight) steps(dy []reg.VecVirtual, n int) {
 	w.advance(n)
 }
 
-// next loads the output gradient of a pixel into dy. element is the pixel's distance from the current one.
+// next loads the output gradient of a pixel into dy. The second argument is that pixel's distance from the current one.
 func (w *weight) next(dy []reg.VecVirtual, element int) {
 	for v := range w.vecs {
 		w.VMOVUPS(operand.Mem{Base: w.dy, Disp: (element*w.vecs + v) * w.bytes()}, dy[v])

@@ -62,11 +62,11 @@ func entries(class string) string {
 // firstUses maps each field description to the name of the first catalogue entry that contains it.
 type firstUses map[row]string
 
-// shorten avoids repeating field descriptions that an earlier catalogue entry has already documented. It replaces each
-// run of repeated rows with a single row that refers to the earlier entry.
+// shorten avoids repeating field descriptions that an earlier entry of the job catalogue, such as a layer, has already
+// documented. It replaces each run of repeated rows with a single row that refers to the earlier entry.
 //
-// If only the summary is repeated, the field keeps its type and default. A field that is required or has a short form
-// keeps its whole row. The order of the rows is preserved, because summaries may refer to it.
+// If only a field's summary is repeated, the field keeps its type and default. A field that is required or has a short
+// form keeps its whole row. The order of the rows is preserved, because summaries may refer to that order.
 func (seen firstUses) shorten(entry string, rows []row) []row {
 	var out []row
 	for _, r := range rows {
@@ -106,8 +106,8 @@ func isSplit(f nn.Field) bool {
 	return f.Name == "train" || f.Name == "validation" || f.Name == "test"
 }
 
-// mappingRows lists the subfields of all data formats' fields, except for the splits. A field that several formats
-// share is listed once.
+// mappingRows lists the nested fields of all data formats, except for those that describe the train, validation and
+// test splits. A field that several formats share is listed once.
 func mappingRows() []row {
 	var all []row
 	seen := map[string]bool{"image": true} // Skip the field image, whose subfields are documented under the format images.
@@ -138,8 +138,8 @@ func splitFields() []nn.Field {
 	return all
 }
 
-// rows returns a row for each field, followed by the rows of its subfields. within is the prefix for the field names,
-// such as "parent.".
+// rows returns a row for each field, followed by the rows of its subfields. The first argument is the prefix for the
+// field names, such as "parent.".
 func rows(within string, fields []nn.Field) []row {
 	var all []row
 	for _, f := range fields {

@@ -64,8 +64,9 @@ type Asm struct {
 // constants.
 func New(name string) *Asm { return &Asm{Package: "tensor", name: name, places: map[string]int{}} }
 
-// Func starts a new function with the signature func name(p *kind). fields is the layout of the struct kind, and frame
-// is the size of the stack frame in bytes. All registers become free, except for the one that holds p.
+// Func starts a new function, which takes a pointer to an argument struct. It is given the names of the function and of
+// the struct type, the struct's layout, and the size of the stack frame in bytes. All registers become free, except for
+// the one that holds the pointer.
 func (a *Asm) Func(name, kind string, fields Layout, frame int) {
 	fmt.Fprintf(&a.stubs, "\n//go:noescape\nfunc %s(p *%s)\n", name, kind)
 	fmt.Fprintf(&a.text, "\n// func %s(p *%s)\nTEXT ·%[1]s(SB), NOSPLIT, $%[3]d-8\n", name, kind, frame)

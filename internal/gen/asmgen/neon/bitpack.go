@@ -29,7 +29,7 @@ func (p *bitPacker) begin(name string) {
 	p.a, p.b, p.c, p.d = p.V(), p.V(), p.V(), p.V()
 }
 
-// loop repeats a body for every block, or until it jumps to the label done.
+// loop repeats a body for every block of 64 values. The body can end the loop early by jumping to the label "done".
 func (p *bitPacker) loop(body func()) {
 	for i, mask := range []int{0x55, 0x33, 0x0f} {
 		p.I("VMOVI $%d, %v.B16", mask, p.masks[i])
@@ -77,7 +77,8 @@ func (p *bitPacker) spanKernel() {
 	p.begin("spanKernel")
 	p.loadBlock()
 	p.span()
-	p.I("FMOVQ %s, %s", p.a.F(), p.Field("changes")) // This 16-byte store also fills the next field, set.
+	// This 16-byte store also fills the argument struct's next field, which is named "set".
+	p.I("FMOVQ %s, %s", p.a.F(), p.Field("changes"))
 	p.I("RET")
 }
 
@@ -173,8 +174,8 @@ func (p *bitPacker) addKernel() {
 	})
 }
 
-// add decodes a group of bit planes and adds it to the block. right is the shift instruction: sshl for the group that
-// contains the sign bit, and ushl otherwise.
+// add decodes a group of bit planes and adds it to the block. The argument is the shift instruction to use: sshl for
+// the group that contains the sign bit, and ushl otherwise.
 func (p *bitPacker) add(right string) {
 	p.LoadPair(p.bytes, 0, p.t[0], p.t[1])
 	p.LoadPair(p.bytes, 32, p.t[2], p.t[3])

@@ -29,9 +29,9 @@ func Transforms() []Transform {
 	}
 }
 
-// Term is one nonzero coefficient in a row of a Winograd transform matrix. It multiplies the input element with the
-// index Column, and is stored at the byte offset Offset in the matrix. First marks the first term of the sum. One marks
-// a coefficient of 1, which need not be loaded.
+// Term is one nonzero coefficient in a row of a Winograd transform matrix. Column is the index of the input element
+// that it multiplies, and Offset is its byte offset in the matrix. The flag First is true for the first term of the
+// sum. The flag One is true for a coefficient of 1, which need not be loaded.
 type Term struct {
 	Column, Offset int
 	First, One     bool

@@ -2,7 +2,8 @@ package neon
 
 import "fmt"
 
-// DirectShape is the image area that a convolution tile covers: Lines image rows, with Per vectors of pixels in each.
+// DirectShape is the image area that a convolution tile covers. Lines is the number of image rows, and Per is the
+// number of vectors of pixels in each row.
 type DirectShape struct{ Per, Lines int }
 
 // DirectShapes lists the shapes of the convolution tiles for the given number of output channels, narrowest first.

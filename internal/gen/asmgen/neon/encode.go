@@ -5,8 +5,8 @@ import "fmt"
 // form describes how to emit a vector instruction.
 type form struct {
 	code uint32
-	// unit is the arrangement of the registers, such as "4s". In the table twos, it is the format of the whole
-	// instruction.
+	// unit is the arrangement of the registers, such as "4s". For instructions with a single source register (the table
+	// twos), it is instead the format string of the whole instruction.
 	unit string
 	name string // name is the mnemonic in Go's assembler, or "" if that lacks the instruction.
 }

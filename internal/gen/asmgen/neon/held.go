@@ -3,7 +3,8 @@ package neon
 import "fmt"
 
 const (
-	// heldRows is the number of rows that a held kernel computes at once, to hide the latency of a multiply-add.
+	// heldRows is the number of rows that are computed at once by the kernels that hold a strip of the right matrix in
+	// registers. Several rows hide the latency of a multiply-add.
 	heldRows = 4
 	// heldDepth is the largest inner dimension for which a kernel can hold a strip of B in registers.
 	heldDepth = 8

@@ -162,9 +162,9 @@ func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 	a.I("RET")
 }
 
-// greatestMagnitude computes the largest magnitude in v, but at least the kernel argument least. The result is in the
-// first element of a new register. Magnitudes are compared as integers, so that a NaN counts as the largest. If paired
-// is set, the magnitudes of each pair of adjacent elements are added first.
+// greatestMagnitude computes the largest magnitude in v, with the kernel argument "least" as a lower bound. The result
+// is in the first element of a new register. Magnitudes are compared as integers, so that a NaN counts as the largest.
+// If paired is set, the magnitudes of each pair of adjacent elements are added first.
 func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
 	magnitudes := func(to, x Vec) {
 		a.Two("fabs", to, x)
@@ -190,8 +190,9 @@ func (a *Asm) greatestWord(v Vec) {
 	a.word(0x4eb0a800|uint32(v)<<5|uint32(v), "smaxv s%d, v%[1]d.4s", int(v))
 }
 
-// boundNorm raises top, the magnitude that is quantized to 127, so that no group of values in the block v exceeds the
-// allowed Euclidean norm. It is the vector version of groupSquares and boundNorm in package tensor.
+// boundNorm enlarges the quantization scale of the block v, so that no group of 16 quantized values exceeds the allowed
+// Euclidean norm. It does so by raising the register top, which holds the magnitude that is quantized to 127. It is the
+// vector version of groupSquares and boundNorm in package tensor.
 func (a *Asm) boundNorm(v []Vec, top Vec) {
 	s := a.Vs(4)
 	for i, x := range v {

@@ -74,7 +74,7 @@ func (t *tile) quantize(tops Reg) {
 	})
 }
 
-// Rounder holds the constants for Round.
+// Rounder holds the registers with the constants that [Asm.Round] needs to convert floats to int32.
 type Rounder struct{ Limit, Least Vec }
 
 // Rounder loads the constants that Round needs into the two given registers.

@@ -2,8 +2,9 @@ package neon
 
 import "fmt"
 
-// narrowCols lists the maximum number of columns of the narrow kernels with one row and with two rows. The limit is the
-// number of registers, since each output needs four for its partial sums.
+// narrowCols lists the maximum number of columns in the kernels for products with few columns: first for kernels with
+// one row, and then for two rows. The limit is the number of registers, since each output needs four for its partial
+// sums.
 var narrowCols = []int{6, 3}
 
 // Narrows writes the kernels for products A·B with few columns, where B is stored transposed. They compute each output
@@ -32,7 +33,7 @@ type narrow struct {
 	sums   [][][]Vec
 	av, bv []Vec
 	tails  Reg // tails points to a stack buffer with the final elements of each row, padded with zeros to 16 elements.
-	rest   Reg // rest is the number of final elements: the row length modulo 16.
+	rest   Reg // rest is the number of elements at the end of each row that do not fill a group of 16.
 }
 
 // run is the size in bytes of the 16 float32 values that the inner loop reads from each row per iteration.
@@ -120,7 +121,7 @@ func (n *narrow) begin(rows, cols int) {
 	n.Label("begun")
 }
 
-// copyTail copies the final n.rest elements of a row into the zero-padded buffer n.tails, at the byte offset at.
+// copyTail copies the last n.rest elements of a row into the zero-padded buffer n.tails, at the given byte offset.
 func (n *narrow) copyTail(row Reg, at int) {
 	from, to := n.R(), n.R()
 	n.I("MOVD %v, %v", row, from)
@@ -140,8 +141,8 @@ func (n *narrow) copyTail(row Reg, at int) {
 	n.FreeR(from, to)
 }
 
-// step accumulates the next 16 elements of each dot product. place returns the base register and offset of row i, where
-// the rows of A are numbered first and the rows of B after them.
+// step accumulates the next 16 elements of each dot product. The callback returns the base register and offset of row
+// i, where the rows of A are numbered first and the rows of B after them.
 func (n *narrow) step(place func(i int) (Reg, int)) {
 	for half := range 2 {
 		for r := range n.sums {

@@ -121,9 +121,9 @@ func (t *tile) rowsOfA(first Reg) {
 	t.FreeR(step)
 }
 
-// startPrefetch prefetches the current tile of the output C. It also keeps count of the rows of B that remain to be
-// prefetched, in the register left. The inner loop prefetches one row per four steps along k, and startPrefetch
-// disables that once no rows remain.
+// startPrefetch prefetches the current tile of the output C. It also counts, in the given register, the rows of B that
+// remain to be prefetched. The inner loop prefetches one row per four steps along k, and startPrefetch disables that
+// once no rows remain.
 func (t *tile) startPrefetch(left Reg) {
 	t.eachRow(func(r int, c Reg) {
 		for at := 0; at < 32*t.vecs; at += 64 {
@@ -143,7 +143,7 @@ func (t *tile) ahead() {
 }
 
 // sum writes the loop over the inner dimension k. If the rows of A are contiguous in memory, the kernel uses a loop
-// that is unrolled four times. The function each emits extra code for every iteration of that loop.
+// that is unrolled four times. The callback emits extra code for every iteration of that loop.
 func (t *tile) sum(label string, each func()) {
 	aCol := t.Load("aCol")
 	t.I("CMP $4, %v", aCol)
