@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// RunAgent runs one worker on a remote machine of `lockstep run --hosts`. The first rank starts the agent over ssh, and
-// talks to it through standard input and output. RunAgent returns once the launch has ended, or the first rank has
-// stopped answering.
+// RunAgent runs one worker on a remote machine of `lockstep run --hosts`. The first rank, which is the process that
+// runs the coordinator and the user's command, starts this agent over ssh and talks to it through standard input and
+// output. RunAgent returns once `lockstep run` has ended, or the first rank has stopped answering.
 func RunAgent(ctx context.Context, program string, log io.Writer) error {
 	// Survive the loss of the ssh connection, because we still have to stop the worker and remove its files.
 	signal.Ignore(syscall.SIGPIPE)

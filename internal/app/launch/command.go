@@ -85,9 +85,9 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// stopCommand sends SIGINT, SIGTERM and finally SIGKILL to the user's command, until the exited channel is closed. It
-// waits for commandGrace between signals. If terminated is true, the launch was not stopped by Ctrl-C, so SIGINT is
-// skipped.
+// stopCommand sends SIGINT, SIGTERM and finally SIGKILL to the user's command, and waits for commandGrace between the
+// signals. It returns as soon as the given channel is closed, which means that the command has exited. The caller sets
+// the "terminated" argument if `lockstep run` was stopped by something other than Ctrl-C, and SIGINT is then skipped.
 func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan struct{}) {
 	exits := func() bool {
 		select {

@@ -13,15 +13,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// These are the names of the coordinator's data directory and log file within the launch's state folder.
+// These are the names of the coordinator's data directory and log file. Both are in the state folder, which `lockstep
+// run` keeps so that a later run can continue unfinished work.
 const (
 	coordinatorDir = "coordinator"
 	coordinatorLog = "coordinator.log"
 )
 
-// coordinatorSettings holds the settings that the first rank chooses for its coordinator.
+// coordinatorSettings holds the settings for the coordinator of `lockstep run`. They are chosen by rank 0, the process
+// that runs the coordinator.
 type coordinatorSettings struct {
-	state             string // state is the path of the launch's state folder, as returned by Config.openState.
+	state             string // state is the path of the folder that holds the coordinator's data, as returned by Config.openState.
 	listen, advertise string
 	security          secure.Config
 }

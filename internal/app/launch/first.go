@@ -39,20 +39,22 @@ type first struct {
 	scratch lockedDir
 	roster  *roster
 	client  *client.Client
-	shared  start             // shared holds the fields of the start message that are the same for all members.
+	// shared holds the settings that are the same for all ranks, in the message that tells a rank to start its worker.
+	shared  start
 	cluster launchenv.Cluster // cluster tells the user's command how to connect to the coordinator.
-	earlier []string          // earlier lists the ids of the jobs that earlier launches have left in the state folder.
+	// earlier lists the ids of the jobs that earlier runs of the same command have left in the coordinator's data.
+	earlier []string
 
-	// background tracks the goroutines that run the coordinator and serve the members' connections. They keep running
-	// after a signal, so that the workers can still hand over their training state. They have a separate context, which
-	// is cancelled last.
+	// background tracks the goroutines that run the coordinator and serve the connections from the other ranks. They
+	// keep running after a signal, so that the workers can still hand over their training state. They have a separate
+	// context, which is cancelled last.
 	background sync.WaitGroup
 	// abort stops the launch in the same way as a signal does. Background goroutines call it when they fail.
 	abort func(error)
 }
 
-// aborted is the cancellation cause that first.abort sets on the launch's context. It holds the error of the background
-// goroutine.
+// aborted is the cause with which the launch's context is cancelled when a background goroutine fails (see
+// first.abort). It holds that goroutine's error.
 type aborted struct{ error }
 
 // Unwrap returns client.ErrDetached, which makes runCommand stop the user's command with SIGTERM. Otherwise runCommand
@@ -116,8 +118,8 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	return code, err
 }
 
-// form starts the coordinator. It then either starts the members over ssh, or lets the other ranks connect. Everything
-// that it starts runs until ctx is cancelled.
+// form sets up the temporary cluster. It starts the coordinator. It then either starts a process on each host over ssh,
+// or lets the other ranks connect. Everything that it starts runs until ctx is cancelled.
 func (f *first) form(ctx context.Context) (err error) {
 	host, listenHost, port := f.chooseAddress(ctx)
 	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: portableSettings()}
@@ -230,7 +232,8 @@ func (f *first) invite(ctx context.Context, host, listen string, security secure
 	return invitation{hostPort(host, listener.Addr().(*net.TCPAddr).Port), f.shared.Secret}.publish(path)
 }
 
-// runLocalMember runs a member inside this process, and connects it to the roster through an in-memory pipe.
+// runLocalMember runs a member, the part of a rank that starts and stops its worker, inside this process. An in-memory
+// pipe connects it to the first rank's list of members, in place of a network connection.
 func (f *first) runLocalMember(ctx context.Context, rank int, ip string) {
 	m, err := newMember(f.Program, rank, f.Task.Host, f.Log)
 	if err != nil {
@@ -249,7 +252,7 @@ func (f *first) runLocalMember(ctx context.Context, rank int, ip string) {
 }
 
 // work waits for the workers, runs the user's command, and saves the models that the command has left on the cluster. A
-// signal cancels both contexts, while a failure in a background goroutine cancels only ctx.
+// signal cancels both of the given contexts, while a failure in a background goroutine cancels only the first.
 func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	if err := f.gather(ctx); err != nil {
 		return 0, err
@@ -279,9 +282,9 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	return 0, f.saveModels(ctx)
 }
 
-// dismiss tells the members that the launch has ended, and waits until their workers have stopped. The workers first
-// hand over their training state to the coordinator, which takes as long as uploading the model. If the state folder
-// will not be kept, dismiss waits no longer than reportAfter. Ctrl-C also ends the wait.
+// dismiss tells all ranks that `lockstep run` is ending, and waits until their workers have stopped. The workers first
+// hand over their training state to the coordinator, which takes as long as uploading the model. If the coordinator's
+// data will not be kept for a later run, dismiss waits no longer than reportAfter. Ctrl-C also ends the wait.
 func (f *first) dismiss(ctx context.Context, ending end, keep bool) {
 	f.roster.close(ending)
 

@@ -20,8 +20,8 @@ const (
 	connectTimeout = time.Minute
 )
 
-// poll calls done repeatedly until it returns true, or until ctx is cancelled. If the wait lasts longer than
-// reportAfter, poll calls report once.
+// poll calls the first function repeatedly until it returns true, or until ctx is cancelled. If the wait lasts longer
+// than reportAfter, poll calls the second function once, so that it can tell the user about the delay.
 func poll(ctx context.Context, done func(waited time.Duration) bool, report func()) error {
 	began, reported := time.Now(), false
 	for !done(time.Since(began)) {

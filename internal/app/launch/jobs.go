@@ -140,8 +140,9 @@ func (f *first) saveModel(ctx context.Context, id string) error {
 	return nil
 }
 
-// hasWorkToContinue reports whether the state folder must be kept for the next launch. After a failure or a signal, it
-// is kept if the cluster has any job. After a success, it is kept only if a job is unfinished.
+// hasWorkToContinue reports whether the folder with the coordinator's data must be kept for the next `lockstep run`.
+// After a failure or a signal, the folder is kept if the cluster has any job. After a success, it is kept only if a job
+// is unfinished.
 func (f *first) hasWorkToContinue(ctx context.Context, succeeded bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, connect.AnswerTimeout)
 	defer cancel()

@@ -70,8 +70,8 @@ type Config struct {
 	Task launchenv.Task
 	// Hosts lists the destinations for ssh, each of which runs a worker. "localhost" needs no ssh.
 	Hosts []string
-	// Dir is the shared folder through which the ranks find each other. The first rank also creates the state folder in
-	// it.
+	// Dir is the shared folder through which the ranks find each other. The first rank also keeps the coordinator's
+	// data in a subfolder of it.
 	Dir string
 	// Address is the host, or host:port, at which the others reach the first rank. By default the first rank chooses it.
 	Address string

@@ -8,21 +8,24 @@ import (
 	"time"
 )
 
-// linkVersion is the version of the protocol between the members and the first rank. Increase it when a message changes
-// its meaning. The first rank refuses members with a different version.
+// linkVersion is the version of the protocol between the first rank, which runs the coordinator, and the members, which
+// run the workers. Increase it when a message changes its meaning. The first rank refuses members with a different
+// version.
 const linkVersion = 1
 
-// A link counts as dead after a minute of silence.
+// Both ends of a connection between a rank and the first rank send heartbeats. The connection counts as dead after a
+// minute of silence.
 const (
 	heartbeatInterval   = 5 * time.Second
 	maxSilentHeartbeats = 12
 )
 
-// hello introduces a member to the first rank. It is the only message that a member sends.
+// hello is the message with which a member (a rank that runs a worker) introduces itself to the first rank. It is the
+// only message that a member sends.
 type hello struct {
 	Version int
-	// Launch identifies the member's launch (see Config.launchID). It is empty for members that the first rank has
-	// started itself.
+	// Launch identifies the `lockstep run` that the sender belongs to (see Config.launchID). It is empty if the first
+	// rank has started the sender itself.
 	Launch string
 	Rank   int
 	Host   string
@@ -32,13 +35,13 @@ type hello struct {
 	Threads int
 }
 
-// order is a message from the first rank to a member. Exactly one of its fields is set.
+// order is a message from the first rank to a member (a rank that runs a worker). Exactly one of its fields is set.
 type order struct {
 	Start *start `json:",omitempty"`
 	End   *end   `json:",omitempty"`
 }
 
-// start tells a member to run its worker.
+// start is the message that tells a rank to start its worker.
 type start struct {
 	Name            string
 	Threads         int
@@ -50,7 +53,7 @@ type start struct {
 	Settings []string
 }
 
-// end tells a member to stop its worker, and to close the link afterwards.
+// end is the message that tells a rank to stop its worker, and then to close its connection to the first rank.
 type end struct {
 	// Code is the exit code of the first rank. All ranks exit with the same code, because launchers report the code of
 	// whichever rank exits first. If the launcher restarts individual ranks, a nonzero code instead makes the members

@@ -27,7 +27,8 @@ const (
 	maxDialPause = time.Second
 )
 
-// invitation tells the members where to find the first rank. The first rank writes it to the shared folder.
+// invitation is the content of a file that tells the other ranks where to find the first rank. The first rank writes it
+// to the shared folder.
 type invitation struct {
 	Address string
 	Secret  string
@@ -41,7 +42,7 @@ func (c Config) invitationPath() string {
 	return filepath.Join(c.Dir, fmt.Sprintf("%s%s-%d.invitation", filePrefix, c.launchID(), os.Getuid()))
 }
 
-// publish writes the invitation so that only this user can read it.
+// publish writes the invitation file, which holds the launch's secret, so that only this user can read it.
 func (i invitation) publish(path string) error {
 	// Some file systems, such as CIFS, ignore permissions. Check that with an empty file before writing the secret.
 	if err := atomicfile.WritePrivate(path, nil); err != nil {
@@ -58,7 +59,7 @@ func (i invitation) publish(path string) error {
 	return atomicfile.WritePrivate(path, text)
 }
 
-// finder connects a member to the first rank.
+// finder locates the first rank of `lockstep run`, and connects another rank to it.
 type finder struct {
 	config  Config
 	scratch string // scratch is the folder in which the member's certificates are stored.
@@ -68,8 +69,8 @@ type finder struct {
 	found    bool // found is true if an earlier call of find has succeeded.
 }
 
-// find connects to the first rank, and returns the connection and that rank's host. It retries with backoff for as long
-// as the patience argument allows.
+// find connects to the first rank, and returns the connection and that rank's host. It retries with backoff for up to
+// the given duration.
 func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logger) (conn net.Conn, host string, err error) {
 	began, reported := time.Now(), false
 	for pause := minDialPause; ; pause = min(pause*3/2, maxDialPause) {

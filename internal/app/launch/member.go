@@ -106,8 +106,9 @@ func allowedCPUs() string {
 // It returns the first rank's end message. The error is errLinkLost if the link closes before that message arrives, and
 // the context's error if ctx is cancelled.
 func (m *member) serve(ctx context.Context, l *link) (end, error) {
-	// The first rank sends at most two orders, start and end, so the channel buffers both. The reading goroutine keeps
-	// running after them to detect a lost link, which aborts the worker's handover of its training state.
+	// The first rank sends at most two messages, one to start the worker and one to end it, so the channel buffers
+	// both. The goroutine keeps reading after them in order to detect a lost connection. Losing the connection aborts
+	// the worker's handover of its training state.
 	orders, lost := make(chan order, 2), make(chan struct{})
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -152,7 +153,8 @@ func (m *member) serve(ctx context.Context, l *link) (end, error) {
 // startWorker starts the worker process, and restarts it whenever it crashes.
 //
 // The returned function stops the worker. The worker normally finishes its step and hands its training state to the
-// coordinator. If the lost channel is closed, the coordinator is unreachable, so the worker is killed instead.
+// coordinator. The given channel is closed if the connection to the first rank is lost. The coordinator is then
+// unreachable, so the worker is killed instead.
 func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{}) (stop func(), err error) {
 	security, err := certify(m.scratch.path, s.Secret)
 	if err != nil {

@@ -27,15 +27,19 @@ type roster struct {
 
 	mu      sync.Mutex // guards the fields below, and serializes the writes to links
 	members map[int]*enrolled
-	start   *start // start holds the fields of the start message that all members share. It is nil while gathering.
-	end     *end   // end is the end message for the members. It is nil until the launch has ended.
+	// start holds the settings that are the same for all members, in the message that starts their workers. It is nil
+	// while the first rank is still waiting for members to connect.
+	start *start
+	end   *end // end is the end message for the members. It is nil until the launch has ended.
 }
 
-// enrolled is a member whose link is open.
+// enrolled describes a member (a rank that runs a worker) that is connected to the first rank.
 type enrolled struct {
 	hello
-	link  *link
-	start start // start is the start message that this member was sent. It is the zero value while the roster is gathering.
+	link *link
+	// start is the message that told this member to start its worker. It is the zero value while the first rank is
+	// still waiting for members to connect.
+	start start
 }
 
 // admit registers the member at the other end of a link, and blocks until the link is closed. It reports whether the
@@ -54,7 +58,7 @@ func (r *roster) admit(l *link, rank int) bool {
 	}
 
 	r.enroll(m)
-	// A member sends nothing after its hello message, so this call blocks until the link is closed.
+	// A member sends nothing after introducing itself, so this call blocks until the connection is closed.
 	_ = l.receive(new(hello))
 
 	r.mu.Lock()
@@ -157,7 +161,7 @@ func (r *roster) close(ending end) {
 	}
 }
 
-// present returns copies of the members whose links are open, in the order of their ranks.
+// present returns copies of the entries of all connected members, in the order of their ranks.
 func (r *roster) present() (members []enrolled) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +171,7 @@ func (r *roster) present() (members []enrolled) {
 	return members
 }
 
-// missing returns the ranks that have no open link.
+// missing returns the ranks that are not currently connected to the first rank.
 func (r *roster) missing() (ranks []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

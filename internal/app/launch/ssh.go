@@ -59,7 +59,8 @@ const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; pro
 	`exec "$program" run --` + AgentFlag
 
 const (
-	// greetingTimeout limits how long we wait for scriptGreeting, and again for agentGreeting.
+	// greetingTimeout limits how long we wait for the first line of the script that ssh runs on a host. The same limit
+	// then applies to the first line of the lockstep process that the script starts.
 	greetingTimeout = time.Minute
 	// The pause before the next connection to a host doubles from minSSHPause to maxSSHPause.
 	minSSHPause = time.Second
@@ -127,8 +128,8 @@ type sshHost struct {
 	first  *first
 }
 
-// keepConnected connects to the host, and reconnects with backoff until the retrying context is cancelled. If the very
-// first attempt fails, it calls giveUp with the error, and returns if the result is true.
+// keepConnected connects to the host, and reconnects with backoff until the second context is cancelled. If the very
+// first attempt fails, it passes the error to the callback, and stops if the callback returns true.
 func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error) bool) {
 	pause, down := minSSHPause, false
 	for attempt := 0; ; attempt++ {
@@ -153,9 +154,9 @@ func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error)
 	}
 }
 
-// connect runs ssh once, and serves the remote agent until the agent exits. It reports whether the agent has started
-// and, if not, returns the reason. Cancelling the retrying context stops only an agent that is still starting.
-// Cancelling ctx also stops a running agent.
+// connect runs ssh once, and serves the agent (the lockstep process on the remote host) until the agent exits. It
+// reports whether the agent has started and, if not, returns the reason. Cancelling the second context stops only an
+// agent that is still starting. Cancelling the first also stops a running agent.
 func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error) {
 	// Run ssh in its own process group, because Ctrl-C must not cut the connection before the worker has handed over
 	// its state. Outside the foreground group, a password prompt would hang. BatchMode makes ssh fail instead.

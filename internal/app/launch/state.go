@@ -23,7 +23,8 @@ const filePrefix = ".lockstep-run-"
 // scratchPrefix is the prefix of the scratch folders that ranks create in the machine's temporary directory.
 const scratchPrefix = "lockstep-run-"
 
-// launchFile is the name of a file in a state folder. It holds the Task.Job of the launch that last used the folder.
+// launchFile is the name of a file next to the coordinator's data. It holds the id of the scheduler job (Task.Job) that
+// last used that data.
 const launchFile = "launch"
 
 // errForeign means that another user has created a file under the name that this launch needs. The caller must fail
@@ -119,7 +120,8 @@ func openScratch() (lockedDir, error) {
 	return dir, nil
 }
 
-// statePrefix returns the prefix that is common to the state folders of all launches of this command.
+// statePrefix returns the prefix of the names of all folders in which runs of this command keep their coordinator's
+// data.
 func (c Config) statePrefix() string {
 	return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) + "-"
 }

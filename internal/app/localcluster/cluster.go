@@ -57,9 +57,9 @@ type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
 	// InProcess runs one coordinator and the workers as goroutines instead of processes. These nodes support the custom
-	// layers in Kinds, and the workers write their errors to Log if it is not nil. Of the other settings, only Workers,
-	// Threads, Dir, DataCache, BaseInPlace, Security and Ready apply. In-process nodes cannot be killed, drained,
-	// restarted or added.
+	// layers in Kinds, and the workers write their errors to Log if it is not nil. Among the remaining fields of
+	// Config, only Workers, Threads, Dir, DataCache, BaseInPlace, Security and Ready apply. In-process nodes cannot be
+	// killed, drained, restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
 	Log       io.Writer
@@ -247,7 +247,7 @@ func (c *Cluster) startWorker(name, address string, env []string, more ...string
 	return c.launch(name, address, append(args, more...), env)
 }
 
-// Audit returns the path of the file in which a worker records its steps.
+// Audit returns the path of the file in which a worker logs the records of each training step, if Config.Audit is set.
 func (c *Cluster) Audit(worker string) string { return filepath.Join(c.config.Dir, worker+".audit") }
 
 // WaitReady waits up to 30 seconds until the cluster is ready with this number of
@@ -323,7 +323,7 @@ func (c *Cluster) Alive() (coordinators, workers int) {
 	return coordinators, workers
 }
 
-// Keep makes Stop keep the directory even if it is temporary.
+// Keep prevents Stop from removing the cluster's directory of data and logs, even if that directory is temporary.
 func (c *Cluster) Keep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

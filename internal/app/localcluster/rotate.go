@@ -16,7 +16,8 @@ const (
 	rotateEvery = time.Second
 )
 
-// keepRotated moves the content of a log file to path.1 whenever it reaches limit bytes, until ctx is done.
+// keepRotated watches a log file until ctx is done. Whenever the file reaches the given size in bytes, its content is
+// moved to a file with the suffix ".1".
 //
 // Each child process appends directly to its log file. With a pipe instead, the child would block while the parent is
 // suspended, and could not save its state after the parent was killed. The log is therefore rotated by copying and

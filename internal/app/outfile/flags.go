@@ -33,7 +33,9 @@ func OfFlag(f *pflag.Flag) Input {
 		return Files("--corpus", matches(f.Value.String(), "corpus.jsonl", "queries.jsonl", "qrels/*.tsv")...)
 	case "retriever":
 		return func(ctx context.Context, out existing) string {
-			out.Successor = false // No model is trained from the retriever, so no output may replace it.
+			// A model may normally overwrite the model file that it was trained from. No model is trained from the
+			// retriever, so that exception does not apply here.
+			out.Successor = false
 			return Model(f.Value.String())(ctx, out)
 		}
 	}

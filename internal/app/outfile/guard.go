@@ -44,7 +44,7 @@ func (e existing) isAny(paths ...string) bool {
 }
 
 // is reports whether the given FileInfo describes the existing output file. The caller must have obtained that FileInfo
-// after the output's own.
+// after the output file was examined.
 //
 // On some file systems, different files can have the same inode number, so the size and the modification time are
 // compared too. But those also differ if another program is writing to the file, such as a growing log. If the output
@@ -93,7 +93,8 @@ func localCopy(path string) string {
 	return path
 }
 
-// anyOf combines several inputs into one, which returns the first matching role. It skips nil inputs.
+// anyOf combines several [Input] checks into one. It returns the description, such as "the job file", from the first
+// check that matches the output file. It skips nil checks.
 func anyOf(inputs ...Input) Input {
 	return func(ctx context.Context, out existing) (role string) {
 		for _, in := range inputs {

@@ -19,7 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Files returns an [Input] that matches the given files, and reports them with the given role. Empty paths are ignored.
+// Files returns an [Input] that protects the given files from being overwritten. The role describes them in the error
+// message, as in "the job file". Empty paths are ignored.
 func Files(role string, paths ...string) Input {
 	return func(_ context.Context, out existing) string { return roleIf(out.isAny(paths...), role) }
 }
@@ -79,8 +80,8 @@ func Data(role string, format dataset.Spec, root string, paths ...string) Input 
 	return anyOf(all...)
 }
 
-// data returns an [Input] that matches the files of a dataset. If role is empty, a match is reported with the name of
-// its job field, such as data.train.
+// data returns an [Input] that protects the files of a dataset from being overwritten. The role describes them in the
+// error message. If it is empty, the name of their job field is used instead, such as data.train.
 func data(s dataset.Spec, root, role string) Input {
 	return func(ctx context.Context, out existing) string {
 		if s.Local() != nil { // A named dataset is stored on the cluster, so it has no local files.
@@ -90,8 +91,8 @@ func data(s dataset.Spec, root, role string) Input {
 			files := []string{s.Scope.Path(root, name)}
 			if out.mayLieBelow(files[0], s.Format) {
 				below, _ := s.FilesOf(ctx, root, field, name)
-				// A job reads only the images in class subfolders, so ignore the others. Data with an explicit role,
-				// such as --records, needs no classes, so all of its images count.
+				// A job reads only the images in class subfolders, so ignore any other image. Data from outside the
+				// job, such as --records, needs no classes, so all of its images count as inputs.
 				if s.Format == "images" && role == "" && !isPart(out.Path) {
 					under := map[string]string{"data.train": s.Train.Under, "data.test": s.Test.Under, "data.validation": s.Validation.Under}[field]
 					below = inClasses(below, filepath.Join(files[0], under))
@@ -158,9 +159,9 @@ func Model(path string) Input {
 	}
 }
 
-// isBaseOf reports whether the output file holds base weights for the given model, which was written with
-// --without-base. If that base is itself a model trained by lockstep, a Successor output may replace it, because the
-// new model can serve as the base instead.
+// isBaseOf reports whether the output file holds base weights that the given model needs, because the model was written
+// with --without-base. There is one exception. If those weights are a model trained by lockstep, a model derived from
+// it (see Output.Successor) may replace them, because it can serve as the base instead.
 func (e existing) isBaseOf(model string) bool {
 	mayBe := func(b delta.Base) bool {
 		return b.Size == e.info.Size() || b.Result && filepath.Ext(e.Path) == ModelSuffix

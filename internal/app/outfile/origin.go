@@ -30,7 +30,7 @@ type DerivedModel struct {
 	Path    string // path of the model file
 	Data    string // the path or URL of the training data
 	Job     string // path of the job file, or "" if the job was derived from data
-	Records string // directory that holds the origin records
+	Records string // Records is the directory of the small files that remember which data each model file was trained on.
 	// Train describes the new training split. It is nil if this process has not read the data, as for a job on a cluster.
 	Train *shard.Manifest
 }
@@ -67,8 +67,9 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 		}
 		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
 	} else if m.Job != "" || m.hasSameTrainingData() {
-		// There is no record if an earlier release wrote the model, or if its folder was renamed. Without a record, the
-		// model is overwritten if the new one comes from a job file, or if both were trained on the same data.
+		// Nothing records the old model's origin if an earlier release wrote it, or if its folder was renamed. In that
+		// case the old model is overwritten if the new one comes from a job file, or if both were trained on the same
+		// data.
 		return nil
 	}
 
@@ -106,7 +107,8 @@ func (m DerivedModel) Remember() {
 	_ = atomicfile.WritePrivate(m.record(), text)
 }
 
-// pruneRecords deletes the records whose model file no longer exists, so that the folder does not grow without bound.
+// pruneRecords deletes the saved origins of model files that no longer exist, so that their folder does not grow
+// without bound.
 func (m DerivedModel) pruneRecords() {
 	entries, _ := os.ReadDir(m.Records) // Ignore the error: the next training run prunes again.
 	for _, e := range entries {
@@ -117,7 +119,8 @@ func (m DerivedModel) pruneRecords() {
 	}
 }
 
-// readOrigin reads an origin record. It returns the zero value if the file is missing or damaged.
+// readOrigin reads the file that records which data a model was trained on. It returns the zero value if that file is
+// missing or damaged.
 func readOrigin(record string) (o origin) {
 	text, _ := os.ReadFile(record)
 	if json.Unmarshal(text, &o) != nil {

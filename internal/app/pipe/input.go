@@ -30,7 +30,8 @@ const (
 )
 
 // Read processes the messages from the parent process until the parent ends the training, and returns how it ended.
-// Batches go to the Feeder. Answers to Epoch requests go to the stops channel, which must have a buffer of one.
+// Batches go to the Feeder. The parent's decisions whether to stop after an epoch go to the given channel, which must
+// have a buffer of one.
 func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 	in := bufio.NewReader(from)
 	for {

@@ -48,8 +48,8 @@ type Event struct {
 }
 
 // Plan holds the training settings that were chosen to suit the machines described in the job's scale field. If the
-// parent's data loader supplies the batches, GlobalBatch is either the loader's batch size or, if the plan has
-// increased it, a multiple of that size.
+// parent's data loader supplies the batches, GlobalBatch is normally the loader's batch size. If a larger batch suits
+// the machines better, it is a multiple of that size.
 type Plan struct {
 	GlobalBatch   int `json:"global_batch"`
 	Steps         int `json:"steps"`

@@ -9,10 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Changed is the error that [Locate] returns if the data differs from what the model was trained on, and the recorded
-// job no longer fits it. Use [Compare] to describe the differences.
+// Changed is the error that [Locate] returns if the data differs from what the model was trained on, so much that the
+// job stored in the model file no longer fits the data. Use [Compare] to describe the differences.
 type Changed struct {
-	// Data holds the job and the manifests of its splits. Its network has not been planned.
+	// Data holds the job and the descriptions of its dataset splits. Unlike in other prepared jobs, the network has not
+	// been planned.
 	Data *prepare.Job
 
 	err error
@@ -24,7 +25,8 @@ func (c *Changed) Error() string { return "the data have changed: " + cause(c.er
 // from what the model recorded, it returns a *Changed error. Otherwise it returns err.
 func asChangedError(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
 	if !hasRecordedWeights(ctx, &spec.Start, root) {
-		// The wrong initial weights would also change how the records are encoded, so the data may not be at fault.
+		// A job takes its data encoding from its initial weights, so a wrong weights file would also change the
+		// records. The data may therefore not be at fault.
 		return err
 	}
 

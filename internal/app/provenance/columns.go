@@ -26,7 +26,8 @@ type Unreadable struct {
 
 func (u *Unreadable) Error() string { return strings.Join(u.Differences, "; ") }
 
-// misfit is a candidate table that has at least half of the job's columns, but that the job cannot read.
+// misfit describes a table that may be a model's training data, because it has at least half of the job's columns, but
+// that the job cannot read.
 type misfit struct {
 	attempt
 	rows int64
@@ -115,8 +116,8 @@ func (s search) examine(ctx context.Context, a attempt) *misfit {
 	return m
 }
 
-// nearestMisfit returns the unreadable table whose row count is closest to the recorded count. It returns nil if no
-// failed attempt resembles the job's table.
+// nearestMisfit examines the files that the job failed to read. It returns the table whose row count is closest to the
+// count that the model recorded, or nil if none of the files resembles the job's table.
 func (s search) nearestMisfit(ctx context.Context, failed []attempt) (nearest *misfit) {
 	for _, a := range failed {
 		m := s.examine(ctx, a)
@@ -131,8 +132,9 @@ func (s search) nearestMisfit(ctx context.Context, failed []attempt) (nearest *m
 	return nearest
 }
 
-// withoutIgnored retries an unreadable table after removing from the job the ignored columns that the table lacks.
-// Ignored columns do not affect the records, so their absence is harmless.
+// withoutIgnored tries again to read a table that the job could not read. If the table lacks columns that the job
+// ignores anyway, it first removes those columns from the job. Their absence is harmless, because they do not affect
+// the records.
 func (s search) withoutIgnored(ctx context.Context, m *misfit) attempt {
 	types, _ := m.spec.Value("data.columns").(map[string]any)
 	needed := columnsWithRoles(m.spec)

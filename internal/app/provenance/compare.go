@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// manyShards is the number of shards from which it is significant that all of them differ. An edited value would change
-// only one shard, so a change in all of them suggests that the rows were reordered.
+// manyShards is the minimum number of shards (chunks of records with separate checksums) for suspecting that a table's
+// rows were reordered. An edited value would change only one shard. If there are this many and all of them differ,
+// reordering is the likely cause.
 const manyShards = 4
 
 // Compare describes how a job's current data differs from the data that a model was trained on. It returns one line per
@@ -70,7 +71,8 @@ type source struct {
 	parts []part
 }
 
-// part holds the digest of a split's current data (got) and the digest that the model recorded (want).
+// part describes one dataset split. It holds the digest of the split's current data, and the digest that the model
+// recorded during training.
 type part struct {
 	split     shard.Split
 	manifest  *shard.Manifest
@@ -127,15 +129,15 @@ func (s source) countLine(j *prepare.Job) string {
 }
 
 // changedOrReordered returns the message for data files that have the expected number of records, but in which every
-// shard differs for an unknown reason.
+// shard (chunk of records) has a different checksum than during training, for an unknown reason.
 func (s source) changedOrReordered() string {
 	return fmt.Sprintf("data.%s has as many records as expected, but they are in another order or have other values", s.split)
 }
 
 func (p part) hasRecordedShards() bool { return len(changedShards(p.got, p.want)) < len(p.got.Shards) }
 
-// locate returns a message that narrows down where a split differs. It is used when other parts of the same data files
-// are unchanged.
+// locate returns a message that narrows down where a dataset split differs from the data that the model was trained on.
+// It is used when other parts of the same data files are unchanged.
 func (p part) locate(source shard.Split) string {
 	name := "data." + string(p.split)
 	if p.split != source {

@@ -35,9 +35,10 @@ func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 
 // EarliestEdition returns the oldest edition (version of the numerics) in which a model's training may have begun.
 //
-// A training that was resumed after an upgrade from release 0.6 or older records edition 9, but keeps the data rules of
-// the release that began it. Those rules reveal the earlier edition. They prove nothing for a job with initial weights,
-// which may have inherited its rules from that model.
+// If release 0.6 or older began a training and a later release resumed it, the model records edition 9. Its job,
+// however, keeps the rules for reading data of the release that began it, and those rules reveal the earlier edition.
+// They prove nothing for a job that starts from another model's weights, because it may have inherited its rules from
+// that model.
 func EarliestEdition(spec *job.Spec, recorded int) int {
 	if recorded != edition.First || spec.Start.Weights != "" {
 		return recorded

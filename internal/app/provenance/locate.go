@@ -15,8 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Locate searches the data root for the data files whose paths a recorded job lacks, and returns the job prepared with
-// that data. The job's pretrained models must already be pinned.
+// Locate finds the data that a model was trained on. The job that a model file records has no file paths, so Locate
+// searches the data root for files with the same content. It returns the job, prepared with that data. The job's
+// pretrained models must already be pinned to exact revisions.
 //
 // If no file has exactly the recorded records, Locate takes the most similar file. If that is a table that the job
 // cannot read, the error is an [*Unreadable]. If the network does not fit its records, the error is a [*Changed].
@@ -75,12 +76,14 @@ func filesOf(spec *job.Spec, split shard.Split) dataset.Files {
 	return map[shard.Split]dataset.Files{shard.Train: spec.Data.Train, shard.Validation: spec.Data.Validation, shard.Test: spec.Data.Test}[split]
 }
 
-// search looks for the files of one split.
+// search looks for the files from which one dataset split, such as the test set, was read when a model was trained.
 type search struct {
 	root  string
 	split shard.Split
 	want  model.DataDigest
-	rows  int64 // rows is the recorded number of records in the split's files, including splits that are held out of them.
+	// rows is the number of records that the split's files had during training. It includes the records that were held
+	// out of those files for validation or testing.
+	rows int64
 }
 
 func newSearch(spec *job.Spec, root string, split shard.Split, p *model.Provenance) search {
@@ -102,16 +105,17 @@ func rowsInFiles(spec *job.Spec, split shard.Split, data map[shard.Split]model.D
 type attempt struct {
 	spec  *job.Spec
 	err   error // why the files cannot be read
-	exact bool  // exact is true if the files have exactly the recorded records.
+	exact bool  // exact is true if the files contain exactly the records that the model was trained or evaluated on.
 	rows  int64 // rows is the number of records in the files, including held-out splits.
-	// distance ranks inexact candidates lexicographically, and lower is better. It holds the negated number of matching
-	// shards, and then the difference in the number of rows.
+	// distance measures how far the files are from the data that the model recorded. Distances are compared
+	// lexicographically, and lower is better. The first element is the negated number of shards with matching
+	// checksums, and the second is the difference in the number of rows.
 	distance []int64
 	searched bool // searched is true if the files were found by searching, and false if the user specified them.
 }
 
-// find chooses files for the given job fields, which have no path yet. It returns the choice whose records are most
-// similar to the recorded ones.
+// find chooses files for the given job fields, which have no path yet. It returns the choice whose content is most
+// similar to the data that the model recorded during training.
 func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (attempt, error) {
 	var names []string
 	var err error
@@ -148,8 +152,9 @@ func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (atte
 	return attempt{}, err
 }
 
-// best tries each choice of files, and returns the readable one that is most similar to the recorded data. Its spec is
-// nil if no choice is readable. Unless there is an exact match, best also returns the attempts that failed.
+// best tries each choice of files, and returns the readable choice that is most similar to the data that the model
+// recorded. If no choice is readable, the result's spec field is nil. Unless there is an exact match, best also returns
+// the attempts that failed.
 func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Setting) (best attempt, failed []attempt) {
 	for _, choice := range choices {
 		tried, err := spec.With(choice...)

@@ -113,7 +113,7 @@ func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 }
 
 // addStarts appends settings that give the paths of the weights or pretrained model from which the job started. The
-// open argument lists the job fields that still lack a path.
+// second argument lists the job fields that still lack a path.
 func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting, error) {
 	base, err := filepath.Abs(s.Base)
 	if err != nil {
@@ -141,7 +141,8 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 	return settings, nil
 }
 
-// unnamed returns the file fields of a recorded job that still hold a placeholder instead of a path.
+// unnamed takes the job stored in a model file, and returns the fields that still hold a placeholder instead of a file
+// path.
 func unnamed(spec *job.Spec) (fields []string) {
 	for field, path := range model.Paths(spec) {
 		if path == model.Unnamed {

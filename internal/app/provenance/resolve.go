@@ -89,7 +89,7 @@ func targets(spec *job.Spec) (names []string) {
 	return names
 }
 
-// settingsOf returns the settings from the user's job that should override the recorded job.
+// settingsOf returns the settings from the user's job file that should override the job stored in the model file.
 func settingsOf(given, recorded *job.Spec) []job.Setting {
 	settings, respelled := dataSettings(given, recorded), resolve.Respelled(given)
 	for _, field := range []string{"name", "metrics", "global_batch", "lanes", "loss", "outputs", "precision"} {
@@ -113,7 +113,8 @@ func settingsOf(given, recorded *job.Spec) []job.Setting {
 	return settings
 }
 
-// dataSettings returns the settings from the data section of the user's job that should override the recorded job.
+// dataSettings returns the settings from the data section of the user's job file that should override the job stored in
+// the model file.
 func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
 	// Resolving a job rewrites these fields, so keep their recorded values.
 	rewritten := []string{"format", "target", "inputs", "columns", "coerce", "horizon", "negatives", "tokenizers", "hf_features"}
@@ -124,7 +125,8 @@ func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
 		switch {
 		case slices.Contains(rewritten, key):
 		case then != nil && now != nil && (then["path"] == nil) == (now["path"] == nil):
-			// Merge the two maps, because resolving may have added entries to the recorded one.
+			// Merge the user's map into the map from the model's stored job, which may have gained entries when the
+			// job's defaults were filled in.
 			maps.Copy(then, now)
 			settings = append(settings, job.Setting{Path: path, Value: then})
 		default:
@@ -134,7 +136,8 @@ func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
 	return settings
 }
 
-// pathFor returns the path that the user's job provides for a file field of the recorded job, or "" if it has none.
+// pathFor takes a field of the model's stored job that refers to a file. It returns the path that the user's job file
+// gives for that file, or "" if it gives none.
 func pathFor(field string, given, recorded *job.Spec) string {
 	paths := maps.Collect(model.Paths(given))
 	if paths[field] != "" || !strings.HasSuffix(field, ".model") {

@@ -70,10 +70,13 @@ func otherRange(low, high float64, want shard.Column) string {
 	return fmt.Sprintf(changedValues+"the column %q goes from %.12g to %.12g, but went from %.12g to %.12g in training", want.Name, low, high, want.Low, want.High)
 }
 
-// evidence is the result of comparing the statistics of all columns.
+// evidence is the result of comparing each column's current statistics with the statistics that the model recorded
+// during training.
 type evidence struct {
 	changed []string // the columns whose statistics differ
-	certain []string // certain holds messages about changes that reordering the rows cannot explain.
+	// certain holds messages about differences that prove that the table was edited, because reordering its rows could
+	// not have caused them.
+	certain []string
 	// witnesses counts the unchanged columns whose statistics would almost certainly have changed if different rows had
 	// been selected for training. They are evidence that the rows were not reordered.
 	witnesses int
@@ -134,8 +137,8 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 		e.changed = append(e.changed, got.Name)
 		low, high, known := rangeInFile(j.Data, got.Name)
 		lost := want.Low < low || want.High > high // The recorded minimum or maximum no longer occurs in any row.
-		// A new extreme proves a change only if no rows are held out. Otherwise it may have been in a held-out row all
-		// along.
+		// A new minimum or maximum proves that the table was edited only if no rows are held out of training. Otherwise
+		// the value may have been in a held-out row all along.
 		gained := !holdsOut && (low < want.Low || high > want.High)
 		switch words := categoryChanges(got.Categories, want.Categories); {
 		case known && hasRange(want) && (lost || gained):

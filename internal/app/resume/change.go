@@ -57,7 +57,8 @@ func changedFields(a, b *job.Spec) (changed []string) {
 	return changed
 }
 
-// otherFields returns an error if two jobs differ in a field that affects every training step.
+// otherFields returns an error if two jobs differ in a field that affects every training step. Such a change would
+// alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
 func otherFields(old, next *job.Spec) error {
 	for _, field := range changedFields(old, next) {
 		if !slices.Contains(remainingStepFields(), field) {

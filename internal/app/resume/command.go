@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// repeats reports whether another release began the training with the same command as the current one. The two jobs may
-// still differ, because defaults change between releases.
+// repeats reports whether the current command is the same as the command with which a different lockstep release began
+// the given training. The two jobs may still differ, because defaults change between releases.
 func (n *Successor) repeats(ctx context.Context, t *Training) bool {
 	if !t.ofOtherRelease() {
 		return false
@@ -136,8 +136,8 @@ func agree(stated, old, now any) bool {
 
 	for key, value := range statedParts {
 		if nowParts[key] == nil {
-			// Filling in the defaults has moved this key to another part of the job, as happens with the mode of a
-			// pretrained model.
+			// The user wrote this key, but filling in the defaults has moved it to another part of the job. That
+			// happens, for example, with the mode of a pretrained model.
 			continue
 		}
 		if !agree(value, oldParts[key], nowParts[key]) {

@@ -17,7 +17,8 @@ type Fit struct {
 	// that such a release would write.
 	Legacy bool `json:"legacy"`
 	// Draws is the number of epochs of data that were written in advance (see [PlannedDraws]). It is set only if
-	// release 0.8 began the training, because that release could not stream batches to a job with a scale section.
+	// release 0.8 began the training. That release could not stream batches to a job that has a scale section, which
+	// plans the job for several machines.
 	Draws int `json:"draws,omitempty"`
 }
 

@@ -39,7 +39,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// These limits apply to abandoned trainings:
+// These limits apply to abandoned trainings, which were interrupted and have not been resumed:
 //
 //   - A training is deleted after maxAge.
 //   - Together they may use at most maxBytes, and at most a quarter of the disk space that is free or used by them.
@@ -50,7 +50,8 @@ const (
 	maxBytes = 100 << 30
 )
 
-// ErrRunning means that another process owns the training. The caller may begin one of its own.
+// ErrRunning means that another process has locked the interrupted training and is continuing it. The caller may begin
+// a separate training of the same job.
 var ErrRunning = errors.New("another process is training the same job")
 
 // Job holds the properties that identify a training: its settings, its data and its numerics.

@@ -67,11 +67,11 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 	return n.decode(t, t.Resolved[len(t.Resolved)-1])
 }
 
-// takeOver assigns a locked training to the current job. It returns an error instead if the current job would have
-// computed the finished steps differently.
+// takeOver lets the current job continue an interrupted training, which the caller has locked. It returns an error
+// instead if the current job would have computed the finished steps differently.
 //
-// The collect callback finds and verifies the checkpoint. That is slow, so it is called only after the jobs' fields
-// have been found compatible.
+// The callback finds and verifies the checkpoint. That is slow, so it is called only after the two jobs' fields have
+// been found compatible.
 func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) (err error) {
 	if n.resolved == nil {
 		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
@@ -121,7 +121,8 @@ func manifestsOf(j *prepare.Job) dataset.Manifests {
 	return m
 }
 
-// Runs records the resolved job under which the training continues from now on.
+// Runs records that the training runs the given job from now on. The argument is the job's text with all defaults
+// filled in.
 func (t *Training) Runs(resolved string) {
 	// Forget the earlier versions of the job, because the workers would reject their checkpoints. The exception is a
 	// training that an edited job has taken over, for which those checkpoints are known to be valid.
@@ -208,9 +209,9 @@ func (n *Successor) sameCall(t *Training) bool {
 	return err == nil && old.Name == n.Spec.Name && len(changedFields(old, n.Spec)) == 0
 }
 
-// MentionChanged explains to the user why the most recent interrupted training from the same source file is not
-// resumed. Each training is mentioned only once. The ways callback receives the path of a file with the training's
-// original job, and returns advice on how to keep its progress.
+// MentionChanged explains to the user why the most recent interrupted training from the same job file or table is not
+// resumed. Each training is mentioned only once. The callback receives the path of a file with the training's original
+// job, and returns advice on how to keep that training's progress.
 func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 	if n.Job.ofFit() {
 		s.mentionModule(n)

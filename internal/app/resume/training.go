@@ -42,8 +42,8 @@ type Record struct {
 	Job     Job `json:"job"`
 	// BegunBy is the release that began the training. Releases up to 0.7 left it empty.
 	BegunBy string `json:"begun_by,omitempty"`
-	// Resolved lists the resolved form of each version of the job that has worked on this training. The checkpoint was
-	// saved under one of them. The last entry corresponds to Job.
+	// Resolved lists each version of the job that has worked on this training, with all defaults filled in. The
+	// checkpoint was saved by one of these versions. The last entry corresponds to the Job field.
 	Resolved []string `json:"resolved,omitempty"`
 	// Run is the id of the training's entry in the run history, or "" if there is none.
 	Run string `json:"run,omitempty"`
@@ -56,8 +56,8 @@ type Record struct {
 // Training is one resumable training, which is stored in its own folder.
 type Training struct {
 	Record
-	// Inherited is set if another release began the training. It is the job as that release resolved it, and must be
-	// run instead of the current command's job.
+	// Inherited is set if a different lockstep release began the training. It is the job with that release's defaults
+	// filled in, and must be run instead of the current command's job.
 	Inherited *prepare.Job
 
 	dir    string
@@ -102,8 +102,8 @@ func (t *Training) Save() error {
 	return atomicfile.Write(t.path(recordFile), atomicfile.Bytes(text))
 }
 
-// Begin saves the training's record after its job has been submitted. It also resets the marker of
-// [Store.MentionChanged], so that the user is told again if the job is edited later.
+// Begin saves training.json after the training's job has been submitted. It also forgets that [Store.MentionChanged]
+// has reported this training, so that the user is told again if a later edit of the job prevents resuming.
 func (t *Training) Begin() error {
 	_ = os.Remove(t.path(mentionedFile)) // Ignore the error: the marker may not exist.
 	return t.Save()
@@ -249,8 +249,9 @@ func (t *Training) collect() error {
 
 // saved returns the checkpoints that the workers have saved, newest first.
 //
-// Checkpoints are stored under the job's key. A rollback invalidates all earlier checkpoints and gives the job a new
-// key (KEY-1, KEY-2 and so on), so only those under the latest key are returned.
+// Workers store checkpoints in a folder that is named after the job's key. Rolling the job back invalidates all earlier
+// checkpoints and gives the job a new key (KEY-1, KEY-2 and so on). Only the checkpoints under the latest key are
+// therefore returned.
 func (t *Training) saved() (all []checkpoint.Entry) {
 	var last string
 	// Ignore the error: checkpoints that cannot be listed cannot be resumed from either.

@@ -28,8 +28,8 @@ import (
 
 func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number }
 
-// inherit reconstructs the job under which another release saved the training's checkpoint, and stores it in
-// t.Inherited.
+// inherit applies to a training whose checkpoint was saved by a different lockstep release. It reconstructs the job as
+// that release ran it, and stores it in t.Inherited.
 //
 // It checks that the job and its data match the checkpoint's digest. The workers make the same check, but on a mismatch
 // they would start from scratch and overwrite the checkpoint.
@@ -115,8 +115,9 @@ func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*jo
 	return j.Spec.With(spec.Copy("data.rules"))
 }
 
-// resolveStored decodes a stored job and prepares it with its data. The stored workers.min was adjusted to the previous
-// cluster, so it is replaced by the current job's value.
+// resolveStored decodes the job that an interrupted training has stored, and prepares it with its data. The job's
+// workers.min field was adjusted to the cluster that last ran the training, so it is replaced by the current job's
+// value.
 func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
 	spec, err := n.decode(t, provenance.MarkResolved(text, t.Job.Edition))
 	if err == nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// Download writes a job's model to the path out, and saves a copy in the run's folder. It tries to save the copy even
-// if writing to out fails. It returns the path of the copy, or "" if there is none.
+// Download writes a job's model to the given output path, and saves a copy in the folder that records this training
+// run. It tries to save the copy even if writing the output fails. It returns the path of the copy, or "" if there is
+// none.
 func (k *Log) Download(ctx context.Context, c outfile.Downloader, id, out string) (kept string, err error) {
 	if k.Recorder == nil {
 		return "", outfile.Download(ctx, c, id, out)

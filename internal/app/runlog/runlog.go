@@ -95,8 +95,8 @@ func (k *Log) ID() string {
 	return k.Recorder.ID()
 }
 
-// check prints a warning for the first write that fails. Recording continues, because the next successful write also
-// stores what was missed.
+// check takes the result of a write to the run history, and prints a warning for the first one that fails. Recording
+// continues, because the next successful write also stores what was missed.
 func (k *Log) check(err error) {
 	if err != nil && !k.warned {
 		fmt.Fprintf(k.warn, "lockstep: warning: could not record this run; will try again: %v\n", err)
@@ -122,8 +122,8 @@ func (k *Log) Describe(ctx context.Context, c *client.Client, id string) {
 	}
 }
 
-// Interrupt ends the run after Ctrl-C, and works although ctx is already cancelled. Unless the job has failed, the run
-// is recorded as interrupted, even if the cluster reports the job as cancelled.
+// Interrupt finishes the recording of a training run after Ctrl-C. It works even though ctx is already cancelled.
+// Unless the job has failed, the run is recorded as interrupted, even if the cluster reports the job as cancelled.
 func (k *Log) Interrupt(ctx context.Context, c *client.Client, j *pb.Job) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerPatience)
 	defer cancel()

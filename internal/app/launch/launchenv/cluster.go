@@ -22,7 +22,7 @@ const ReconnectTimeout = 2 * time.Minute
 
 const clusterFile = "cluster.json"
 
-// Cluster is the temporary cluster of `lockstep run`, as its command sees it.
+// Cluster describes the temporary cluster of `lockstep run` to the user's command, which runs inside it.
 type Cluster struct {
 	// Address is the host:port of the coordinator.
 	Address string
