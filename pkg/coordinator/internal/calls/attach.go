@@ -45,8 +45,10 @@ func mayContinue(j *cluster.Job) bool {
 	return isOpen(j) || j.Phase == cluster.Cancelled && !j.Followed
 }
 
-// supersedes reports whether a newer job (later) prevents clients from taking over an older job (j). Both jobs must
-// have been started by identical requests. The newer job supersedes the older one in any of these cases:
+// supersedes reports whether a newer job, the first argument, prevents clients from taking over an older job, the
+// second. Both jobs must have been started by identical requests. The newer job supersedes the older one in any of
+// these cases:
+//
 //   - The result of the newer job has been collected.
 //   - The coordinators do not have the model of the older job.
 //   - The jobs differ in their use of callbacks, or in their plan for "machines: all".
@@ -76,7 +78,8 @@ func sameDigest(a, b *cluster.Job) bool {
 }
 
 // MayAttach reports whether a request might take over existing work instead of needing a new job. That is possible if
-// the user has an open job, or a submission in preparation, with the same attach key.
+// the user has other work with the same attach key: an unfinished job, a job whose result has not been saved yet, or a
+// submission in preparation.
 func MayAttach(s *cluster.State, user, attachKey string) bool {
 	prepares := func(u *cluster.Submission) bool {
 		return attachKey != "" && u.AttachKey == Key(attachKey) && u.Owner == user && u.Phase == cluster.Preparing
@@ -84,11 +87,11 @@ func MayAttach(s *cluster.State, user, attachKey string) bool {
 	return slices.ContainsFunc(s.OfCaller(user, Key(attachKey)), isOpen) || slices.ContainsFunc(s.Submissions(), prepares)
 }
 
-// MayRepeat reports whether the submission u might be a repetition of an open job or of another submission, even though
-// its input differs or is not known yet.
+// MayRepeat reports whether a submission might be a repetition of an open job (see isOpen) or of another submission.
+// This can be the case even if the digest of its request and data differs, or is not known yet.
 //
-// Only a full validation of u can settle that. The validation is therefore allowed even if the owner has reached a
-// quota, but only for one such submission per job at a time.
+// Only a full validation of the submission can settle that. The validation is therefore allowed even if the owner has
+// reached a quota, but only for one such submission per job at a time.
 func MayRepeat(s *cluster.State, u *cluster.Submission) bool {
 	isAlike := func(name string, settings []string) bool {
 		return name == u.Name && !contradict(settings, u.Settings)
@@ -132,8 +135,9 @@ func lastValues(settings []string) map[string]string {
 	return values
 }
 
-// ByInput returns the newest open job with the given user, attach key and input digest (Call.Input), or nil if there is
-// none. attachKey must already be hashed with [Key].
+// ByInput finds the job of a repeated request by the digest of the request and its data (Call.Input). It returns the
+// newest job with the given user, attach key and digest that is unfinished or has an unsaved result, or nil. attachKey
+// must already be hashed with [Key].
 func ByInput(s *cluster.State, user, attachKey, input string) *cluster.Job {
 	for _, j := range slices.Backward(s.OfCaller(user, attachKey)) {
 		if input != "" && j.Call.Input == input && isOpen(j) {
@@ -143,7 +147,8 @@ func ByInput(s *cluster.State, user, attachKey, input string) *cluster.Job {
 	return nil
 }
 
-// Request is a pb.SubmitRequest or a pb.SurveyRequest.
+// Request is a client's request to submit a job (pb.SubmitRequest) or to describe the available workers
+// (pb.SurveyRequest).
 type Request interface {
 	GetAttachKey() string
 	GetCallDigest() string
@@ -169,11 +174,11 @@ func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster
 	return nil
 }
 
-// Attach looks for an existing job that the submission op repeats, and hands that job over to the new client. It
-// returns the job's id. retry is true if this very request (by request id) has already been given the job.
+// Attach looks for an existing job that duplicates a newly submitted one, and hands that job over to the new client. It
+// returns the job's id. The result retry is true if this very request (by request id) has already been given the job.
 //
-// If id is empty, there is no such job, and the caller must propose op. In that case Attach may have set op.Resumes, so
-// that op resumes a cancelled job.
+// If the id is empty, there is no such job, and the caller must propose the Submit operation. In that case Attach may
+// have set op.Resumes, so that the operation resumes a cancelled job.
 func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelled bool) (id string, retry bool, err error) {
 	compared, lost := map[string]bool{}, map[string]bool{}
 	for {
@@ -213,8 +218,8 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 	}
 }
 
-// warnOfLater adds a warning for the user to op if the job that the request takes over (claimed) is not the newest job
-// that an identical request has started.
+// warnOfLater handles a repeated request that takes over an existing job. If an identical request has started a newer
+// job than that one, it adds a warning for the user to the Submit operation.
 func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	if claimed != newest && newest.Call.Leased {
 		op.Notes = append(op.Notes, fmt.Sprintf("warning: the same call has started %s after %s; if that was to start over with fresh=True, "+
@@ -222,8 +227,8 @@ func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	}
 }
 
-// isLost reports whether j has succeeded but no machine has its model any more. If so, it adds a warning to op. The map
-// known caches the answers by job id.
+// isLost reports whether a job has succeeded but no machine has its model any more. If so, it adds a warning for the
+// user to the Submit operation. The last argument caches the answers by job id.
 func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job, known map[string]bool) bool {
 	if _, asked := known[j.ID]; !asked && j.LacksModel() {
 		known[j.ID] = !c.FindModel(ctx, j)
@@ -251,8 +256,9 @@ func canServe(op *cluster.Submit, j *cluster.Job) bool {
 // The limit applies to jobs that have the same data and number of workers as the request.
 const maxComparisons = 8
 
-// twins finds the earlier jobs that op repeats, and returns them newest first. It also returns all jobs with op's owner
-// and attach key, oldest first. The map compared caches the results of sameSettings by job id.
+// twins finds the earlier jobs that duplicate a newly submitted job, and returns them newest first. It also returns all
+// jobs with the same owner and attach key, oldest first. The last argument caches the results of sameSettings by job
+// id.
 func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[string]bool) (all, twins []*cluster.Job) {
 	var exact []*cluster.Job
 	c.Read(func(s *cluster.State) { all, exact = s.OfCaller(op.Owner, op.AttachKey), s.Twins(op) })
@@ -284,7 +290,8 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 	return all, twins
 }
 
-// sameData reports whether j has the same name, dataset, number of lanes and data manifests as op.
+// sameData reports whether an existing job and a newly submitted job have the same name, dataset, data manifests and
+// number of lanes (slices of the global batch).
 func sameData(op *cluster.Submit, j *cluster.Job) bool {
 	return j.Name == op.Name && j.Data == op.Data && j.Lanes == op.Lanes &&
 		slices.EqualFunc(op.TextFields(), j.TextFields(), func(a, b cluster.TextField) bool {

@@ -56,8 +56,8 @@ type Config struct {
 	// Status turns an error into a gRPC status.
 	Status func(error) error
 
-	// Text returns the content of a job file. A small file is passed in inline, and a large one is read from the blob
-	// store.
+	// Text returns the content of a job file. For a small file, the argument inline already holds the content. A large
+	// file is read from the blob store.
 	Text func(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error)
 	// SameSettings reports whether two resolved jobs train the same model.
 	SameSettings func(ctx context.Context, a, b []byte) bool

@@ -50,8 +50,8 @@ func (c *Clients) planFeed(j *cluster.Job) cluster.FeedPlan {
 	return j.PlanFeed(c.ringStep(j), int64(c.Room()))
 }
 
-// awaitFeed waits until ready returns true for the job and its flow control plan, or until feedPoll has passed. It
-// returns the latest state of the job and the plan.
+// awaitFeed waits until the given predicate holds for a job and for its current limits on sending and training batches
+// (cluster.FeedPlan). It waits for at most feedPoll, and returns the latest job and limits.
 func (c *Clients) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*cluster.Job, cluster.FeedPlan) bool) (*cluster.Job, cluster.FeedPlan) {
 	ctx, cancel := context.WithTimeout(ctx, feedPoll)
 	defer cancel()
@@ -168,7 +168,7 @@ func (s *feed) commitInTurn(ctx context.Context, c *Clients, j *cluster.Job, op 
 	}
 
 	for began := time.Now(); !due(c.awaitFeed(ctx, j, due)) && ctx.Err() == nil; {
-		// Check again on every round, because this node may no longer be the leader.
+		// Look the job up again on every iteration, because this node may no longer be the leader.
 		if _, _, err := s.ofOwner(ctx, j.ID); err != nil {
 			return err
 		}

@@ -27,14 +27,14 @@ type liveFeed struct {
 	step  *int64    // step is the step that the workers requested last. It is nil before their first request.
 	since time.Time // since is the start of the current measuring period. It is zero before the first batch.
 	spent feedTimes // spent sums the waiting times of the current period.
-	limit string    // limit describes the bottleneck of the previous period, if there was one.
+	limit string    // limit describes what the job mostly waited for in the previous measuring period, if anything.
 
 	uploaded time.Time // when the last upload ended
 
 	// blocked is when the workers began to wait for a durable checkpoint. It is zero if they have never waited.
 	blocked time.Time
-	// first is a step number. When the oldest buffered batch is later than this step, a checkpoint has freed the
-	// buffer, and the wait that began at blocked is over.
+	// first is the step of the oldest buffered batch when the workers began to wait for a checkpoint. Once the oldest
+	// batch is a later one, a checkpoint has freed the buffer, and the wait is over.
 	first int64
 }
 
@@ -125,9 +125,9 @@ func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
 	return overdue
 }
 
-// countFeedWait records that the workers have waited for a batch since the time began. If the buffer was full, the wait
-// is attributed to a pending checkpoint, and otherwise to the client. read is the additional time that the workers
-// report having waited for downloads of batches.
+// countFeedWait records that the workers have waited for a batch from the given time until now. If the buffer was full,
+// the wait is attributed to a pending checkpoint, and otherwise to the client. The last argument is the additional time
+// that the workers report having waited for downloads of batches.
 func (c *Clients) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
 	now := time.Now()
 	waited := now.Sub(began)

@@ -32,7 +32,7 @@ const (
 
 // leases tracks, for each job, whether its client is still connected. The zero value is ready to use.
 type leases struct {
-	mu   sync.Mutex        // guards jobs and its values
+	mu   sync.Mutex        // guards the jobs map and the leases in it
 	jobs map[string]*lease // keyed by job id
 }
 
@@ -50,7 +50,8 @@ type lease struct {
 	feed liveFeed
 }
 
-// with calls f with the lease of j, while holding the lock. It creates the lease if necessary.
+// with calls f with the leader's record of a job's client (its lease), while holding the lock. It creates the record if
+// necessary.
 func (ls *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -66,8 +67,8 @@ func (ls *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
 	f(c)
 }
 
-// watching records that a client has opened (streams is 1) or closed (streams is -1) a Watch stream on the job. The
-// client is identified by its lease number.
+// watching records that a client has opened or closed a Watch stream on the job. The client is identified by its lease
+// number. The argument streams is 1 for an opened stream, and -1 for a closed one.
 func (ls *leases) watching(j *cluster.Job, number uint64, streams int, now time.Time) {
 	ls.with(j, now, func(c *lease) {
 		c.streams[number] += streams

@@ -36,8 +36,8 @@ func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 	return false, c.Status(fmt.Errorf("job %s: %w", j.ID, cluster.ErrReplaced))
 }
 
-// Attend marks a client as connected to its job until end is called. Another client cannot take the job over while its
-// owner is connected, unless the owner is expected to poll and has not done so for TTL.
+// Attend marks a client as connected to its job, until the returned function is called. Another client cannot take the
+// job over while the owning client is connected, unless that client is expected to poll and has not done so for TTL.
 func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	j, err := c.job(id)
 	if err == nil {
@@ -76,7 +76,7 @@ func (c *Clients) Cancel(r *pb.CancelRequest) error {
 	return c.Status(c.propose(op))
 }
 
-// collection implements the Calls service.
+// collection implements the gRPC service Calls, through which a client confirms that it has saved its job's result.
 type collection struct {
 	pb.UnimplementedCallsServer
 	gate Gate

@@ -34,7 +34,7 @@ type supervision struct {
 	gate Gate
 	log  *zap.Logger
 
-	mu     sync.Mutex // guards logged
+	mu     sync.Mutex // guards the field logged
 	logged time.Time
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// quickCallback is how long a job may wait for its client and still be considered running.
+	// quickCallback is how long a job may wait for its client program before it is reported as waiting.
 	quickCallback = 3 * time.Second
 	// repollWithin is used to find out whether a client of release 0.7 is busy in a callback, because its polls lack
 	// the busy field. A client that polls again within this time after an empty response is ready for the next epoch. A
@@ -47,7 +47,8 @@ func callbackOf(e *pb.EpochResult) callback {
 	return callback{epoch: e.Epoch}
 }
 
-// decidedBy reports whether the client's poll r carries the decision for callback c, or for a later callback.
+// decidedBy reports whether a client's poll request carries the decision (continue or stop) for this callback or for a
+// later one.
 func (c callback) decidedBy(r *pb.PollEpochRequest) bool {
 	return r.Decided > c.epoch || c.step > 0 && r.DecidedStep >= c.step
 }
@@ -169,8 +170,8 @@ func (ls *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, 
 	return wait, waits
 }
 
-// Waits returns the result of Wait, by job id, for each job that is waiting for its client. jobs must contain all
-// recent jobs, because Waits forgets the leases of any others.
+// Waits returns what each job is waiting for from its client, by job id. Jobs that are not waiting are left out. The
+// argument must list all jobs that are not archived, because Waits forgets the leases of any others.
 func (ls *leases) Waits(jobs []*cluster.Job, now time.Time) map[string]cluster.ClientWait {
 	ls.track(jobs, now)
 

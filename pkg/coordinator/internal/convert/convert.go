@@ -185,8 +185,8 @@ type Progress struct {
 	Fraction   float64 // the completed fraction of the current step
 }
 
-// ToJob converts j to the message that users receive. live is the job's progress that is not committed to Raft yet, and
-// may be nil.
+// ToJob converts a job to the message that users receive. The second argument is the job's latest progress, which is
+// not committed to Raft yet. It may be nil.
 func ToJob(j *cluster.Job, live *Progress) *pb.Job {
 	out := &pb.Job{
 		Id: j.ID, Reference: cluster.Reference(j.ID, j.SubmittedAt), Name: j.Name, State: ToState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,

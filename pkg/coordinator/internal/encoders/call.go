@@ -14,7 +14,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// encodeCall is one Encoding.Encode stream to a worker. It can carry many tasks at once.
+// encodeCall is one gRPC stream (Encoding.Encode) to a worker that helps to prepare a dataset. It can carry many tasks,
+// such as decoding images, at once.
 type encodeCall struct {
 	ctx         context.Context
 	cancel      context.CancelCauseFunc

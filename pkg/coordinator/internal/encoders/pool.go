@@ -66,13 +66,14 @@ type Pool struct {
 // encoder is the pool's record of one idle worker that can take tasks.
 type encoder struct {
 	hello   *pb.Hello
-	call    *encodeCall // nil before the first task
+	call    *encodeCall // the gRPC stream that carries tasks to the worker; nil before the first task
 	running int
 	failed  time.Time
 }
 
-// NewPool returns a pool for encoding the data of one job. The caller must close it. free returns the idle workers that
-// may receive the job's data, and dial returns the connection to a worker.
+// NewPool returns a pool for encoding the data of one job. The caller must close it. The function argument named free
+// must return the idle workers that may receive the job's data, and the one named dial must return the connection to a
+// worker.
 func NewPool(ctx context.Context, free func() []*pb.Hello, dial DialFunc, log *zap.Logger) *Pool {
 	return &Pool{ctx: ctx, free: free, dial: dial, log: log, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
 }

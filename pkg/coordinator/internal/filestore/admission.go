@@ -39,8 +39,8 @@ type submittedUse struct {
 	checkOnly bool
 }
 
-// AdmitUpload reserves disk space for the upload with the given id, unless check returns an error. check is expected to
-// call CheckUploadRoom.
+// AdmitUpload reserves disk space for the upload with the given id. It first runs the given function, which is expected
+// to call CheckUploadRoom, and reserves nothing if that function returns an error.
 func (s *Store) AdmitUpload(ctx context.Context, id string, check func() error) error {
 	select {
 	case s.admission.checking <- struct{}{}:
@@ -91,8 +91,8 @@ func (s *Store) AdmitSubmitted(ctx context.Context) {
 	s.admission.submitted = now
 }
 
-// hasRoomFor reports whether the files of an upload fit on this node. known is false if this node does not have the
-// upload's file list yet.
+// hasRoomFor reports whether the files of an upload fit on this node. The second result is false if that cannot be
+// determined, because this node does not have the upload's file list yet.
 func (s *Store) hasRoomFor(ctx context.Context, id string) (fits, known bool) {
 	file, err := blobstore.ListFile(id)
 	if err != nil || !s.Blobs.HasFile(file) {

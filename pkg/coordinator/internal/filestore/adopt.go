@@ -77,7 +77,8 @@ func (s Models) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File,
 	return s.adoptModel(ctx, j)
 }
 
-// adoptModel is like fetchModel, but gets the model from the workers, which may in turn get it from S3.
+// adoptModel copies the model of a succeeded job to this node from the workers, which may in turn get it from S3. Its
+// results are those of fetchModel.
 func (s Models) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
 	if len(j.ModelParts) > 0 && s.adoptParts(ctx, j) == nil {
 		return blobstore.File(j.Model), j.ModelParts, nil
@@ -100,8 +101,9 @@ func (s Models) adoptParts(ctx context.Context, j *cluster.Job) error {
 	return nil
 }
 
-// fromWorkers reads a job's model, or the given part of it, from one worker after another. It passes each copy to use,
-// and stops as soon as use returns nil. If a copy is damaged, its reader returns an error at the end.
+// fromWorkers reads a job's model, or the given part of it, from one worker after another. It passes each copy to the
+// callback, and stops as soon as the callback returns nil. If a copy is damaged, its reader returns an error at the
+// end.
 func (s Models) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePart, use func(blobstore.File, io.Reader) error) error {
 	holders, err := s.Workers.Holders(ctx, j)
 	if err != nil {

@@ -28,8 +28,8 @@ func (c *copies) counting(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { c.advances.Add(1) })
 }
 
-// attempt calls fetch once, and records the result under key. The previous failure is cleared as soon as the new
-// attempt makes steady progress.
+// attempt makes one attempt to copy files by calling the given function, and records the result under the given file
+// hash or upload id. The previous failure is cleared as soon as the new attempt makes steady progress.
 func (c *copies) attempt(ctx context.Context, key string, fetch func(context.Context) error) error {
 	var once sync.Once
 	began := time.Now()

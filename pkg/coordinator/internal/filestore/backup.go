@@ -61,11 +61,12 @@ func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backu
 	return nil
 }
 
-// Unpack decodes a backup, stores the file lists in it, and returns its state. The lists may be evicted until the
-// replicated state refers to them.
+// Unpack decodes a backup, stores the datasets' file lists that it contains, and returns the cluster state from the
+// backup. The lists may be evicted until the replicated state refers to them.
 //
-// If accept returns nil for the state, Unpack also replicates the backup's large job files and manifests, including
-// those that an earlier release kept inside the state. These files are protected from deletion for leaseTime.
+// If the callback accepts that state by returning nil, Unpack also replicates the backup's large job files and
+// manifests, including those that an earlier release kept inside the state. These files are protected from deletion for
+// leaseTime.
 func (s *Store) Unpack(ctx context.Context, file []byte, accept func(*cluster.State) error) (*cluster.State, error) {
 	saved, err := backupfile.Unpack(file)
 	if err != nil {

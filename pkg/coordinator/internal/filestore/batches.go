@@ -39,7 +39,7 @@ func (s *Store) StoreBatches(ctx context.Context, job string, f blobstore.File, 
 	return cluster.Blob(f), s.replicateToVoters(ctx, &pb.ReplicateRequest{JobId: batchLease + job, File: f.Part()})
 }
 
-// putUnnamed stores a file whose hash is not known in advance, and protects it from eviction.
+// putUnnamed stores a file whose hash is not known in advance, and protects the file from eviction.
 func (s *Store) putUnnamed(ctx context.Context, lease string, size int64, crc uint32, content io.Reader) (blobstore.File, error) {
 	f, release, err := s.Blobs.PutUnnamed(ctx, size, crc, content)
 	defer release()

@@ -58,7 +58,8 @@ func (s Models) Download(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_D
 	return s.conf.Status(sendModel(j, f, content, stream))
 }
 
-// storedModels implements the StoredModels service.
+// storedModels implements the gRPC service StoredModels, through which the leader downloads a model from another
+// coordinator.
 type storedModels struct {
 	pb.UnimplementedStoredModelsServer
 	*Store
@@ -81,7 +82,8 @@ func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_Do
 	return s.conf.Status(sendModel(j, f, content, stream))
 }
 
-// openModel is like openStored, but falls back to the workers if no coordinator has the model.
+// openModel opens the model file that a download requests. It tries the coordinators' copies first, and falls back to
+// the workers if no coordinator has the model.
 func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	f, content, err := s.openStored(ctx, j, r)
 	if !errors.Is(err, blobstore.ErrAbsent) || r.Optimizer {
@@ -130,8 +132,9 @@ func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRe
 	return f, content, err
 }
 
-// joinModel reassembles a complete model from its delta and its base files, which must be on this node. If the result
-// does not have the recorded hash, the reader returns an error at the end.
+// joinModel reassembles a complete model from its parts: the pretrained base files, and the delta, which holds the
+// tensors that are not in the base. The parts must be on this node. If the result does not have the recorded hash, the
+// reader returns an error at the end.
 func (s *Store) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 	file, err := s.Blobs.OpenUnverified(blobstore.File(j.ModelParts[0]))
 	if err != nil {
@@ -167,7 +170,8 @@ func noOptimizer(j *cluster.Job, err error) error {
 	return status.Errorf(codes.FailedPrecondition, "no coordinator has the optimizer's state of %s now (%v): start those that are down, restore a backup with models, or train the job again", j.ID, err)
 }
 
-// keepAlive calls work, and meanwhile sends empty messages on the stream so that the client does not time out.
+// keepAlive runs the given function, and meanwhile sends empty messages on the download stream so that the client does
+// not time out.
 func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
@@ -209,7 +213,8 @@ func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs
 	return sent
 }
 
-// relayFrom forwards a download from another coordinator to stream. began reports whether any data were forwarded.
+// relayFrom forwards a model download from another coordinator to the client's stream. The first result reports whether
+// any data were forwarded.
 func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (began bool, err error) {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)

@@ -34,11 +34,11 @@ func (s *Store) CopiedLabels(ctx context.Context, upload, dataset string) (requi
 	return required, notes, nil
 }
 
-// copiedFrom returns a note for the user if one of the uploaded files in sent belongs to the dataset d, and ""
+// copiedFrom returns a note for the user if any of the given uploaded files also belongs to the named dataset d, and ""
 // otherwise.
 //
-// The file list of a version may be lost, for example after restoring a backup of an earlier release. In that case, any
-// file whose size would fit that version is assumed to belong to it.
+// The file list of a dataset version may be lost, for example after restoring a backup of an earlier release. In that
+// case, any file whose size would fit that version is assumed to belong to it.
 func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blobstore.File]bool) (note string) {
 	for _, v := range d.Versions {
 		list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0)

@@ -13,8 +13,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Supply has a new coordinator copy the cluster's files, including files that are committed while it copies. It skips
-// shards, the checkpoints of running jobs, and files that no voter can provide. The error is a gRPC status.
+// Supply makes a new coordinator copy the cluster's files, including files that are committed during the copy. It skips
+// shards (prepared data), the checkpoints of running jobs, and files that no voter can provide. The error is a gRPC
+// status.
 func (s *Store) Supply(ctx context.Context, id, address string) error {
 	done := map[string]bool{}
 	for before := -1; len(done) > before; {
@@ -43,9 +44,9 @@ func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
 	return false
 }
 
-// Evacuate prepares for the removal of the coordinator whose id is leaving. It returns once a quorum of the remaining
-// coordinators has all files, except files that are already lost. It fails if the leaving coordinator is unreachable
-// and may have the only copy of a model or dataset.
+// Evacuate prepares for the removal of the coordinator with the given id. It returns once a quorum of the remaining
+// coordinators has all files, except files that are already lost. It fails if the coordinator to be removed is
+// unreachable and may have the only copy of a model or dataset.
 func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 	rest := maps.Clone(s.conf.Group.Voters())
 	delete(rest, leaving)

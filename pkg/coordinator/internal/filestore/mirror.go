@@ -24,13 +24,14 @@ const maxMirrored = 1 << 20
 type mirror struct {
 	pb.UnimplementedMirrorServer
 	*node
-	wake chan struct{} // wake signals to run that files have arrived.
+	wake chan struct{} // wake signals to the method run that uploaded files have arrived.
 
 	mu sync.Mutex // guards what follows
 	// awaited holds the files that users are about to upload. Checkpoints and models are not mirrored.
 	awaited map[blobstore.File]bool
-	arrived map[string][]blobstore.File // arrived holds the files to pass on, keyed by the user who sent them.
-	queued  int                         // queued is the total number of files in arrived.
+	// arrived holds the files that the other coordinators should copy, keyed by the user who sent them.
+	arrived map[string][]blobstore.File
+	queued  int // queued is the total number of files that the other coordinators have yet to be asked to copy.
 	pauses  int
 	running map[*pb.MirrorRequest]context.CancelFunc
 }

@@ -18,7 +18,8 @@ type node struct {
 	copies copies
 	// Blobs is the local blob store. Other packages use it only to access uploads and their file lists.
 	Blobs *blobstore.Store
-	// CopyEvery and CopyTimeout default to copyEvery and copyTimeout. Tests shorten them.
+	// CopyEvery is how often this node checks for missing data. CopyTimeout is how long it keeps asking other machines
+	// for them. They are fields so that tests can shorten them.
 	CopyEvery, CopyTimeout time.Duration
 }
 

@@ -155,7 +155,7 @@ func (o *outputs) run(ctx context.Context) {
 	}
 }
 
-// keepRepaired calls repair regularly until ctx ends.
+// keepRepaired regularly fetches the files of jobs that this node lacks, until ctx ends.
 func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs func() []*cluster.Job, has func(blobstore.File) bool) {
 	var retries map[cluster.Blob]backoffState
 	for ctxtime.Sleep(ctx, every) == nil {
@@ -165,8 +165,8 @@ func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs fu
 	}
 }
 
-// repair fetches the files of the given jobs that this node lacks. before holds the backoffs of the files that failed
-// in the previous call, and the result holds the backoffs for the next call.
+// repair fetches the files of the given jobs that this node lacks. The last argument holds the backoff of each file
+// that failed in the previous call, and the result holds the backoffs for the next call.
 func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blobstore.File) bool, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
 	retries := map[cluster.Blob]backoffState{}
 	ensure := func(id string, b cluster.Blob, of *cluster.Job) {

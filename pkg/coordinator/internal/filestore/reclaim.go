@@ -18,8 +18,8 @@ import (
 // prepared data.
 const minEstimated = 1 << 20
 
-// Preparing marks the cache of prepared datasets as in use until done is called. In the meantime, clearing the cache
-// spares the files that the caller may be using.
+// Preparing marks the cache of prepared datasets as in use, until the returned function is called. In the meantime,
+// clearing the cache spares the files that the caller may be using.
 func (s *Store) Preparing() (done func()) {
 	s.clearing.Lock()
 	defer s.clearing.Unlock()
@@ -46,9 +46,9 @@ func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func
 	}
 }
 
-// releaseWithHold postpones the cleanup function release if ctx comes from HoldShards. The cleanup then runs when the
-// caller of HoldShards releases its hold, and the returned function does nothing. For any other context,
-// releaseWithHold returns release unchanged.
+// releaseWithHold postpones a cleanup function if ctx comes from HoldShards, which protects a job's files during its
+// validation. The cleanup then runs when that protection ends, and the returned function does nothing. For any other
+// context, releaseWithHold returns the cleanup function unchanged.
 func releaseWithHold(ctx context.Context, release func()) func() {
 	releases, ok := ctx.Value(holdKey{}).(*[]func())
 	if !ok {
@@ -58,8 +58,8 @@ func releaseWithHold(ctx context.Context, release func()) func() {
 	return func() {}
 }
 
-// PreparingIn is like Preparing. However, if ctx comes from HoldShards, the cache stays marked as in use until that
-// hold is released.
+// PreparingIn marks the cache of prepared datasets as in use, like Preparing. However, if ctx comes from HoldShards,
+// the mark stays until the caller of HoldShards releases the job's files.
 func (s *Store) PreparingIn(ctx context.Context) (done func()) {
 	return releaseWithHold(ctx, s.Preparing())
 }
@@ -93,11 +93,12 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 	return release
 }
 
-// reclaimable returns how many bytes of blob store capacity reclaim could free.
+// reclaimable returns how many bytes of blob store capacity could be freed by emptying the cache of prepared datasets
+// and deleting the losing trials of searches.
 func (s *Store) reclaimable() int64 { return s.preparedRoom() + s.losingBytes() }
 
-// reclaim tries to make need bytes available in the blob store. It first empties the cache of prepared datasets. If
-// that is not enough, it deletes trials that have lost their hyperparameter search.
+// reclaim tries to make the given number of bytes available in the blob store. It first empties the cache of prepared
+// datasets. If that is not enough, it deletes trials that have lost their hyperparameter search.
 func (s *Store) reclaim(need int64) {
 	if s.Blobs.Room() < need && s.preparedRoom() > 0 {
 		s.clearPrepared()
@@ -105,8 +106,8 @@ func (s *Store) reclaim(need int64) {
 	s.freeRoomIfEnough(need)
 }
 
-// freeRoomIfEnough is like freeRoom, but deletes search trials only if that frees enough space for need bytes. It
-// returns the number of bytes that are still lacking.
+// freeRoomIfEnough deletes the losing trials of hyperparameter searches, but only if the given number of bytes then
+// fits into the blob store. It returns the number of bytes that are still lacking.
 func (s *Store) freeRoomIfEnough(need int64) (short int64) {
 	short = need - s.Blobs.Room()
 	if short <= 0 || !s.leads() {
@@ -147,7 +148,7 @@ func (s *Store) preparedRoom() int64 {
 	return s.Blobs.Usable(bytes)
 }
 
-// clearablePrepared returns the files that clearPrepared would remove.
+// clearablePrepared returns the files that would be removed if the cache of prepared datasets were emptied now.
 func (s *Store) clearablePrepared() (entries []fs.DirEntry) {
 	if s.preparing.Load() == 0 {
 		entries, _ = os.ReadDir(s.conf.Prepared) // Ignore the error: the directory may not exist yet.
@@ -164,7 +165,7 @@ func (s *Store) clearablePrepared() (entries []fs.DirEntry) {
 // estimate cannot be recomputed later, because only the request for that check states how many images the uploaded
 // archives contain.
 type estimates struct {
-	mu    sync.Mutex // guards bytes
+	mu    sync.Mutex // guards the field bytes
 	bytes map[string]int64
 }
 

@@ -24,7 +24,8 @@ import (
 // resumes where the previous one stopped.
 const replicateTimeout = 6 * time.Hour
 
-// storage implements the Storage service. Commit and MakeRoom run only on the leader.
+// storage implements the gRPC service Storage, which replicates files and records them in Raft. Its handlers Commit and
+// MakeRoom run only on the leader.
 type storage struct {
 	pb.UnimplementedStorageServer
 	*Store
@@ -56,7 +57,8 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
-// verifyParts checks that the parts in op, a delta and its base files, add up to a model with the expected hash.
+// verifyParts checks a model that is stored in parts: pretrained base files, and a delta with the remaining tensors.
+// Joined together, the parts must have the model's expected hash.
 //
 // Parts that are restored from a backup replace any complete copy of the model, which the leader may have fetched from
 // a worker during the restore. Without this check, wrong parts could replace an intact model.
@@ -155,8 +157,8 @@ func (s *Store) replicateToVoters(ctx context.Context, r *pb.ReplicateRequest) e
 	}
 }
 
-// ReplicateUpload returns once a quorum of the coordinators has all files of an upload. It does nothing if root is not
-// the id of an upload.
+// ReplicateUpload returns once a quorum of the coordinators has all files of the upload with the given id. It does
+// nothing if the argument is not the id of an upload.
 func (s *Store) ReplicateUpload(ctx context.Context, root string) error {
 	if !blobstore.IsID(root) {
 		return nil

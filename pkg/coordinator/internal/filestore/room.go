@@ -37,12 +37,12 @@ func unstoredBytes(j *cluster.Job) int64 {
 	return max(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost))-j.StoredBytes(), 0)
 }
 
-// reserved returns two amounts of disk space, in bytes, that must be kept free. The result own is for the model and the
-// large job files of the new job that op submits. The result promised is for the models of all unfinished jobs other
-// than exceptJob.
+// reserved returns two amounts of disk space, in bytes, that must be kept free. The first is for the model and the
+// large job files of a newly submitted job. The second is for the models of all unfinished jobs, except the job with
+// the given id.
 //
 // Pretrained base weights that several jobs share are counted once, and not at all if the store already has them. Both
-// results are 0 if op is a retry of a request that already has its job.
+// results are 0 if the submission is a retry of a request that already has its job.
 func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised int64) {
 	// counted holds the ids of the pretrained base weights that need no further space, because they are already stored
 	// or counted.
@@ -176,12 +176,12 @@ func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release fu
 	return s.reserve(ctx, op, j.Shards)
 }
 
-// reserve checks that a quorum has disk space for the model of the job that op submits, in addition to the models of
-// all unfinished jobs. It does not count on evicting the job's upload, or the files in the file list with the id list.
-// The error is a gRPC status.
+// reserve checks that a quorum has disk space for the model of a newly submitted job, in addition to the models of all
+// unfinished jobs. It does not count on evicting the job's upload, or the files in the given file list. The error is a
+// gRPC status.
 //
-// Call release after proposing the operation that needs the space. Other calls of reserve block until then, so that
-// they take this operation into account.
+// Call the returned function after proposing the operation that needs the space. Other calls of reserve block until
+// then, so that they take this operation into account.
 func (s *Store) reserve(ctx context.Context, op *cluster.Submit, list string) (release func(), err error) {
 	select {
 	case s.reserving <- struct{}{}:
@@ -255,8 +255,8 @@ func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
 	return nil
 }
 
-// freeRoom deletes trials that have lost their hyperparameter search, until need bytes fit into the store. It returns
-// the number of bytes that are still lacking. Only the leader deletes anything.
+// freeRoom deletes trials that have lost their hyperparameter search, until the given number of bytes fits into the
+// store. It returns the number of bytes that are still lacking. Only the leader deletes anything.
 func (s *Store) freeRoom(need int64) (short int64) {
 	short = need - s.Blobs.Room()
 	if short <= 0 || !s.leads() {

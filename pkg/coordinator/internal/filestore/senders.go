@@ -64,7 +64,7 @@ func Evicted(err error) error {
 // sendersTimeout is how long to wait for another coordinator to report whether a user has uploaded certain files to it.
 const sendersTimeout = 10 * time.Second
 
-// FetchOwn copies the upload with the id root to this node, and checks that the calling user may use all of its files.
+// FetchOwn copies the upload with the given id to this node, and checks that the calling user may use all of its files.
 func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	if err := s.Fetch(ctx, root, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
 		return intake.Missing(err)
@@ -119,8 +119,8 @@ func (s *Store) sentElsewhere(ctx context.Context, user string, files []blobstor
 	return len(unsent) == 0
 }
 
-// Expand returns u with its files listed inline. If u refers to a separately uploaded file list, Expand checks that the
-// caller may use that list, and reads it. u may be nil.
+// Expand returns the description of an upload with its files listed inline. If the description refers to a separately
+// uploaded file list, Expand checks that the caller may use that list, and reads it. The description may be nil.
 func (s *Store) Expand(ctx context.Context, u *pb.Upload) (*pb.Upload, error) {
 	if u.GetList() == nil {
 		return u, nil
@@ -146,7 +146,8 @@ func (s *Store) PutList(ctx context.Context, root string, u *pb.Upload) (string,
 	return s.Blobs.PutList(ctx, root, intake.Entries(u))
 }
 
-// senders implements the Senders service.
+// senders implements the gRPC service Senders, through which coordinators ask each other which files a user has
+// uploaded.
 type senders struct {
 	pb.UnimplementedSendersServer
 	*node

@@ -117,8 +117,8 @@ func (s *Store) DropDamagedShards(ctx context.Context, op *cluster.Submit) bool 
 	return cache.DropDamaged(ctx, slices.DeleteFunc(shardNames(op), isStored))
 }
 
-// withCheckpoints returns a copy of op whose required disk space also covers two checkpoints: the current one, and the
-// one that is about to replace it.
+// withCheckpoints returns a copy of a Submit operation in which the job's required disk space also covers two
+// checkpoints: the current one, and the one that is about to replace it.
 func withCheckpoints(op *cluster.Submit) *cluster.Submit {
 	larger := *op
 	larger.ModelBytes = cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)) + 2*int64(op.Cost.StateBytes)

@@ -134,8 +134,9 @@ type Store struct {
 	// reserving is a semaphore that serializes disk space reservations. It is held from reserve until the caller's
 	// release.
 	reserving chan struct{}
-	preparing atomic.Int64 // preparing counts the current users of the cache of prepared datasets.
-	busySince atomic.Int64 // busySince is when preparing last rose from zero, in Unix seconds.
+	preparing atomic.Int64 // preparing counts the operations that are currently using the cache of prepared datasets.
+	// busySince is when the cache of prepared datasets last went from unused to in use, in Unix seconds.
+	busySince atomic.Int64
 	// clearing is held while the cache of prepared datasets is emptied, so that no new preparation can begin.
 	clearing  sync.Mutex
 	admission admission
@@ -199,8 +200,8 @@ func (s *Store) Run(ctx context.Context) {
 	loops.Wait()
 }
 
-// Fetch copies the missing files of the upload with the id root from the other coordinators. It gives up when none of
-// them has sent anything for the duration timeout.
+// Fetch copies the missing files of the upload with the given id from the other coordinators. It gives up when none of
+// them has sent anything within the timeout.
 func (s *Store) Fetch(ctx context.Context, root string, timeout time.Duration) error {
 	defer s.mirror.pause()()
 	return s.Blobs.Fetch(ctx, root, s.sources(nil), timeout)

@@ -43,7 +43,8 @@ func (s *Store) newTextWriter() *textWriter {
 	return &textWriter{Store: s, lease: textLease + rand.Text()}
 }
 
-// add stores text on this node. The file is only guaranteed to be replicated after flush has returned.
+// add stores one large job file or manifest on this node. The file is only guaranteed to be replicated after flush has
+// returned.
 func (w *textWriter) add(ctx context.Context, text []byte) (cluster.Blob, error) {
 	b := cluster.TextField{Inline: &text, Stored: &cluster.Blob{}}.Blob()
 	err := w.outputs.pinTexts(w.lease, []blobstore.File{blobstore.File(b)})
@@ -71,8 +72,8 @@ func (w *textWriter) flush(ctx context.Context) error {
 	return w.replicateToVoters(ctx, r)
 }
 
-// large filters fields in place, and returns those whose inline content exceeds maxInline and should move to the blob
-// store.
+// large returns those of a job's or search's fields whose content exceeds maxInline, and should therefore move from the
+// replicated state to the blob store. It filters the slice in place.
 func large(fields []cluster.TextField) []cluster.TextField {
 	return slices.DeleteFunc(fields, func(f cluster.TextField) bool { return len(*f.Inline) <= maxInline })
 }
@@ -122,8 +123,8 @@ func (s *Store) keepMovingTexts(ctx context.Context) {
 	}
 }
 
-// moveTexts replicates the large job files and manifests that are inline in state. It then calls apply with the
-// operations that replace them with their hashes.
+// moveTexts replicates, as files, the large job files and manifests that the given state still holds inline. It then
+// passes the callback the operations that replace the inline copies with their hashes.
 func (s *Store) moveTexts(ctx context.Context, state *cluster.State, apply func(cluster.Op) (string, error)) error {
 	inline, size := largeIn(state)
 	if size == 0 {

@@ -15,9 +15,9 @@ import (
 // manifest. Retrying will not help.
 var ErrTextLost = errors.New("no coordinator has an intact copy; `lockstep cluster restore` or submitting the same job again brings it back")
 
-// Text returns the content of a job file, manifest or similar field. If stored is zero, the content is inline.
-// Otherwise it is read from the blob store. If this node lacks the file, Text reads it directly from another
-// coordinator, which needs no local disk space.
+// Text returns the content of a job file, manifest or similar field. If the blob reference is zero, the argument inline
+// already holds the content. Otherwise the content is read from the blob store. If this node lacks the file, Text reads
+// it directly from another coordinator, which needs no local disk space.
 func (s *Store) Text(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error) {
 	if stored == (cluster.Blob{}) {
 		return inline, nil

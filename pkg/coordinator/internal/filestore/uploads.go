@@ -34,14 +34,14 @@ const (
 type data struct {
 	*node
 	mirror  *mirror
-	damaged atomic.Bool // damaged is set when the store loses a file. It makes run check all data again.
+	damaged atomic.Bool // damaged is set when the store loses a file. The background loop then checks all data again.
 
-	inspecting sync.Mutex // guards deletions
+	inspecting sync.Mutex // guards the field deletions
 	// deletions is the last result of blobstore.Store.Inspect. A change means that files were deleted from the disk.
 	deletions int
 
 	// Only the goroutine that executes run uses the following fields.
-	tried      map[string]attempt // tried is keyed by the id of the data's file list.
+	tried      map[string]attempt // tried holds the latest attempt to copy each set of data, keyed by the id of its file list.
 	trimmed    time.Time
 	markers    *datasetMarkers
 	shardLists map[string]bool // shardLists holds the ids of the shard lists that jobs referred to in the previous round.
@@ -51,7 +51,7 @@ type data struct {
 type attempt struct {
 	of           need
 	done         bool
-	backoffState // The backoff applies only while done is false.
+	backoffState // The embedded backoff delays the next attempt after a failed copy.
 }
 
 // need describes a set of data files that every coordinator must keep.
@@ -64,7 +64,7 @@ type need struct {
 	job     string
 	workers []cluster.Member // workers lists the workers that may have a copy.
 
-	files, bytes int64 // files and bytes are set only if job is "".
+	files, bytes int64 // files and bytes give the size of a named dataset. They are zero in an entry for a job or search.
 }
 
 // needs lists the data that every coordinator must keep: first the data of unfinished jobs and searches, and then the
@@ -155,7 +155,7 @@ func (d *data) inspect() {
 	}
 }
 
-// recheck marks all uploads as missing until run has checked their files again.
+// recheck marks all uploads as missing, until the background loop has checked their files again.
 func (d *data) recheck() {
 	d.copies.forget(blobstore.IsID)
 	d.damaged.Store(true)

@@ -81,8 +81,8 @@ type Driver struct {
 	blocked sync.Map // blocked maps the id of a search to the reason why its next trial cannot be submitted.
 }
 
-// Run runs each unfinished search in its own goroutine. It returns when the context leading ends, which happens when
-// this node stops being the leader.
+// Run runs each unfinished search in its own goroutine. It returns when the given context ends, which happens when this
+// node stops being the leader.
 func (d *Driver) Run(leading context.Context) {
 	var driving sync.WaitGroup
 	defer driving.Wait()

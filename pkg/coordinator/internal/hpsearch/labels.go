@@ -20,7 +20,7 @@ type Labeler struct {
 
 type trialLabels struct {
 	search *cluster.Search  // search is the state of the search from which the labels were computed.
-	labels map[string]label // keyed by job id
+	labels map[string]label // the trial results to write to the recorded runs, keyed by job id
 }
 
 type label struct {
@@ -43,8 +43,8 @@ func (r *Labeler) Join(run *runs.Recorder, j *cluster.Job) {
 	}
 }
 
-// Update writes the latest result of each trial to the trial's recorded run. It skips the jobs for which recording
-// returns true, because their runs are still being written.
+// Update writes the latest result of each trial to the trial's recorded run. It skips jobs whose runs are still being
+// written, which the given function identifies.
 func (r *Labeler) Update(recording func(job string) bool) {
 	all := map[string]*trialLabels{}
 	for _, h := range r.Searches() {
@@ -71,8 +71,9 @@ func (r *Labeler) Update(recording func(job string) bool) {
 	r.trials = all
 }
 
-// labelsOf computes the labels for the jobs of a search. before holds the previous labels, or is nil. A label that was
-// already written and has not changed stays marked as written.
+// labelsOf computes the trial results (labels) with which the recorded runs of a search's jobs are annotated. The
+// second argument holds the previous labels, or is nil. A label that was already written and has not changed stays
+// marked as written.
 func labelsOf(h *cluster.Search, before *trialLabels) *trialLabels {
 	l := &trialLabels{search: h, labels: map[string]label{}}
 	report, _ := reportOf(h) // Ignore the error here: the leader reports it when it runs the search.

@@ -25,7 +25,7 @@ type State struct {
 }
 
 // baselineOf returns the request for a search's baseline job, which the trials vary. If the job uses a named dataset,
-// data pins the version of the dataset that all trials use.
+// the second argument is the dataset version that all trials use.
 func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
 	baseline := proto.CloneOf(r.Job)
 	baseline.RequestId = ""

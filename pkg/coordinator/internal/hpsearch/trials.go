@@ -62,7 +62,7 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 	return err
 }
 
-// record implements tune.Study.Record.
+// record commits a trial to the replicated state. It implements tune.Study.Record.
 func (s *trials) record(t tune.Trial) error {
 	op, err := recordOf(s.search.ID, t)
 	if err != nil {

@@ -38,7 +38,7 @@ const (
 )
 
 // JoinServer returns the gRPC server for clients that have no certificate yet. It offers only the Admission service.
-// The interceptor forward routes the calls to the leader.
+// The given interceptor must route the calls to the leader.
 func (s *Service) JoinServer(forward grpc.UnaryServerInterceptor) *grpc.Server {
 	server := grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxJoinMessage), grpc.MaxHeaderListSize(maxJoinMessage), grpc.MaxConcurrentStreams(maxJoinCalls),
@@ -176,7 +176,8 @@ func (s *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest)
 }
 
 // nameWorker chooses the name for a joining worker. A worker whose public key is already known keeps its name. Any
-// other worker gets the first unused name among wish, wish-2, wish-3 and so on.
+// other worker gets the name that it asked for or, if that is taken, the same name with the first unused suffix of -2,
+// -3 and so on.
 func (s *Service) nameWorker(wish, key string) cluster.JoinedWorker {
 	state := s.state()
 	if i := slices.IndexFunc(state.JoinedWorkers(), func(w cluster.JoinedWorker) bool { return w.Key == key }); i >= 0 {

@@ -25,8 +25,9 @@ type certificates struct {
 	*Service
 }
 
-// Revoke revokes the certificates issued to a name. It refuses if that would disconnect a coordinator. It first revokes
-// the join tokens that the name's owner has held, so that the owner cannot join again in between.
+// Revoke revokes the certificates of the named user or machine. It refuses if that would disconnect a coordinator. It
+// first revokes the join tokens that this user or machine has held, so that they cannot be used to join again in
+// between.
 func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.RevokeResponse, error) {
 	if !s.conf.Security.Enabled() {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")

@@ -40,7 +40,8 @@ func (s *Service) ids() cluster.IDs {
 // ClusterID returns the id of the cluster, or "" while this node does not know it.
 func (s *Service) ClusterID() string { return s.ids().Own() }
 
-// Foreign reports whether id is known to belong to a different cluster. It returns false if either id is unknown.
+// Foreign reports whether the given cluster id belongs to a cluster other than this node's. It returns false if the id
+// is empty, or if this node does not know its own cluster's id yet.
 func (s *Service) Foreign(id string) bool {
 	return id != "" && s.ClusterID() != "" && id != s.ClusterID()
 }
@@ -110,8 +111,8 @@ func (s *Service) checkRevoked(cert *x509.Certificate) error {
 	return nil
 }
 
-// Claimed is called when a coordinator of another cluster mistakes this node for one of its members. by is that
-// coordinator's address.
+// Claimed is called when a coordinator of another cluster mistakes this node for one of its members. The argument is
+// that coordinator's address.
 //
 // With TLS, this can happen only if both clusters have the same certificate authority. If this node is also the only
 // member of a cluster that has never been used, it must have lost its data and bootstrapped a new cluster by mistake.

@@ -96,7 +96,8 @@ func toIdentity(id cluster.Standing) *pb.Identity {
 	}
 }
 
-// knows reports whether the replicated state already contains all of the information in id.
+// knows reports whether the replicated state already contains all of the information in the given record of a user or
+// worker.
 func (s *Service) knows(id cluster.Identity) bool {
 	return read(s, func(state *cluster.State) bool { return state.Knows(id) })
 }

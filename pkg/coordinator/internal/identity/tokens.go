@@ -98,9 +98,9 @@ func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.Revo
 	return &pb.RevokeTokenResponse{}, nil
 }
 
-// revokeTokens revokes every unexpired join token that the predicate held selects, and returns the IDs of these tokens.
-// It also considers tokens that were configured with --token in the past, because an operator may configure one of them
-// again.
+// revokeTokens revokes every unexpired join token for which the given predicate is true, and returns the IDs of these
+// tokens. It also considers tokens that were configured with --token in the past, because an operator may configure one
+// of them again.
 func (s *Service) revokeTokens(held func(cluster.Token) bool) (ids []string, err error) {
 	for _, t := range slices.Concat(s.tokens(), read(s, (*cluster.State).Tokens)) {
 		expired := !t.Expires.IsZero() && s.conf.Now().After(t.Expires)

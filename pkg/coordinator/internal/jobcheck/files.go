@@ -35,7 +35,8 @@ func (c *Checker) Receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Che
 	return c.receiveRead(ctx, r, head)
 }
 
-// receiveRead continues Receive after the job file has been parsed into head. r must not contain an Upload message.
+// receiveRead validates a job and prepares its data, after Receive has parsed the job file. The argument head holds the
+// result of that parsing. The request must not contain an Upload message.
 func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	switch {
 	case head.Dataset != "":
@@ -48,7 +49,8 @@ func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head int
 	})
 }
 
-// checkWhenAllowed waits for a free slot in the queue of data preparations, and then calls check.
+// checkWhenAllowed limits how many jobs prepare their data at once. It waits for a free slot, and then runs the given
+// function.
 func (c *Checker) checkWhenAllowed(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
 	claim := intake.Claim{Owner: auth.UserOf(ctx).Name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
 	if c.State.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {

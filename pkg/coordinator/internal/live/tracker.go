@@ -70,8 +70,8 @@ type Config struct {
 type Tracker struct {
 	Config
 
-	mu   sync.Mutex              // guards jobs and the values in it
-	jobs map[string]*jobProgress // by id
+	mu   sync.Mutex              // guards the jobs map and its values
+	jobs map[string]*jobProgress // the progress of each job, by job id
 }
 
 // NewTracker returns a Tracker that has received no report yet.
@@ -90,10 +90,10 @@ type jobProgress struct {
 	steps      stepPoints
 	reported   time.Time // when a worker last reported, or when the generation was first seen
 	flushed    time.Time // when the progress was last submitted to Raft
-	dirty      bool      // true if the progress has changed since flushed
+	dirty      bool      // true if the progress has changed since it was last submitted to Raft
 	reports    int       // increases with every update, so that watchers can detect changes
 
-	waited time.Duration // how long the job has waited for its client since flushed
+	waited time.Duration // how long the job has waited for its client since its progress was last submitted to Raft
 }
 
 // liveLocked returns the live progress of j, and creates it if necessary. When j has moved to a new set of workers
@@ -277,7 +277,7 @@ type Sample struct {
 	LastStep *pb.StepPoint
 }
 
-// EachRunning calls do for every running job that has reported progress.
+// EachRunning calls the given function for every running job that has reported progress.
 func (t *Tracker) EachRunning(do func(*cluster.Job, Sample)) {
 	jobs := t.State.Recent()
 	t.mu.Lock()

@@ -59,7 +59,8 @@ type Mux struct {
 	wg      sync.WaitGroup        // wg tracks the goroutines that dispatch new connections.
 }
 
-// New returns a Mux for l. conf and revoked are nil without TLS.
+// New returns a Mux that dispatches the connections of the given listener. Without TLS, pass nil for both the TLS
+// configuration and the revocation list.
 func New(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, admit Admitter, log *zap.Logger) *Mux {
 	return &Mux{
 		listener: l, tls: forBrowsers(secure.ForUsers(conf)), revoked: revoked, admit: admit, log: log,

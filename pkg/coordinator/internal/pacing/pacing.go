@@ -22,7 +22,7 @@ const (
 // cluster, the reconnects are spread over time.
 const Unspread = 100
 
-// MinWatch and MaxWatch are the bounds of Intervals.Watch.
+// MinWatch and MaxWatch bound the interval between two updates on a stream that watches a job (Intervals.Watch).
 const MinWatch, MaxWatch = 100 * time.Millisecond, 5 * time.Second
 
 // Intervals holds the intervals of a leader's periodic work.

@@ -41,8 +41,8 @@ type linkProbes struct {
 	probing chan struct{}
 }
 
-// measureLink asks the worker from to measure its network link to another worker. It returns nil if the measurement
-// fails.
+// measureLink is a function that asks one worker to measure its network link to another worker. It returns nil if the
+// measurement fails.
 type measureLink func(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) *pb.MeasureLinkResponse
 
 func probeKey(u cluster.Usable) string {
@@ -53,7 +53,7 @@ func probeKey(u cluster.Usable) string {
 	return key.String()
 }
 
-// get returns the cached probe result for the machines in u, or the zero value if there is none.
+// get returns the cached network measurements for the given set of machines, or the zero value if there are none.
 func (p *linkProbes) get(u cluster.Usable) linkProbe {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -146,7 +146,7 @@ func (b *addressBook) heard(id, address string) {
 	b.Entries[id] = addressEntry{address, e.Given, e.Logged}
 }
 
-// removed reports whether a member was removed while it had this address.
+// removed reports whether the coordinator with the given id was removed from the group while it had the given address.
 func (b *addressBook) removed(id, address string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -55,7 +55,8 @@ type replayFSM struct {
 	last uint64
 }
 
-// allow permits replay to apply the entries after the index snapshot, up to and including the index last.
+// allow sets the range of log entries that may be applied ahead of Raft. The first argument is the index at which the
+// snapshot ends. The second is the index of the last entry that may be replayed.
 func (f *replayFSM) allow(snapshot, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

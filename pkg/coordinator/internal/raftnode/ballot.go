@@ -78,8 +78,8 @@ func (b *ballot) caughtUp() {
 	}
 }
 
-// filter forwards incoming Raft RPCs from in to out, until done is closed. It rejects the vote requests that this node
-// must not grant yet.
+// filter forwards incoming Raft RPCs from the first channel to the second, until the third is closed. It rejects the
+// vote requests that this node must not grant yet, because its log is new.
 func (b *ballot) filter(in <-chan raft.RPC, out chan<- raft.RPC, done <-chan struct{}) {
 	for {
 		select {

@@ -35,8 +35,9 @@ var (
 	errRemoved   = errors.New("the caller was removed from the group")
 )
 
-// dismissal records that another node, at the address by, has reported that this node is no longer a member. removed is
-// true after a regular removal, and false if this node was left out by ForgetOthers.
+// dismissal records that another node has reported that this node is no longer a member. The field by is the reporting
+// node's address. The field removed is true after a regular removal, and false if this node was left out by
+// ForgetOthers.
 type dismissal struct {
 	by      string
 	removed bool

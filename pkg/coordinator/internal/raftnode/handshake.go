@@ -191,8 +191,8 @@ func (n *Node) vouched(members Peers, g greeting) bool {
 	})
 }
 
-// anyOther calls ask concurrently for all members except this node, and reports whether any call returns true within
-// the timeout.
+// anyOther runs the given query concurrently for all members except this node, and reports whether any of them returns
+// true within the timeout.
 func (n *Node) anyOther(members Peers, timeout time.Duration, ask func(ctx context.Context, id, address string) bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -237,7 +237,8 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	return s.call(ctx, id, strings.TrimSpace(to))
 }
 
-// call opens a Raft connection to the node id at the address to, and performs the handshake within the deadline of ctx.
+// call opens a Raft connection to the node with the given id and address, and performs the handshake within the
+// deadline of ctx.
 func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error) {
 	conn, err := s.dial(ctx, to)
 	if err != nil {

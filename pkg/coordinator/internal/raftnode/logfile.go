@@ -33,12 +33,12 @@ const (
 // openTimeout is how long to wait for another process to release the Raft log file.
 const openTimeout = 2 * time.Second
 
-// database is the storage backend of a logStore. The byte slices passed to a use callback are valid only during that
-// call.
+// database is the storage backend of a logStore. The byte slices that its methods pass to their callbacks are valid
+// only during the callback.
 type database interface {
-	// read calls use with the value of a key, or with nil if the key does not exist.
+	// read passes the value of a key to the callback, or nil if the key does not exist.
 	read(bucket, key []byte, use func(value []byte) error) error
-	// scan passes all log entries to use, in order.
+	// scan passes all log entries to the callback, in order.
 	scan(use func(index uint64, entry []byte) error) error
 	// bounds returns the lowest and the highest index in the log, or zeros if the log is empty.
 	bounds() (first, last uint64, err error)
@@ -51,8 +51,8 @@ type database interface {
 
 type pair struct{ key, value []byte }
 
-// openLogStore locks dir and opens the Raft log file in it. If the file does not exist, openLogStore creates it and
-// calls fill, unless fill is nil, to write its initial content. If noSync is set, writes are not synced to disk.
+// openLogStore locks dir and opens the Raft log file in it. If the file does not exist, openLogStore creates it, and
+// lets the optional callback write its initial content. If noSync is set, writes are not synced to disk.
 func openLogStore(dir string, noSync bool, fill func(*logStore) error) (*logStore, error) {
 	lock, err := lockDir(dir)
 	if err != nil {
@@ -90,7 +90,7 @@ func inUse(dir, holder string) error {
 	return fmt.Errorf("another coordinator is using %s (%s): stop it, or give this one its own --data-dir", dir, holder)
 }
 
-// openLocked is openLogStore for a directory whose lock the caller holds.
+// openLocked opens or creates the Raft log file, like openLogStore, in a directory that the caller has already locked.
 func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) error) (*logStore, error) {
 	path, open := filepath.Join(dir, logFile), openBolt
 	lease, _ := lock.(*filelock.Lease)

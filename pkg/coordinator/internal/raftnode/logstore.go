@@ -144,7 +144,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return s.update(func() error { return s.db.put(logBucket(), pairs...) })
 }
 
-// checkContiguous returns an error if the log has a gap after the index base.
+// checkContiguous returns an error if the Raft log has a gap anywhere after the given index.
 func (s *logStore) checkContiguous(base uint64) error {
 	return s.db.scan(func(index uint64, _ []byte) error {
 		if index > base+1 {
