@@ -143,8 +143,8 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 // kept returns the values of the given keys in a JSON record, so that they can be copied to the output. A string is
 // returned as it is, another value as JSON text, and a missing value as "".
 //
-// id is the key under which the record is stored in its JSON document. It serves as the value of "id" if the record has
-// no such key.
+// The argument id is the key under which the whole record is stored in its JSON document. If the caller asks for "id"
+// and the record has no such field, that argument is returned in its place.
 func kept(record []byte, id string, keys []string) (values []string) {
 	var object map[string]json.RawMessage
 	_ = json.Unmarshal(record, &object) // Ignore the error: parse reports invalid JSON.

@@ -59,8 +59,8 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 }
 
 // records encodes a conversation for training or evaluation. Each answer is preceded by exactly the tokens that would
-// be its prompt in generation. The result unreasoned is true if the reasoning of the last message is not trained,
-// because the template's prompt closes the thinking block.
+// be its prompt in generation. The boolean result is true if the reasoning of the last message is left out of training,
+// which happens when the template's prompt closes the thinking block.
 func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut truncation, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, cut, false, err
@@ -70,8 +70,8 @@ func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut tru
 	return records, cut, p.HasTemplate() && p.encoder.Chat.DropsReasoning(messages), err
 }
 
-// prompt returns the tokens that precede the last answer of x. The answer itself may be missing. If chats is true, a
-// plain text is treated as a user message.
+// prompt returns the tokens that precede the last answer of the example x. The answer itself may be missing. If the
+// boolean argument is true, a plain text is treated as a user message.
 func (p *Prompter) prompt(x example, markup chatMarkup, chats bool) ([]int32, error) {
 	messages := x.Messages
 	switch isText := messages == nil && x.Text != ""; {

@@ -32,14 +32,14 @@ func fromPython(v value) value {
 	return p.out.Bytes()
 }
 
-// pythonParser converts the Python literal in rest to JSON in out. Its parsing methods return false if the input is
-// invalid.
+// pythonParser converts a Python literal to JSON. The field rest holds the remaining input, and the field out holds the
+// JSON written so far. The parsing methods return false if the input is invalid.
 type pythonParser struct {
 	rest string
 	out  bytes.Buffer
 }
 
-// accept skips white space, and then consumes word if it comes next. It reports whether word was found.
+// accept skips white space, and then consumes the given word if it comes next. It reports whether the word was found.
 func (p *pythonParser) accept(word string) (found bool) {
 	p.rest, found = strings.CutPrefix(strings.TrimLeft(p.rest, " \t\r\n"), word)
 	return found
@@ -90,8 +90,8 @@ func (p *pythonParser) dict(depth int) bool {
 	})
 }
 
-// items calls item for each element of a list or dict, up to the closing bracket end. Commas are optional, because
-// NumPy prints arrays without them.
+// items calls the given function for each element of a list or dict, until it reaches the given closing bracket. Commas
+// are optional, because NumPy prints arrays without them.
 func (p *pythonParser) items(end string, item func() bool) bool {
 	for separator := ""; !p.accept(end); separator = ", " {
 		p.out.WriteString(separator)

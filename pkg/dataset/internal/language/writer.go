@@ -77,8 +77,8 @@ func (o *occurrences) addIf(occurs bool, at place) {
 	}
 }
 
-// warn adds a warning to the table, with the location of the first counted example. It does nothing if the count is
-// zero.
+// warn adds a warning about the counted problem to the table t, with the location of the first example that has it. It
+// does nothing if no example has the problem.
 func (o occurrences) warn(t *core.Table, field, message string) {
 	if o.first.numbered {
 		message = fmt.Sprintf("record %d: %s", o.first.record, message)
@@ -259,7 +259,7 @@ func pieces(t *tokenizer.Tokenizer, c tokenizer.Conversation) (all []core.Piece)
 	return all
 }
 
-// warn adds a warning about the counted examples to the table, if there are any. It tags the warning with the given
+// warn adds a warning to the table t if o has counted any examples with a problem. It tags the warning with the given
 // kind, so that the warnings of that kind from all splits can be merged into one.
 func (w *sequenceWriter) warn(t *core.Table, o occurrences, kind, field, message string) {
 	if o.count == 0 {

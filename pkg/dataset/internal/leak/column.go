@@ -25,9 +25,12 @@ const (
 // pair holds the cells of an input and a target in one row.
 type pair struct{ x, y Cell }
 
-// isConclusive reports whether a rule that predicts the target is reliable enough to be reported as a leak. exceptions is
-// the number of rows that break the rule, and guessed is the number of errors made by guessing without the column. The
-// rule must hold in 99% of the rows, and must make at most a tenth as many errors as guessing.
+// isConclusive reports whether a rule that predicts the target from a column is reliable enough to be reported as a
+// leak. The rule must hold in 99% of the rows, and must make at most a tenth as many errors as guessing without the
+// column.
+//
+// The arguments are the number of rows that break the rule, the total number of rows, and the number of errors that
+// guessing makes.
 func isConclusive(exceptions, rows, guessed int) bool {
 	return guessed >= minEvidence && 100*exceptions <= rows && 10*exceptions <= guessed
 }
@@ -87,9 +90,9 @@ func isCopy(pairs []pair, gaps bool) bool {
 	return isConclusive(differing, len(pairs), others) || differing == 0 && !gaps && others > 0
 }
 
-// gapsRevealClass reports whether the column's missing values reveal a class. That is the case if the column is missing in
-// just the rows of one class, or if only one class has values and most of its rows do. filled holds the pairs whose
-// input is not missing.
+// gapsRevealClass reports whether the column's missing values reveal a class. That is the case if the column is missing
+// in just the rows of one class, or if only one class has values and most of its rows do. The second argument holds
+// only the pairs whose input is not missing.
 func gapsRevealClass(pairs, filled []pair) bool {
 	n, gaps := len(pairs), len(pairs)-len(filled)
 	all, _ := countTargets(pairs)
@@ -175,7 +178,7 @@ func keepsDirection(pairs []pair) bool {
 	return true
 }
 
-// separates reports whether each class occupies its own range of x, with almost no overlap.
+// separates reports whether each target class occupies its own range of the input's values, with almost no overlap.
 func separates(pairs []pair) bool {
 	if 100*outOfRange(preview(pairs)) > len(pairs) {
 		return false
@@ -184,8 +187,8 @@ func separates(pairs []pair) bool {
 	return 5*len(classes) <= len(pairs) && isConclusive(outOfRange(pairs), len(pairs), others)
 }
 
-// outOfRange returns how many rows are misclassified by the best possible thresholds on x, with the classes ordered by
-// their median x.
+// outOfRange returns how many rows are misclassified by the best possible thresholds on the input value, with the
+// classes ordered by their median input.
 func outOfRange(pairs []pair) int {
 	pairs = sortedByX(pairs)
 	sizes, _ := countTargets(pairs)

@@ -57,7 +57,8 @@ func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
 	return all
 }
 
-// sampled returns the given columns that are included in the sample, with their place fields set.
+// sampled returns those of the given columns that are included in the sample. In each, it sets the field place to the
+// column's index within a sampled row.
 func (s *Sample) sampled(columns []Column) (all []Column) {
 	for _, c := range columns {
 		c.place = Place(c.At, s.columns)
@@ -151,9 +152,9 @@ func (s *Sample) deviation(at int) float64 {
 	return math.Sqrt(squares / max(n, 1))
 }
 
-// holds reports whether applying f to the columns a and b gives the target column, within tolerance, in at least 99% of
-// the rows. A match in a row whose target is 0 does not count as evidence. filled holds only the rows in which column a
-// is a number, which saves time in a sparse table.
+// holds reports whether applying f to the columns a and b gives the target column, within the tolerance, in at least
+// 99% of the rows. A match in a row whose target is 0 does not count as evidence. To save time in a sparse table, the
+// caller passes only the rows in which the first of the two columns has a number.
 func (s *Sample) holds(filled []row, a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
 	hits, misses := 0, 0
 	for _, r := range filled {

@@ -82,10 +82,10 @@ type Sample struct {
 
 type row struct {
 	draw  uint64
-	cells []Cell // indexed by the result of Place
+	cells []Cell // cells holds the row's values. The function Place maps a table column to its index here.
 }
 
-// Add offers a row to the sample. number is the row's number in the file, and target is the value of its first target
+// Add offers a row to the sample. The first two arguments are the row's number in the file and its first target value
 // that is not missing. Add calls cellAt to read the row's fields only if it keeps the row.
 func (s *Sample) Add(number int64, target Cell, columns int, cellAt func(column int) Cell) {
 	draw := stats.FingerprintWord(uint64(number))

@@ -49,8 +49,8 @@ func sortByNumber(records []record) {
 	}
 }
 
-// atRandom holds out a random selection of the records. If the keys are classes and a fraction is held out, it leaves
-// at least one record of each class for training.
+// atRandom holds out a random selection of the records. If the records are labeled with classes and a fraction is held
+// out, it leaves at least one record of each class for training.
 func (d *draw) atRandom(classes bool) {
 	sortByNumber(d.records)
 	shuffle(d.random, d.records)
@@ -81,7 +81,7 @@ func (d *draw) atRandom(classes bool) {
 // stratified split it distributes them one class or bin at a time, so that each fold gets an equal part of every class
 // or bin.
 func (d *draw) randomFold() {
-	next := make([]int, d.keys) // the position of each key's next record
+	next := make([]int, d.keys) // next holds, for each class or bin, the position of its next record.
 	position := 0
 	for key, n := range d.counts() {
 		next[key], position = position, position+n
@@ -97,8 +97,8 @@ func (d *draw) randomFold() {
 	}
 }
 
-// apportion divides the wanted number of records among the keys in proportion to their counts, using the largest
-// remainder method. No key gets more than its limit.
+// apportion divides the wanted number of held-out records among the classes or bins, in proportion to their sizes. It
+// uses the largest remainder method, and gives no class or bin more than its limit.
 func (d *draw) apportion(wanted int, counts, limits []int) []int {
 	n, left := len(d.records), wanted
 	quotas, order := make([]int, d.keys), make([]int, d.keys)
@@ -191,15 +191,16 @@ func (d *draw) groupFold(groups, sizes []int) (chosen []int) {
 	return chosen
 }
 
-// To get close to the wanted size, nearestGroups reconsiders its last revisedGroups choices, and picks their
-// replacements from up to searchedGroups groups.
+// nearestGroups chooses whole groups of records to hold out. To get close to the wanted number of records, it
+// reconsiders its last revisedGroups choices, and picks their replacements from up to searchedGroups groups.
 const (
 	revisedGroups  = 16
 	searchedGroups = 256
 )
 
-// nearestGroups selects at least one group, such that the total size is as close to wanted as it can find. It takes
-// groups in the given order while they fit, and then solves a subset sum problem to choose the last few.
+// nearestGroups selects at least one group of records, so that their total size is as close to the wanted size as it
+// can get. It takes groups in the given order while they fit, and then solves a subset sum problem to choose the last
+// few.
 func nearestGroups(groups, sizes []int, wanted int) []int {
 	n := 0
 	for sum := 0; n < len(groups) && sum+sizes[groups[n]] <= wanted; n++ {

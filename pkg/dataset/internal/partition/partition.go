@@ -25,7 +25,7 @@ type Part struct {
 	// threshold of its class. A Stratifier computes the thresholds.
 	Thresholds map[string]float32
 	Validation Validation
-	Rows       *RowSet    // if not nil, an explicit set of rows that replaces the range given by Skip and Take
+	Rows       *RowSet    // Rows, if not nil, lists the rows to use. It replaces the range that Skip and Take select.
 	Roles      Assignment // if not nil, the precomputed split of each record, which replaces the random draws
 }
 
@@ -88,8 +88,8 @@ func (h Validation) draw(i int64) float32 {
 	return philox.New(h.Seed, validationPurpose, 0, 0, 0).Float32(uint64(i))
 }
 
-// below reports whether a record's random number is below its class's threshold in borders. A class that has no
-// threshold uses fraction instead.
+// below reports whether a record's random number is below the hold-out threshold of its class, which is looked up in
+// the given map. For a class that is not in the map, the given fraction is the threshold.
 func below(draw float32, fraction float64, borders map[string]float32, class string) bool {
 	if b, own := borders[class]; own {
 		return draw < b
@@ -108,8 +108,8 @@ func (p Part) Range(n int64) (lo, hi int64) {
 	return last(lo, hi, p.Validation.Fraction, p.Validation.Only)
 }
 
-// last splits the range [lo, hi) so that the given fraction lies at its end. It returns that final part if aside is
-// true, and the part before it otherwise.
+// last splits the range [lo, hi) in two, so that the second part has the given fraction of its length. It returns the
+// second part if the boolean argument is true, and the first part otherwise.
 func last(lo, hi int64, fraction float64, aside bool) (from, to int64) {
 	border := hi - int64(float64(float64(hi-lo)*fraction)+0.5)
 	switch {

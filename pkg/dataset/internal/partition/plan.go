@@ -144,8 +144,9 @@ func (p *Plan) Assign() (Assignment, Sizes) {
 	return roles, sizes
 }
 
-// numberKeys renumbers the records' keys in sorted order of their names or values, so that the keys do not depend on
-// the order of the records. It returns the number of keys. Records that have values are left sorted by value.
+// numberKeys renumbers the keys, which are the classes, bins, groups or times that the split is based on. It numbers
+// them in sorted order of their names or values, so that the numbers do not depend on the order of the records. It
+// returns the number of keys. Records that have values are left sorted by value.
 func (p *Plan) numberKeys() int {
 	if p.values == nil {
 		ranks := make([]uint32, len(p.names))

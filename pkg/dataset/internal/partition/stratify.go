@@ -60,11 +60,11 @@ func (d *Stratifier) Thresholds() (test, held map[string]float32) {
 	return test, held
 }
 
-// SampleStratified applies skip and take in a way that preserves the class proportions. Given the class of each record,
-// it returns which records are selected.
+// SampleStratified applies a split's settings "skip" and "take" in a way that preserves the class proportions. Given
+// the class of each record, it returns which records are selected.
 //
 // The records are shuffled within each class and then interleaved, so that every prefix has about the same class
-// proportions. A small sample therefore still covers all classes, and skip: 100 continues where take: 100 ended.
+// proportions. A small sample therefore still covers all classes, and "skip: 100" continues where "take: 100" ended.
 func SampleStratified(classes []string, skip, take int64) []bool {
 	members := map[string][]int{}
 	for i, class := range classes {

@@ -20,8 +20,10 @@ type held struct {
 	files []*os.File
 	load  func(context.Context) (*Table, error)
 
-	mu    sync.Mutex // guards table
-	table *Table     // the result of load; nil until a damaged shard makes it necessary
+	mu sync.Mutex // guards table
+	// table holds the records as rebuilt from the data files. It is nil until a damaged shard makes rebuilding
+	// necessary.
+	table *Table
 }
 
 // Held returns the shards of m from the cache in dir, or nil if any of them is absent. Each shard's checksum is

@@ -207,7 +207,8 @@ func (b *buckets) fill(ctx context.Context, store *Store) error {
 	return nil
 }
 
-// maxLoaded returns how many buckets may be in memory at once.
+// maxLoaded returns how many buckets may be in memory at once. A bucket holds the records of one shard, before they are
+// shuffled.
 func (b *buckets) maxLoaded() int {
 	return int(max(2*MemoryLimit/(b.starts[1]+8*b.m.Shards[0].Records), 1))
 }

@@ -95,8 +95,8 @@ func (t *Table) compare(m *shard.Manifest, n int, sum string) error {
 		n, records, sum, s.SHA256)}
 }
 
-// inStoredOrder returns a function that writes shard n by reading its records directly from the table, without using
-// temporary buckets.
+// inStoredOrder returns a function that writes shard n by reading its records directly from the table, without first
+// distributing them to a temporary file.
 func (t *Table) inStoredOrder(m *shard.Manifest) func(w io.Writer, n int) error {
 	return func(w io.Writer, n int) error {
 		if m.Preshuffled {

@@ -110,7 +110,7 @@ type Shards struct {
 	from  datacache.Source // the source to prefetch shards from; nil if nothing needs to be fetched
 	keep  bool             // Keep a shard open even when no Cursor is using it.
 	slots []slot
-	close func() error // releases the resources that open uses; may be nil
+	close func() error // close releases the resources that are used to open shards. It may be nil.
 }
 
 // slot is the state of one shard.
@@ -282,9 +282,10 @@ func (c *Cursor) Settled() bool {
 	return c.shards.from == nil || c.shards.keep && c.count == len(c.held)
 }
 
-// Expect announces which shards the Cursor is about to read. now lists the shards that are needed immediately, and next
-// lists those that follow. The Cursor releases every shard that is not needed immediately, unless shards are kept in
-// memory. It then asks the source to prefetch the shards from both lists that it does not have open.
+// Expect announces which shards the Cursor is about to read. The first list holds the shards that are needed
+// immediately, and the second holds those that follow. The Cursor releases every shard that is not needed immediately,
+// unless shards are kept in memory. It then asks the source to prefetch the shards from both lists that it does not
+// have open.
 func (c *Cursor) Expect(now, next []int) {
 	needed := make([]bool, len(c.held))
 	for _, n := range now {

@@ -19,7 +19,7 @@ import (
 type Table struct {
 	First   int64 // if the table is a stored shard, the index of its first record within the split
 	Records int64
-	Columns []Column // in the manifest's order
+	Columns []Column // Columns holds the stored columns, in the order in which the manifest lists them.
 	// Watch, if not nil, is called with runs of records from each fixed-size column while shards are written. The runs
 	// arrive in no particular order.
 	Watch    func(column int, records []byte)
@@ -37,11 +37,11 @@ type Column struct {
 	File   datacache.File
 	Offset int64
 
-	// In a variable-length column, each fixed-size entry is a pair of offsets into values, which holds the bytes of all
-	// records.
+	// values holds the bytes of all records if the column has a variable length. The column's own fixed-size entries
+	// then form an index, in which each entry is a pair of offsets into those bytes.
 	values  *Column
-	base    uint64 // the offset in the index that corresponds to the first byte of values
-	Size    int64  // total size of values, in bytes
+	base    uint64 // base is the offset that the index of a variable-length column uses for the first byte of its record data.
+	Size    int64  // Size is the total size, in bytes, of the record data of a variable-length column.
 	Longest int    // size of the longest record, in bytes; set only by Store.Fill
 }
 
@@ -88,8 +88,8 @@ func (t *Table) files() []Column {
 	return all
 }
 
-// View returns the bytes of n consecutive records, starting at record first. If the column is in memory, the result
-// aliases that memory. Otherwise it is read into scratch, which must be large enough.
+// View returns the bytes of n consecutive records, starting at the given record index. If the column is in memory, the
+// result aliases that memory. Otherwise the bytes are read into the scratch buffer, which must be large enough.
 func (p *Column) View(scratch []byte, first, n int64) ([]byte, error) {
 	if p.File == nil {
 		return p.Mem[first*p.Stride : (first+n)*p.Stride], nil

@@ -170,8 +170,8 @@ func columnIndex(columns []shard.Column, name string) int {
 	return slices.IndexFunc(columns, func(c shard.Column) bool { return c.Name == name })
 }
 
-// LayOut completes a manifest whose table columns already have their encodings. It sets the features that are known in
-// advance, the shapes of the input and the target, and the layout of the stored records.
+// LayOut completes the manifest of a time series whose columns already have their encodings. It sets the features whose
+// future values are known in advance, the shapes of the input and the target, and the layout of the stored records.
 func LayOut(o *Series, m *shard.Manifest) (err error) {
 	f := *m.Fit.Forecast
 	f.Ahead, m.Fit.Forecast, m.Fit.Columns = nil, &f, slices.Clone(m.Fit.Columns)

@@ -20,8 +20,8 @@ import (
 )
 
 // order sorts the rows of a split by series and time. The result includes the preceding rows that the split's first
-// windows need as input. fit holds the training set's preprocessing parameters, and is nil while they are being
-// computed.
+// windows need as input. The last argument holds the preprocessing that was fitted on the training set, and is nil
+// during that fitting.
 func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeaxis.Order, error) {
 	t, rows, err := o.readOrder(ctx, e, s, wanted, fit)
 	if err != nil {

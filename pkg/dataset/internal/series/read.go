@@ -111,7 +111,8 @@ func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *
 	return all, nil
 }
 
-// points holds the encoded rows that a timeaxis.Order selects from a file, for random access.
+// points holds the encoded time steps of the series in one file, for random access. It contains the rows that a
+// timeaxis.Order selects.
 type points struct {
 	*recordstore.Table // The table stores each row's encoded inputs, and its targets as float64.
 	encoder            *tables.RowEncoder
@@ -119,7 +120,8 @@ type points struct {
 	notes              map[int64]rowNotes
 	kept               [][]string
 	files              []string // files lists the files of a multi-file table. For a single file it has one entry, "".
-	// runs maps each series to its points. It is only set for an earlier file that supplies history.
+	// runs maps each series to its time steps. It is set only if the file precedes the split being read and supplies
+	// history for that split's first windows.
 	runs map[string][]timeaxis.Point
 }
 
@@ -166,8 +168,10 @@ type pointReader struct {
 	*points
 	opts            *Series
 	context, future *partition.RowSet
-	other           *tables.RowEncoder // other encodes the context and future rows, which must not count in the split's statistics.
-	keep            []int
+	// other encodes the rows that must not count in the split's statistics: the history before the split, and the
+	// future rows that have no target yet.
+	other *tables.RowEncoder
+	keep  []int
 }
 
 func (r *pointReader) read(put func(planes ...[]byte) error) error {
@@ -214,8 +218,8 @@ func (o *Series) emptyTargets() *seriesRow {
 	return &seriesRow{y: slices.Repeat([]float64{math.NaN()}, max(len(o.Targets), 1))}
 }
 
-// encodeRow encodes the encoder's current row, and returns the row's targets and problems. If future is true, it
-// encodes only the columns that are known in advance.
+// encodeRow encodes the current row of the encoder c, and returns the row's targets and problems. For a future row,
+// which has no targets yet, it encodes only the columns whose values are known in advance.
 func (o *Series) encodeRow(c *tables.RowEncoder, future bool) (*seriesRow, error) {
 	row := o.emptyTargets()
 	c.RowWarnings = nil

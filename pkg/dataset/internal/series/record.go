@@ -20,9 +20,9 @@ type span struct{ begin, end int }
 
 func (s span) of(row []byte) []byte { return row[s.begin:s.end] }
 
-// recordLayout encodes windows as records. Each row of a record's input has two parts:
-//
-//	| the row's own columns (Fit.Columns) | known features of the row one horizon later (Forecast.Ahead) |
+// recordLayout encodes the windows of a time series as records. Each row of a record's input has two parts. The first
+// holds the row's own columns (Fit.Columns). The second holds the features that are known in advance (Forecast.Ahead),
+// for the row that lies one forecast horizon later.
 type recordLayout struct {
 	m        *shard.Manifest
 	fit      shard.Forecast
@@ -31,7 +31,9 @@ type recordLayout struct {
 	known    []int
 	calendar encoder.Encoder // calendar encodes the calendar features. It is nil if the job has none.
 
-	x, y, scaling []byte // x, y and scaling are the buffers of the current record.
+	// x, y and scaling are the buffers for the current record's input, its targets, and the scale and shift of its
+	// targets.
+	x, y, scaling []byte
 	history       timeaxis.History
 }
 
@@ -154,8 +156,9 @@ func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) 
 	return l.y
 }
 
-// scale returns the shift and the scale of target c in a window. With per-window scaling, it also rescales that
-// target's values in the record's input. effect is the estimated effect of the known columns on the target, or nil.
+// scale returns the shift and the scale of target column c in a window. With per-window scaling, it also rescales that
+// target's values in the record's input. The last argument, which may be nil, estimates how the columns that are known
+// in advance affect the target.
 func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	switch {
@@ -190,12 +193,13 @@ func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect time
 	return s
 }
 
-// windowScale returns the per-window standardization of target c, whose values are in l.history. The shift is the
-// window's mean. The variance is the average of the window's own variance and the series' typical variance, so that a
-// calm window does not inflate the values that follow it.
+// windowScale returns the per-window standardization of target column c, whose values are in l.history. The shift is
+// the window's mean. The variance is the average of the window's own variance and the series' typical variance, so that
+// a calm window does not inflate the values that follow it.
 //
-// If effect is not nil, the window's variance excludes that effect of the known columns. Otherwise the scaled size of a
-// promotion would depend on how many promotions the window contains.
+// The last argument, if not nil, is the estimated effect of the columns that are known in advance, such as promotions.
+// That effect is excluded from the window's variance. Otherwise the scaled size of a promotion would depend on how many
+// promotions the window contains.
 func (l *recordLayout) windowScale(series string, c int, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	mean, variance, n := l.history.Moments()

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// smoothedBlocks is the number of input rows that smoothing appends per forecast step, one for each field of
-// timeaxis.Smoothed.
+// smoothedBlocks is the number of rows that the option Smoothing appends to a record's input for each forecast step.
+// There is one row for each exponential smoothing result in timeaxis.Smoothed.
 const smoothedBlocks = 5
 
 // maxSmoothedSeason is the longest season, in rows, that smoothing estimates. Few histories contain enough repetitions

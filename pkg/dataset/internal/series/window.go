@@ -28,11 +28,11 @@ type seriesRow struct {
 	line   int
 	kept   []string
 	real   bool // real is true if the row comes from the file, and false if it was filled in.
-	// context marks a row before the split, which may be an input but not a target. future marks a row after the last
-	// known target.
+	// context is true for a row that precedes the split, and may therefore be an input but not a target. The field
+	// future is true for a row that comes after the last known target.
 	context, future bool
 	padding         bool // padding is true if the row was inserted before a history that is shorter than a window.
-	unusable        bool // unusable is true if no window may contain this row. During prediction, the field bad holds the reason.
+	unusable        bool // unusable is true if no window may contain this row. During prediction, the row's error gives the reason.
 }
 
 // windows slides a window over the rows of each series, and builds the records. Time steps that are absent from the
@@ -163,7 +163,8 @@ func (w *windows) complete(row, before *seriesRow) {
 	row.ahead = w.layout.ahead(row)
 }
 
-// unusableRow returns the last unusable row in the window that ends at origin, or nil if all of its rows are usable.
+// unusableRow looks for rows that no window may contain. It returns the last such row in the window that ends at
+// w.rows[origin], or nil if there is none.
 func (w *windows) unusableRow(origin int) *seriesRow {
 	for _, row := range slices.Backward(w.rows[origin+1-w.opts.Window : origin+1]) {
 		if row.unusable {
@@ -231,7 +232,8 @@ func (w *windows) emit(origin int, unusable *seriesRow) error {
 }
 
 // end finishes the current series. During prediction, it emits the series' forecast if [Series.ForecastsFuture] is
-// true, and reports a series that is shorter than a window. If named is true, messages include the name of the series.
+// true, and reports a series that is shorter than a window. The argument selects whether messages include the name of
+// the series.
 func (w *windows) end(named bool) error {
 	if !w.encoder.Unlabelled() {
 		return nil
@@ -314,8 +316,8 @@ func (w *windows) conclude(s core.Split) error {
 	return err
 }
 
-// describe returns the forecast metadata of the window that ends at origin: the times, the actual values and the naive
-// baseline of each step.
+// describe returns the forecast metadata of the window that ends at w.rows[origin]: the times, the actual values and
+// the naive baseline of each step.
 func (w *windows) describe(origin int) *core.Forecast {
 	steps, last := w.opts.steps(), w.rows[origin]
 	n := steps * len(last.y)
@@ -335,9 +337,9 @@ func (w *windows) describe(origin int) *core.Forecast {
 	return f
 }
 
-// seasonalNaive returns the seasonal naive forecast of target c for the row that lies step rows after w.rows[origin].
-// That is the latest known value that lies a whole number of seasons before that row. If there is none, it returns the
-// last known value.
+// seasonalNaive returns the seasonal naive forecast of target column c, for the row that lies the given number of steps
+// after w.rows[origin]. The forecast is the latest known value that lies a whole number of seasons before that row. If
+// there is none, it returns the last known value.
 func (w *windows) seasonalNaive(origin, step, c int) float64 {
 	season := w.layout.fit.Season
 	for i := origin + step - (step+season-1)/season*season; i >= 0; i -= season {

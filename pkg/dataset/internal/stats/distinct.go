@@ -2,7 +2,8 @@ package stats
 
 import "slices"
 
-// These are the maximum numbers of fingerprints that a Distinct keeps, normally and with Small set.
+// These constants limit how many fingerprints (hashes of values) a Distinct keeps. The lower limit applies if
+// Distinct.Small is set.
 const (
 	maxDistinct   = 2048
 	smallDistinct = 128
@@ -21,7 +22,7 @@ type Distinct struct {
 	bits  int
 }
 
-// Add adds the fingerprint of a value.
+// Add counts a value, given its fingerprint (a 64-bit hash).
 func (d *Distinct) Add(print uint64) {
 	if print>>(64-d.bits) != 0 {
 		return

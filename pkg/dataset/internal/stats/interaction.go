@@ -6,8 +6,8 @@ const (
 	// minInteraction is the squared z-score at which an interaction between two columns is significant. It is high
 	// because many pairs are tested.
 	minInteraction = 25
-	// minOverChance is the squared z-score that an interaction must also reach under a second, more conservative
-	// estimate of the standard error.
+	// minOverChance is a second threshold that an interaction between two columns must reach to be significant. It is a
+	// squared z-score like minInteraction, but is based on a more conservative estimate of the standard error.
 	minOverChance = 9
 	// maxIndicators limits how many of a column's tokens are tested for an interaction with another column.
 	maxIndicators = 4

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// levelSize is the number of values at which a level of Quantiles is compacted.
+// levelSize is the capacity of each level of the Quantiles sketch. When a level is full, every second value moves up to
+// the next level.
 const levelSize = 4096
 
 // Quantiles is a deterministic quantile sketch, following Manku, Rajagopalan and Lindsay. Each value at level i

@@ -30,7 +30,7 @@ func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
 }
 
 // explained implements Explained and MayExplain. The predictions must pass two significance tests. The first uses the
-// empirical standard error, and the parameter errors is the z-score that it requires. The second uses the standard
+// empirical standard error, and requires the z-score that is given as the last argument. The second uses the standard
 // error under independence, which stays valid for rare classes, and requires the z-score minErrors.
 func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
 	order := make([]uint64, len(tokens))
@@ -55,8 +55,10 @@ func explained(residuals [][]float64, tokens [][]int32, size int, errors float64
 
 // validation accumulates the sums needed to correlate the model's predictions with the true values.
 type validation struct {
-	predicted, actual float64   // sums of squares of the predictions and of the true values
-	products, credits []float64 // sums of prediction times true value, per row and per token
+	predicted, actual float64 // sums of squares of the predictions and of the true values
+	// products and credits both hold sums of the prediction times the true value. The first has one sum per row, and
+	// the second has one per token.
+	products, credits []float64
 }
 
 // add runs progressive validation for one vector of residuals, y: it predicts each row and then learns from it. A row

@@ -20,12 +20,13 @@ import (
 	"strings"
 )
 
-// These are the scores, in bits, that a chain of sums needs in order to be accepted.
+// These are the scores that a column's sequence of subtotals and totals must reach to be accepted as real. A score
+// measures, in bits, how unlikely the sums are to be a coincidence.
 const (
 	// completeScore applies to a chain that ends within maxTail rows of the end of the table. The base-2 logarithm of
 	// the number of columns is added to it.
 	completeScore = 10
-	certainScore  = 30 // for a chain that ends anywhere else
+	certainScore  = 30 // certainScore applies to a chain of sums that stops further from the end of the table.
 	maxTail       = 3  // allows a few rows after the last sum, such as an average and a count
 )
 
@@ -43,7 +44,8 @@ type Result struct {
 	// Category reports that at least half of the sum rows have no empty fields and share a label, so they may be
 	// intended as records.
 	Category bool
-	// Own reports that most of the sum rows have their own id or date, which suggests that they are records.
+	// Own reports that most of the rows that are sums have their own id or date, which suggests that they are ordinary
+	// records.
 	Own bool
 }
 
@@ -83,7 +85,9 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 	for at, v := range values {
 		hasID = f.ids[at].add(v[0]) || hasID
 	}
-	var here *link // describes this row as a sum; created lazily, when the first column matches
+	// here describes the current row as a possible subtotal or total. It is created only once some column's number
+	// matches a sum.
+	var here *link
 	for at, v := range values {
 		if fields[at] != "" {
 			filled++
@@ -206,7 +210,8 @@ func (l *link) result(column int, footer bool) Result {
 	return r
 }
 
-// chain returns the last link of a column's best chain of sums, and the number of rows after it, not counting remarks.
+// chain finds the highest-scoring sequence of subtotals and totals in a column. It returns the last of those sums, and
+// the number of rows after it. Rows that hold only a remark are not counted.
 func (f *Finder) chain(tracks []track) (best *link, tail int64) {
 	for i := range tracks {
 		t := &tracks[i]

@@ -22,7 +22,7 @@ const (
 	priceTolerance                   = 1e-4
 )
 
-// These are the components of the score of a sum, in bits.
+// These are the components of the score, in bits, that rates how likely a row is to be a real sum of other rows.
 const (
 	linkCost      = 6
 	lackingBonus  = 8
@@ -38,7 +38,8 @@ type prefix struct {
 	count     int64
 }
 
-// link is one row in a chain of sums. A link whose length is 0 represents the start of the table.
+// link is one row in a chain, which is a sequence of subtotals and totals in one column. A link whose length is 0
+// represents the start of the table.
 type link struct {
 	prefix     // running totals up to and including this row
 	parent     *link
@@ -48,15 +49,18 @@ type link struct {
 	hasID      bool       // The row continues an increasing sequence of numeric ids.
 	hasOwnText bool       // The row has its own date or textual id.
 	labels     []label    // the non-numeric fields in which the row differs from the previous row
-	wide       int64      // number of rows up to this one, not counting remarks
+	wide       int64      // wide is the number of rows up to this one. Rows that hold only a single non-numeric remark are not counted.
 	ratio      float64    // this row's number divided by the previous number in the column
 	open       [3]float64 // for each level above subtotals, the value that a total in the next row would have
 	length     int        // number of sums in the chain up to and including this row
-	recurring  int        // how many of those sums have no empty field and share a label with the previous sum
-	score      float64
+	// recurring is the number of sums in the chain so far that have no empty field and share a label with the previous
+	// sum.
+	recurring int
+	score     float64
 }
 
-// track follows the possible chains of sums in one column.
+// track searches one column for chains, which are sequences of subtotals and totals. It follows several candidate
+// chains at once.
 type track struct {
 	prefix
 	best                *link
@@ -100,8 +104,8 @@ func (t *track) matches(v float64) bool {
 	return near(v, t.sum-t.best.sum)
 }
 
-// extend appends row, whose number is v, to the chain in which it scores highest. It returns false if v does not
-// continue any chain.
+// extend appends a row whose value is v to the chain of subtotals in which it scores highest. It returns false if v
+// does not continue any chain.
 func (t *track) extend(v float64, row link) bool {
 	var next *link
 	for _, parent := range [...]*link{t.best, t.recent[0], t.recent[1], t.recent[2]} {
@@ -122,8 +126,8 @@ func (t *track) extend(v float64, row link) bool {
 	return true
 }
 
-// follow tests whether v is a sum that continues the chain ending at parent. If so, it returns l filled in as the next
-// link.
+// follow tests whether v is a sum that continues the chain of subtotals whose last link is given as the first argument.
+// If so, it returns l filled in as the next link.
 func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	terms := prefix{t.sum - parent.sum, t.size - parent.size, t.count - parent.count}
 	l.prefix, l.parent, l.length, l.recurring, l.open = t.with(v), parent, parent.length+1, parent.recurring, parent.open
@@ -173,8 +177,9 @@ func (t *track) scoreOfFirst(lacks bool) float64 {
 	return score(t.first, t.second, terms, lacks)
 }
 
-// score returns the evidence, in bits, that v is really the sum of terms and not a coincidence. neighbor is the term in
-// the row next to v. lacks indicates that v's row has an empty field in a column that most rows fill.
+// score returns the evidence, in bits, that v is really the sum of the given terms and not a coincidence. The second
+// argument is the term in the row next to v. The last argument is true if v's row has an empty field in a column that
+// most rows fill.
 func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 	v, limit := math.Abs(v), math.Inf(1)
 	switch {

@@ -114,8 +114,9 @@ func (b *block) next(row *readRow) {
 	}
 }
 
-// skipNumbers skips the next row without decoding it, provided that the row has exactly width fields and that its
-// fields at indexes 0 and at are both Decimals. It returns the row's line number, and whether it skipped the row.
+// skipNumbers skips the next row without decoding it. It does so only if the row has the given number of fields, and if
+// both its first field and the field at the given index are short numbers (cell.Decimal). It returns the row's line
+// number, and whether it skipped the row.
 func (b *block) skipNumbers(width, at int) (line int, ok bool) {
 	end := b.from + width
 	if len(b.rows) == 0 || binary.LittleEndian.Uint64(b.rows[8:]) != uint64(end) || end > len(b.cells)/cellSize {
@@ -149,7 +150,7 @@ type cells struct {
 	heap string
 }
 
-// decimal returns field i if it is a Decimal, otherwise 0.
+// decimal returns field i if it was parsed as a short number (cell.Decimal), and 0 otherwise.
 func (c *cells) decimal(i int) cell.Decimal {
 	if uint(i) >= uint(len(c.data)/cellSize) {
 		return 0
@@ -158,8 +159,8 @@ func (c *cells) decimal(i int) cell.Decimal {
 	return cell.Decimal(word & uint64(int64(word)>>63))
 }
 
-// plain returns field i parsed as a plain number. It uses the result stored in the block if the row has been parsed,
-// and otherwise parses text. The field must not be a Decimal.
+// plain returns field i parsed as a plain number. If the row has already been parsed, it uses the stored result, and
+// otherwise it parses the given text. The field must not be stored as a cell.Decimal.
 func (c *cells) plain(i int, text string) cell.Plain {
 	if uint(i) >= uint(len(c.data)/cellSize) {
 		return cell.ParsePlain(text)
@@ -170,7 +171,8 @@ func (c *cells) plain(i int, text string) cell.Plain {
 	return cell.Plain{}
 }
 
-// unpack replaces the placeholder of each Decimal in fields with the number's text.
+// unpack formats the text of each field that was parsed as a short number (cell.Decimal). Until then, such a field
+// holds only a placeholder.
 func (c *cells) unpack(fields []string) {
 	for i := range fields {
 		if d := c.decimal(i); d != 0 {

@@ -14,7 +14,7 @@ import (
 // are there. Otherwise it gets them from a parser and adds them to the cache.
 type cursor struct {
 	ctx    context.Context
-	doing  string // for progress reports
+	doing  string // doing describes the current activity in progress reports.
 	block  block
 	row    readRow
 	header int64 // number of rows before the first record

@@ -57,9 +57,11 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 // decimalCommaLine matches a line that consists of a single number with a decimal comma.
 var decimalCommaLine = regexp.MustCompile(`(?m)^[-+]?[\d.]+,\d+\r?$`)
 
-// findHeader searches the first rows for the header, and returns it with the number of rows above it. names is nil if
-// there is no header. The header is the first row that contains all wanted columns and has more non-blank fields than
-// any row above it. If several columns are wanted, an equal number of fields is enough.
+// findHeader searches the first rows for the header. It returns the number of rows above the header, and the column
+// names, which are nil if there is no header.
+//
+// The header is the first row that contains all wanted columns and has more non-blank fields than any row above it. If
+// several columns are wanted, it is enough to have as many non-blank fields as those rows.
 func findHeader(rows fieldReader, wanted []shard.Column) (above int, names []string) {
 	longest := 0
 	for above := range maxTitleRows {

@@ -204,8 +204,8 @@ func (f *file) isTotalRow(row *readRow) bool {
 // file, a real record named "Total" is very unlikely to be the last row by chance.
 const maxRemembered = 1 << 14
 
-// remember saves a copy of the row so that maySum can verify a later row of totals. It stops saving rows once the file
-// is too large.
+// remember saves a copy of the row, so that a later row of totals can be checked against the rows above it. It stops
+// saving rows once the file is too large.
 func (f *file) remember(row *readRow) {
 	if width := len(f.names); f.records >= int64(maxRemembered/width) {
 		f.earlier = nil

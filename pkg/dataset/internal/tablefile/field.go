@@ -32,7 +32,7 @@ type Row struct {
 	rescan func(columns int, see func(*Row) bool)
 }
 
-// Missing reports whether field, read from the column at index at, denotes a missing value.
+// Missing reports whether a field's text denotes a missing value in the column with the given index.
 func (r *Row) Missing(at int, field string) bool {
 	c := &r.Columns[at]
 	// In a column with Hugging Face metadata only a null is missing, because a class may be called "NA".
@@ -45,8 +45,8 @@ func (r *Row) Missing(at int, field string) bool {
 	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && r.Options.noNumber(field)
 }
 
-// HasNumber reports whether the field at index at is known to be a number. It is cheap because it does not format the
-// field's text, but it may return false for some numbers.
+// HasNumber reports whether the field in the given column is known to be a number. It is cheap because it does not
+// format the field's text, but it may return false for some numbers.
 func (r *Row) HasNumber(at int) bool { return r.Decimal(at) != 0 && r.Columns[at].isNumber }
 
 // CheckText returns an error if field is not valid UTF-8.
@@ -57,7 +57,7 @@ func (r *Row) CheckText(name, field string) error {
 	return r.Source.NotUTF8(r.Line, fmt.Sprintf("column %q: ", name), field)
 }
 
-// Field returns the text of the field at index at. It trims surrounding white space and the NUL bytes that pad
+// Field returns the text of the field in the given column. It trims surrounding white space and the NUL bytes that pad
 // fixed-width fields.
 func (r *Row) Field(at int) string {
 	f := r.fields[at]
@@ -76,8 +76,9 @@ func (r *Row) Field(at int) string {
 	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
 }
 
-// Text returns the field at index at for a pretrained tokenizer. Unlike Field, it keeps surrounding white space, which
-// affects the tokens. White space is still trimmed in a table separated by "|", where it is only padding.
+// Text returns the text in the given column, for use by a pretrained tokenizer. Unlike Field, it keeps surrounding
+// white space, which affects the tokens. White space is still trimmed in a table separated by "|", where it is only
+// padding.
 func (r *Row) Text(at int) string {
 	field := r.Field(at)
 	if !r.Options.Rules.UntrimmedTexts() || r.Reader != nil && r.Reader.Format().Separator == '|' {
@@ -134,8 +135,8 @@ func (r *Row) Fields() []string {
 // SetFields replaces the fields of the current row. It is meant for rows that were created by InMemory.
 func (r *Row) SetFields(fields []string) { r.fields = fields }
 
-// Decimal returns the field at index at if it was parsed as a short decimal number and is not a marker for missing
-// values. Otherwise it returns 0, and the caller must examine the text from Field.
+// Decimal returns the field in the given column if it was parsed as a short decimal number and is not a marker for
+// missing values. Otherwise it returns 0, and the caller must examine the text from Field.
 func (r *Row) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)) }
 
 // Find returns the indexes of the named columns, or an error if one of them does not exist.
@@ -190,7 +191,7 @@ func (r *Row) Join(at []int) string {
 	return strings.Join(fields, " ")
 }
 
-// MaskWeight parses the field at index mask as a target's loss weight. It returns 1 if mask is -1.
+// MaskWeight parses the field in the given column as a target's loss weight. If the column index is -1, it returns 1.
 func (r *Row) MaskWeight(mask int) (float64, error) {
 	if mask < 0 {
 		return 1, nil

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
-// file is one file of a table. It adds the file's dialect and header to the raw stream, and recognizes the rows that
-// are not records. It does not deal with splits.
+// file is one file of a table. It wraps the stream of raw rows, remembers the file's CSV dialect and header, and
+// recognizes the rows that are not records. It does not deal with dataset splits.
 type file struct {
 	stream
 	Options    *Options
@@ -35,7 +35,7 @@ type file struct {
 
 	HasSoleColumn bool // The header consists of just one of Options.SoleColumns, next to an unnamed index column.
 
-	sums       []int64         // positions (see stream.reads) of the unread rows that are sums of other rows
+	sums       []int64         // sums holds the positions of the upcoming rows that are sums of other rows, as counted by stream.reads.
 	footer     bool            // Only remarks follow the last row of sums.
 	gap        bool            // The file has had an empty row.
 	hadTotal   bool            // An earlier row began with a word such as "Total".
@@ -67,8 +67,8 @@ func (f *file) keepEncoding() {
 	}
 }
 
-// keepFact stores a piece of metadata about the file in the parse cache under key. It does nothing if there is no
-// cache.
+// keepFact stores a piece of metadata about the file in the parse cache, under the given key. It does nothing if there
+// is no cache.
 func (f *file) keepFact(fact, key any) {
 	if f.cache == nil {
 		return
@@ -78,8 +78,8 @@ func (f *file) keepFact(fact, key any) {
 	}
 }
 
-// readFact looks up key in the parse cache and decodes the stored metadata into fact. It reports whether the key was
-// found.
+// readFact looks up a piece of metadata about the file in the parse cache, and decodes it into the first argument. It
+// reports whether the key was found.
 func (f *file) readFact(fact, key any) bool {
 	if f.cache == nil {
 		return false

@@ -37,8 +37,8 @@ type files struct {
 	ctx     context.Context // context of the current pass
 }
 
-// Open opens a table and reads its header. wanted lists the columns that the table is required to have. They guide the
-// detection of the header and the dialect, and their fitted parameters tell the reader which number formats the
+// Open opens a table and reads its header. The last argument lists the columns that the table must have. They guide the
+// detection of the header and the CSV dialect, and their fitted parameters tell the reader which number formats the
 // training set used.
 func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
 	list, err := e.TableFiles(ctx, s.Field, s.Name)
@@ -173,7 +173,7 @@ func (r *Rows) openNext() error {
 	return nil
 }
 
-// openWithSums opens a file and reads its header, like open. It also finds the file's total rows, which are sums of
+// openWithSums opens one file of the table and reads its header. It also finds the file's total rows, which are sums of
 // other rows, so that they can be skipped from the start.
 func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.open(into, part, notes); err != nil || !into.mayHaveSums() || f.next >= maxPlainFiles && !f.hasSums {
@@ -190,8 +190,8 @@ func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note
 	return nil
 }
 
-// openSource opens the file described by part, and stores its state in *into. It closes the file that *into held
-// before.
+// openSource opens one file of the table, and stores its state in the first argument. If that argument still holds an
+// open file, openSource closes it.
 func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) error {
 	src, err := f.dir.Open(f.Field, part.Name)
 	if err != nil {
@@ -209,7 +209,7 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 	return err
 }
 
-// open opens the file described by part and reads its header. The file's state replaces what *into held before.
+// open opens one file of the table and reads its header. The new file's state overwrites the first argument.
 func (f *files) open(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.openSource(into, part, notes); err != nil {
 		return err
@@ -330,8 +330,8 @@ func (a *arrangement) inFile(at int) int {
 	return at
 }
 
-// scan opens the table again and calls see for each row until see returns false. It skips bad rows, and stops silently
-// on any other error or if the number of columns has changed.
+// scan opens the table again and passes each row to the callback, until the callback returns false. It skips bad rows,
+// and stops silently on any other error or if the number of columns has changed.
 func (f *files) scan(columns int, see func(row *Row) bool) {
 	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
 	if err != nil {

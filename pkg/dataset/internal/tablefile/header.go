@@ -108,7 +108,7 @@ func textRows(text *textfile.Text, f textfile.Format) *textfile.Rows {
 	return rows
 }
 
-// seeLeading counts the empty lines that precede row, which is the header or a title above it.
+// seeLeading counts the empty lines that precede the given row, which is either the header or a title above the header.
 func (f *file) seeLeading(row *readRow) {
 	if f.leading == 0 {
 		f.firstLeading = row.line - row.emptyLines

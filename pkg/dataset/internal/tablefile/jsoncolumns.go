@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// jsonColumns chooses the columns of a JSON file, and returns their dotted paths. own is the root of the file's schema.
+// jsonColumns chooses the columns of a JSON file, given the root of the file's schema, and returns their dotted paths.
 // It returns nil if the records are arrays rather than objects.
 func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string, err error) {
 	o := f.Options
@@ -126,8 +126,8 @@ func (f *file) noteKeyOfOthers(path string) {
 	f.note("key of others", 0, "no record has the key %q of other files, so it counts as missing", path)
 }
 
-// respell changes the table's column names in place to the spelling that this file uses, which may differ in case or
-// spacing. own is the root of the file's schema.
+// respell changes the table's column names in place to the spelling that this JSON file uses, which may differ in case
+// or spacing. The second argument is the root of the file's schema.
 func (f *file) respell(columns []string, own *textfile.Key) {
 	paths := textfile.Paths(allKeys(own.Members))
 	exact := make(map[string]bool, len(paths))

@@ -67,9 +67,9 @@ func (f *file) jsonSchema(o textfile.JSONOptions) (*textfile.Schema, *textfile.J
 	return schema, rows, nil
 }
 
-// schemaOf returns the JSON schema of the file described by part, which it opens as *into. It returns nil if the file
-// is not JSON or cannot be read, leaving the error to the pass that reads the rows. The only error that it returns is
-// textfile.ErrTooWide.
+// schemaOf opens one file of the table, stores its state in the first argument, and returns its JSON schema. It returns
+// nil if the file is not JSON or cannot be read, leaving the error to the pass that reads the rows. The only error that
+// it returns is textfile.ErrTooWide.
 func (f *files) schemaOf(into *file, part inventory.TableFile) (*textfile.Schema, error) {
 	if f.ctx.Err() != nil || f.openSource(into, part, new([]Note)) != nil {
 		return nil, nil

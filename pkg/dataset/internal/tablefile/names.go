@@ -13,9 +13,11 @@ import (
 
 // nameIndex looks up a file's columns by name in constant time, and tolerates small differences in spelling.
 type nameIndex struct {
-	names  []string
-	exact  map[string]int
-	byCase *cell.Similar // Both inexact indexes are built lazily, when an exact lookup first fails.
+	names []string
+	exact map[string]int
+	// byCase finds names that differ only in case or Unicode normalization. The indexes for inexact matches are built
+	// only when an exact lookup first fails.
+	byCase *cell.Similar
 	loose  *cell.Similar
 }
 
@@ -28,9 +30,9 @@ func indexNames(names []string) *nameIndex {
 	return x
 }
 
-// find returns the index of the column called want, or -1. If there is no exact match, it accepts a unique name that
-// differs only in case or Unicode normalization. Failing that, it accepts a unique name that also differs in spaces and
-// underscores.
+// find returns the index of the column with the given name, or -1. If there is no exact match, it accepts a unique name
+// that differs only in case or Unicode normalization. Failing that, it accepts a unique name that also differs in
+// spaces and underscores.
 func (x *nameIndex) find(want string) int {
 	if at, found := x.exact[want]; found {
 		return at
@@ -86,8 +88,8 @@ func (f *file) rename(wanted []shard.Column) []int {
 	return places
 }
 
-// Renamed returns row with each wanted name added as a key if the row has it only in a slightly different spelling. It
-// does not modify row.
+// Renamed corrects the spelling of a row's keys. If the row has one of the wanted names only in a slightly different
+// spelling, the result also has that value under the wanted name. The given row is not modified.
 func (r *Row) Renamed(row map[string]any, wanted []string) map[string]any {
 	if !slices.ContainsFunc(wanted, func(name string) bool { _, found := row[name]; return !found }) {
 		return row
@@ -101,7 +103,8 @@ func (r *Row) Renamed(row map[string]any, wanted []string) map[string]any {
 	return renamed
 }
 
-// findColumn returns the index of want in names, or -1. It tolerates differences in case, spaces and underscores.
+// findColumn returns the index of the wanted name in a list of column names, or -1. It tolerates differences in case,
+// spaces and underscores.
 func findColumn(names []string, want string) int { return indexNames(names).find(want) }
 
 func hasAll(names []string, wanted []shard.Column) bool {

@@ -64,9 +64,9 @@ func (c *Column) read(field string) (float64, error) {
 	return text.Read(field)
 }
 
-// follow moves the column on to the table's next file. It replaces c with next, which is the column's state in that
-// file, and carries over what must stay the same. The next file may use a different number format, but not a different
-// unit.
+// follow updates the column's parsing state when reading moves on to the table's next file. It replaces c with the
+// given state for that file, and carries over what must stay the same. The next file may use a different number format,
+// but not a different unit.
 func (c *Column) follow(next Column) {
 	next.Remarks = c.Remarks
 	if c.Any() && (!next.typed || c.Unit == "%") {
@@ -82,8 +82,8 @@ func (c *Column) follow(next Column) {
 	*c = next
 }
 
-// expect tells the column which number format and unit the training set used. same indicates that the file being read
-// is the training file itself.
+// expect tells the column which number format and unit the training set used. The boolean argument is true if the file
+// being read is the training file itself.
 func (c *Column) expect(trained shard.Column, same bool) {
 	old := trained.Decimal == "" // The model was fitted by an old release that supported only decimal points.
 	switch {
@@ -98,9 +98,9 @@ func (c *Column) expect(trained shard.Column, same bool) {
 	}
 }
 
-// survey scans the rows that next returns to determine each column's decimal separator, so that ambiguous numbers such
-// as 3.527 can be read. If whole is false, the rows are only the start of the table, and survey decides only the
-// columns for which the evidence is conclusive.
+// survey scans rows to determine each column's decimal separator, so that ambiguous numbers such as 3.527 can be read.
+// It gets the rows by calling the given function. If the boolean argument is false, the rows are only the start of the
+// table, and survey decides only the columns for which the evidence is conclusive.
 func (r *Row) survey(next func() *readRow, whole bool) error {
 	// Numbers with a unit, such as "3,5 kg", count as evidence only for their own column, and only if they make up most
 	// of it. For each column, lead is the count of numbers with a unit minus the count of plain numbers.
@@ -151,9 +151,9 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 	return nil
 }
 
-// settle chooses the decimal separator for a column's ambiguous numbers. expected is the separator that the training
-// file used. The job's test and validation files fall back on it. A file of records to predict does not, and stays
-// ambiguous unless its own contents or the job's data.decimal decide.
+// settle chooses the decimal separator for a column's ambiguous numbers. The last argument is the separator that the
+// training file used, which the job's test and validation files fall back on. A file of records to predict has no such
+// fallback, and stays ambiguous unless its own contents or the job's data.decimal decide.
 func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 	if !r.isTraining {
 		decimal, confirms := r.Options.Decimal, expected
@@ -215,8 +215,8 @@ func (r *Row) surveyAll() error {
 	return r.survey(rows.readFilled, true)
 }
 
-// Plain is a fast path that replaces Missing and Parse for ordinary numbers such as -12.5. It returns the field at
-// index at and true if the field is such a number. If it returns false, the caller must fall back on Missing and Parse.
+// Plain is a fast path that replaces Missing and Parse for ordinary numbers such as -12.5. If the given column holds
+// such a number, Plain returns it and true. If it returns false, the caller must fall back on Missing and Parse.
 func (r *Row) Plain(at int) (float64, bool) {
 	from := r.inFile(at)
 	if d := r.cells.decimal(from); d != 0 {
@@ -238,8 +238,8 @@ func (r *Row) TakeDecimal(at int) cell.Decimal {
 	return 0
 }
 
-// Parse parses field as a number of the column at index at. It reads "true" as 1 and "false" as 0. If the decimal
-// separator is ambiguous, it scans the whole file for evidence.
+// Parse parses a field's text as a number, using the number format of the given column. It reads "true" as 1 and
+// "false" as 0. If the decimal separator is ambiguous, it scans the whole file for evidence.
 func (r *Row) Parse(at int, field string) (float64, error) {
 	c := &r.Columns[at]
 	v, err := r.Read(at, field)

@@ -78,7 +78,9 @@ type Options struct {
 	Series       bool // The rows are the points of a time series.
 	Timed        bool // The rows of the time series have timestamps, so an empty row is not a gap.
 	WholeObjects bool // Read each JSON object as one column, instead of making columns of its members.
-	HasSettings  bool // The data format has the job fields totals, quotes and rules, so messages may suggest them.
+	// HasSettings is true if the data format has the job fields data.totals, data.quotes and data.rules, so that
+	// messages may suggest them.
+	HasSettings bool
 }
 
 // predictsEachRow reports whether each row is an unlabeled record that gets its own prediction.
@@ -87,8 +89,8 @@ func (o *Options) predictsEachRow() bool { return o.Unlabeled && !o.Series }
 // readsMembers reports whether the members of JSON objects may be columns.
 func (o *Options) readsMembers() bool { return o.Rules.MembersAreColumns() && !o.WholeObjects }
 
-// advice filters a piece of advice that recommends the job field totals, quotes or rules. It returns the advice
-// unchanged if the job's data format has those fields, and "" otherwise.
+// advice filters a piece of advice that recommends the job field data.totals, data.quotes or data.rules. It returns the
+// advice unchanged if the job's data format has those fields, and "" otherwise.
 func (o *Options) advice(text string) string {
 	if !o.HasSettings {
 		return ""

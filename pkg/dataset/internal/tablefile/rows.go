@@ -31,8 +31,10 @@ type Rows struct {
 	target         int            // index of the target column, or -1
 	IncludeHeldOut bool           // If set, Next also returns the rows that are held out of the split.
 	Kept           bool           // The current row belongs to the split.
-	Repeated       bool           // The current row repeats the previous one with the next text from its lists.
-	repetitions    repetitions
+	// Repeated is true if the current row is a further expansion of the same file row, with the next text from that
+	// row's lists (see Options.Unnest).
+	Repeated    bool
+	repetitions repetitions
 }
 
 // nextRow advances to the next row of the split. Unlike Next, it does not expand lists into several rows.

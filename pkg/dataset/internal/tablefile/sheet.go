@@ -131,11 +131,11 @@ func (s *sheetRows) guessHeader() int {
 	return above
 }
 
-// soleHeader looks for a header that has only one name, which is in the last column and is one of names. pandas writes
-// such a header for a single column and its index. It returns the row's index, or -1.
+// soleHeader looks for a header that has only one name, which is in the last column and is among the given names.
+// pandas writes such a header for a single column and its index. It returns the row's index, or -1.
 //
 // Such a row looks like a title. It is treated as a title if the row that guessHeader picks also contains one of the
-// names.
+// given names.
 func (s *sheetRows) soleHeader(names []string) int {
 	guessed := s.guessHeader()
 	if guessed == 0 || slices.ContainsFunc(names, func(name string) bool { return findColumn(s.head[guessed], name) >= 0 }) {

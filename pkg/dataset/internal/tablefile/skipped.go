@@ -38,7 +38,8 @@ func (r *Rows) Skipped() (all []Skip) {
 	return all
 }
 
-// skip records that n lines, starting at line first, were skipped for the given reason.
+// skip records that n lines were skipped for the given reason. The second argument is the number of the first such
+// line.
 func (r *Rows) skip(reason Reason, first, n int) {
 	if n == 0 {
 		return

@@ -60,7 +60,7 @@ func (f *file) warnIfHeaderIsRecord(first []string, below [][]string) {
 	}
 }
 
-// inColumn reports whether any of the rows has the value field in the column at index at.
+// inColumn reports whether any of the rows has the given value in the given column.
 func inColumn(rows [][]string, at int, field string) bool {
 	return slices.ContainsFunc(rows, func(row []string) bool { return at < len(row) && row[at] == field })
 }

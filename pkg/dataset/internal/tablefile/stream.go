@@ -19,7 +19,7 @@ type stream struct {
 	Source *datafile.File
 	Reader rowReader
 	ctx    context.Context // context of the current pass
-	doing  string          // for progress reports
+	doing  string          // doing describes the current activity in progress reports.
 	text   *textfile.Text  // the decoded text; nil if the file is binary
 	sheet  *sheetRows      // the sheet being read; nil if the file is not an Excel workbook
 	json   *facts          // the column names and record ids of a JSON file; nil for other formats
@@ -44,7 +44,7 @@ func (s *stream) read(row *readRow) error {
 	return nil
 }
 
-// take reads the next row like read does, but leaves any error in row.err without wrapping it.
+// take reads the next row. Unlike the method read, it leaves any error in row.err without wrapping it.
 func (s *stream) take(row *readRow) {
 	s.reads++
 	if len(s.ahead) > 0 {

@@ -125,8 +125,8 @@ func (s *sumScanner) parse(at int, row *readRow) sums.Number {
 	return n
 }
 
-// setSums arranges for the rows in found to be skipped, and adds a warning about that. If those rows look like real
-// records, it keeps them and only warns.
+// setSums takes the rows that were found to be sums of other rows, arranges for them to be skipped, and adds a warning
+// about that. If those rows look like real records, it keeps them and only warns.
 func (f *file) setSums(found sums.Result) {
 	n := len(found.Rows)
 	if n == 0 || found.Column >= len(f.names) {

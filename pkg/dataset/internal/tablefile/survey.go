@@ -10,8 +10,8 @@ import (
 // This file determines the unit of a column and the day/month order of its dates. It scans the whole table, so that all
 // splits get the same result. The scan happens only when a field cannot be read without it.
 
-// scan makes a separate pass over the table and calls see for each row until see returns false. It ignores errors,
-// which the main pass will report.
+// scan makes a separate pass over the table, and passes each row to the callback until the callback returns false. It
+// ignores errors, which the main pass will report.
 func (r *Row) scan(see func(row *Row) bool) {
 	if r.rescan != nil {
 		r.rescan(len(r.Names), see)
@@ -39,8 +39,8 @@ func (c *Column) setUnit(unit string) {
 	}
 }
 
-// findUnit determines the unit of the column at index at, if that is still unknown and field has a unit, as in "3 kg".
-// This takes a scan of the table, which also determines the units of other numeric columns where it can.
+// findUnit determines the unit of the given column, if it is still unknown and the given field has a unit, as in "3
+// kg". This takes a scan of the table, which also determines the units of other numeric columns where it can.
 func (r *Row) findUnit(at int, field string) {
 	r.Columns[at].Rules = r.Options.Rules
 	if r.Columns[at].unitKnown || !cell.IsQuantity(field) {
@@ -67,7 +67,8 @@ func (r *Row) findUnit(at int, field string) {
 	}
 }
 
-// Read parses field as a number of the column at index at. Unlike Parse, it returns the parser's error unchanged.
+// Read parses a field's text as a number, using the number format of the given column. Unlike Parse, it returns the
+// parser's error unchanged.
 func (r *Row) Read(at int, field string) (float64, error) {
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
