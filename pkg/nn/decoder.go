@@ -89,8 +89,8 @@ func (p *Plan) cacheBytes() float64 {
 	return float64(4 * values)
 }
 
-// WithLength returns Parameters that share these tensors, for input sequences of at most n positions. The model must
-// have a single input of variable length. The memory of an executor grows with n.
+// WithLength returns a view of the same tensors whose plan accepts input sequences of at most n positions. The model
+// must have a single input of variable length. The memory of an executor grows with n.
 func (s *Parameters) WithLength(n int) (*Parameters, error) {
 	plan, err := s.of.withLength(n)
 	if err != nil {

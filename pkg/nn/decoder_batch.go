@@ -28,13 +28,13 @@ type Prompt struct {
 	Limit  int
 }
 
-// DecodeAll continues each prompt with greedy decoding, and returns the new tokens of each. A text ends at its limit or
-// with one of the tokens in ends, which is included in the result. The tokens are the same as a Decoder would choose.
-// The model must be accepted by NewKVCache.
+// DecodeAll continues each prompt with greedy decoding, and returns the new tokens of each. A text ends when it reaches
+// its Prompt.Limit or one of the given end tokens, which is included in the result. The tokens are the same as a
+// Decoder would choose. The model must be accepted by NewKVCache.
 //
 // DecodeAll uses continuous batching: each forward pass computes the next token of every active text, and fills the
-// remaining positions with tokens of prompts. A prefix that all prompts share is processed only once. The KV caches
-// take at most memory bytes, except that two caches are always allowed.
+// remaining positions with tokens of prompts. A prefix that all prompts share is processed only once. The argument
+// memory limits the total size of the KV caches in bytes, except that two caches are always allowed.
 func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prompts []Prompt, ends []int32, memory float64) ([][]int32, error) {
 	if len(prompts) == 0 {
 		return nil, nil

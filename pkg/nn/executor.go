@@ -38,8 +38,9 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	return e.run.Extend(c.cache, tokens)
 }
 
-// Sample generates records from normally distributed random numbers. The result has the shape (rows, Plan.Output), and
-// record i depends only on seed and first+i. The result belongs to the executor, and is valid until the next call.
+// Sample generates records, such as images, from normally distributed random numbers. The result has the shape (rows,
+// Plan.Output). Its i-th record depends only on the seed and on the record's number, which is first+i. The result
+// belongs to the executor, and is valid until the next call.
 func (e *Executor) Sample(seed uint64, first, rows int) ([]float32, error) {
 	return e.run.Sample(seed, first, rows)
 }
@@ -57,9 +58,10 @@ func (e *Executor) Reconstruct(b *Batch) (seen, made []float32, err error) {
 	return e.run.Reconstruct(b)
 }
 
-// Predict runs the model on the first rows records of b. It reads only their inputs, and rows must not exceed the
-// executor's maxRows. It returns the model's first output, with the shape (rows, Plan.Output). Use Output to get the
-// other outputs. The results belong to the executor, and are valid until its next computation.
+// Predict runs the model on the leading records of batch b, and reads only their inputs. The argument rows is the
+// number of these records, and must not exceed the executor's maxRows. Predict returns the model's first output, with
+// the shape (rows, Plan.Output). Use Output to get the other outputs. The results belong to the executor, and are valid
+// until its next computation.
 func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) { return e.run.Predict(b, rows) }
 
 // Output returns output i of Plan.Outputs for the records of the last Predict.

@@ -22,7 +22,7 @@ const (
 	TargetValue = record.TargetValue // float32 numbers
 )
 
-// PaddedTokens returns the Padding of an input with this number of tokens.
+// PaddedTokens returns the Padding that describes a network input whose texts are padded to the given number of tokens.
 func PaddedTokens(steps int) *Padding { return record.PaddedTokens(steps) }
 
 // The types of fields.
@@ -105,8 +105,9 @@ func GroupFields() []Field { return graph.GroupFields() }
 // LocalStepsFields returns the fields of Spec.LocalSteps.
 func LocalStepsFields() []Field { return graph.LocalStepsFields() }
 
-// BaseLoss returns the name of the built-in loss that determines the form of the outputs and targets of loss. For a
-// built-in loss that is its own kind. For a loss composed of primitive operations, it is the value of its field "like".
+// BaseLoss returns the name of the built-in loss that takes outputs and targets of the same form as the given loss. A
+// built-in loss is its own base loss. A custom loss, which is composed of primitive operations, names its base loss in
+// its field "like".
 func BaseLoss(loss Node) string { return objective.BaseLoss(loss) }
 
 // HigherIsBetter reports whether a higher value of the metric with this name is better.

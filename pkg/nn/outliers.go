@@ -15,7 +15,8 @@ const OutlierTensor = graph.OutlierTensor
 // because every worker can generate the same ones by itself. Changing this number would change the results of training.
 const randomRecords = 2
 
-// HasOutlierChannels reports whether Spec.OutlierChannels is set, and affects some layer.
+// HasOutlierChannels reports whether some int8 layer computes its largest input channels in float32, as requested by
+// Spec.OutlierChannels.
 func (p *Plan) HasOutlierChannels() bool { return p.g.Precision().HasOutliers() }
 
 // chooseOutliers selects the input channels that each int8 layer computes in float32, and returns them. It runs the

@@ -13,8 +13,8 @@ type Plan struct {
 	g   *graph.Plan
 	job Spec
 	run Recipe
-	// batchValues caches the result of Footprint.BatchValues. Computing it takes milliseconds, and callers of Memory
-	// try many batch sizes.
+	// batchValues caches the result of Footprint.BatchValues, the memory that a batch needs per record and per lane (a
+	// slice of the batch). Computing it takes milliseconds, and callers of Memory try many batch sizes.
 	batchValues func() (perRow, perLane float64)
 }
 
@@ -44,8 +44,9 @@ func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 	return &Plan{g, p.job, p.run, sync.OnceValues(g.Footprint().BatchValues)}, nil
 }
 
-// Memory estimates the bytes that NewTrainer allocates for the given maxRows and maxLanes, to within a few percent. The
-// estimate includes frozen parameters that the trainer shares with other trainers.
+// Memory estimates the bytes that NewTrainer allocates, to within a few percent. The trainer computes at most maxRows
+// records at once, and its batches have at most maxLanes lanes (slices of the batch). The estimate includes frozen
+// parameters that the trainer shares with other trainers.
 //
 // Memory does not allocate any tensors, so it also works for networks that no machine could hold. The result is a
 // float64 because it may overflow an integer.
@@ -129,8 +130,8 @@ func (p *Plan) MixedWeights() int { return p.g.Precision().MixedWeights() }
 // WithMixed returns the plan as it would be with Spec.Mixed set, even if mixed precision then applies to no weights.
 func (p *Plan) WithMixed() (*Plan, error) { return p.with(p.g.WithMixed()) }
 
-// WithInt8 returns the plan as it would be with Spec.Int8 set to on and without Spec.Mixed. It is not an error if int8
-// then applies to no weights.
+// WithInt8 returns a variant of the plan in which the int8 quantization of frozen weights (Spec.Int8) is switched on or
+// off, and mixed precision (Spec.Mixed) is off. It is not an error if int8 then applies to no weights.
 func (p *Plan) WithInt8(on bool) (*Plan, error) { return p.with(p.g.WithInt8(on, false)) }
 
 // AllInt8 returns a plan that quantizes all eligible weights to int8, including those that are not frozen. The result

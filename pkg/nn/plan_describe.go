@@ -143,8 +143,8 @@ type ModelOutput struct {
 	// output's built-in or custom loss. BaseLoss is the built-in loss that takes outputs and targets of the same form
 	// as Loss does.
 	Kind, Loss, BaseLoss string
-	// InLoss means that the layer is an activation which the loss computes itself, such as softmax before
-	// cross_entropy. The loss reads the layer's input.
+	// InLoss means that the output layer is an activation that is fused into the loss, such as a softmax before
+	// cross_entropy. The loss then reads the input of that activation.
 	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
 	Target Target

@@ -27,7 +27,7 @@ type Kinds struct {
 	Recipes []RecipeKind
 }
 
-// Entries describes the kinds for job files.
+// Entries returns the catalogue entries of the custom layers and recipes, which describe how a job file can use them.
 func (k Kinds) Entries() []Entry {
 	var all []Entry
 	for _, l := range k.Layers {
@@ -56,7 +56,7 @@ type RecipeKind struct {
 type RecipeSite struct {
 	// Args holds the recipe's fields.
 	Args
-	// Spec is the job, and Data describes its records.
+	// Spec describes the job's network and training, and Data describes the records of its dataset.
 	Spec Spec
 	Data Input
 
@@ -95,7 +95,7 @@ type FittedRecipe struct {
 	Target Target
 	// Drawn means that the model reads normal random numbers instead of records.
 	Drawn bool
-	// OwnTarget means that every record is its own target.
+	// OwnTarget means that the model learns to reproduce its input record, as an autoencoder does.
 	OwnTarget bool
 	// Output is the shape that the recipe requires of the model's output. Only the number of elements has to match. If
 	// Output is nil, the loss checks the model's output instead.

@@ -27,7 +27,7 @@ import (
 // Generative Adversarial Networks"; A. Radford, L. Metz, S. Chintala, "Unsupervised Representation Learning with Deep
 // Convolutional Generative Adversarial Networks", ICLR 2016.
 type gan struct {
-	real     float32 // the discriminator's target for real records
+	real     float32 // the discriminator's target for records from the dataset, as opposed to generated ones
 	boundary float32 // a discriminator output above this value classifies a record as real
 }
 

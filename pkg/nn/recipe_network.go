@@ -81,8 +81,8 @@ func (n *Network) Forward(x []float32) []float32 {
 // before Backward. It is nil if nothing needs this gradient.
 func (n *Network) Gradient() []float32 { return n.net.S.E.Gradient(n.net.Plan().Logits, n.net.S.Batch) }
 
-// InputGradient returns the gradient with respect to the input that Backward or
-// BackwardInput computed, for networks with NetworkSpec.InputGradient.
+// InputGradient returns the gradient with respect to the network's input, as computed by the last Backward or
+// BackwardInput. It is available only if NetworkSpec.InputGradient is set for the network.
 func (n *Network) InputGradient() []float32 {
 	return n.net.S.E.Gradient(n.net.Plan().InputValue, n.net.S.Batch)
 }

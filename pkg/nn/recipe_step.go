@@ -49,8 +49,8 @@ func (s *Step) Network(i int) *Network { return &s.networks[i] }
 // number of elements for each record of the batch.
 func (s *Step) Keep(i int) []float32 { return s.state.Keep[i][:s.Rows()*s.state.E.Plan.Recipe.Keep[i]] }
 
-// Normal fills dst with standard normal random numbers. dst must have the same number of elements for each record. use
-// selects a random stream, and must be below 2^16. Different streams are independent.
+// Normal fills dst with standard normal random numbers. dst must have the same number of elements for each record. The
+// last argument selects a random stream, and must be below 2^16. Different streams are independent.
 func (s *Step) Normal(dst []float32, use int) {
 	for i := range s.state.Batch.Lanes {
 		s.state.E.Eng.Normal(s.lane(dst, i), 0, 1, s.Stream(i, use), 0)
@@ -64,7 +64,7 @@ func (s *Step) Uniform(dst []float32, use int) {
 	}
 }
 
-// lane returns the part of x that belongs to the records in lane i of this worker's batch.
+// lane returns the part of x that belongs to the records in this worker's i-th lane (a slice of the batch).
 func (s *Step) lane(x []float32, i int) []float32 {
 	each := len(x) / max(s.Rows(), 1)
 	return x[s.state.Batch.Rows[i]*each : s.state.Batch.Rows[i+1]*each]

@@ -51,9 +51,10 @@ func (e *Executor) HeadInput() []float32 {
 	return e.run.Activation(e.of.g.Nodes[i].In[0], &e.run.Part.Batch)
 }
 
-// AtTemperature is like OnModel, but runs the callback on a model whose outputs are divided by temperature. To achieve
-// that, it scales the parameters of the final linear layer in a temporary copy of the model. During the callback,
-// ParamTensors returns that copy. The State does not change.
+// AtTemperature runs the callback with a temperature-scaled model in the trainer's executor: the model that would be
+// saved, with its outputs divided by the temperature. To achieve that, it scales the parameters of the final linear
+// layer in a temporary copy of the model. During the callback, ParamTensors returns that copy. The State does not
+// change.
 func (t *Trainer) AtTemperature(temperature float64, do func() error) error {
 	i := t.plan.linearHead()
 	if i < 0 || !(temperature > 0) {

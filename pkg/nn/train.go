@@ -28,7 +28,9 @@ type Trainer struct {
 	monitor  *training.Monitor
 	frozen   frozenHash
 	replicas *Replicas // replicas holds the state for training with local steps (DiLoCo). It is nil for other jobs.
-	norm     float64   // the norm of the gradient that Settle accepted, or 0 if it was not measured
+	// norm is the norm of the current step's gradient, which Settle records for the update. It is 0 if it was not
+	// measured.
+	norm     float64
 	division division
 	// outliers lists the input channels that int8 layers compute in float32, as chosen for the initial weights.
 	outliers graph.Channels
@@ -92,8 +94,8 @@ func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
 		return err
 	}
-	// Copy the state into the parts that were reallocated. Most tensors are still the same memory, and are copied onto
-	// themselves.
+	// Copy the training state into the tensors that were reallocated. Most tensors still use the same memory as before,
+	// and are copied onto themselves.
 	for i, to := range t.state(false) {
 		copy(to.F32, state[i].F32)
 		copy(to.I32, state[i].I32)

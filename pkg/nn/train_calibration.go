@@ -20,7 +20,8 @@ func newCalibration(t *Trainer) *calibration {
 	return &calibration{exec: t.exec, sums: graph.NewAccumulator(t.plan.g), layers: training.NewCommitter(t.stats, t.opt.EMA, 1)}
 }
 
-// measure computes the statistics of the averaged model on a batch.
+// measure runs the model with the moving average of the weights on a batch, to collect the batch statistics of layers
+// such as batch_norm.
 func (c *calibration) measure(b *Batch) error {
 	c.sums.Clear()
 	c.exec.run.Step.Calibrating = true

@@ -43,7 +43,8 @@ func (t *Trainer) Commit() (Outcome, error) {
 var errLocalSteps = errors.New("nn: the job has local_steps, which Trainer.Commit would ignore; " +
 	"train it with lockstep.Train or through Trainer.Replicas, or remove local_steps")
 
-// commit implements Commit without the check for local steps, so that Replicas can use it for each local step.
+// commit implements Commit, but also accepts jobs with local steps (DiLoCo), so that Replicas can use it for each local
+// step.
 func (t *Trainer) commit() (Outcome, error) {
 	if o, err := t.measure(); err != nil || o.Repeat {
 		return o, err
@@ -64,7 +65,7 @@ func (t *Trainer) Settle() (Outcome, error) {
 	return t.measure()
 }
 
-// measure implements Settle without the check for local steps.
+// measure implements Settle, the first half of Commit. Unlike Settle, it also accepts jobs with local steps (DiLoCo).
 func (t *Trainer) measure() (o Outcome, err error) {
 	o, err = t.completeSums()
 	if err == nil && !o.Repeat {

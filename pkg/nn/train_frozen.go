@@ -51,9 +51,10 @@ func (t *Trainer) initialHash() []int32 {
 	return t.frozen.words
 }
 
-// hashHalves returns the SHA-256 of the elements [from, to) of t. For each block of elements, it hashes their upper 16
-// bits, and then a flag that tells whether any lower bit is set. The lower 16 bits follow only if the flag is set.
-// Weights in bfloat16 thus take half the time, and get the same hash as their float32 form.
+// hashHalves returns the SHA-256 of the elements [from, to) of tensor t, each of which it splits into two 16-bit
+// halves. For each block of elements, it hashes the upper halves, and then a flag that tells whether any lower half is
+// nonzero. The lower halves follow only if the flag is set. Weights in bfloat16 thus take half the time, and get the
+// same hash as their float32 form.
 func hashHalves(t Tensor, from, to int) []byte {
 	h := sha256.New()
 	var block [hashBlock]float32

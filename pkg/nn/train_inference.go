@@ -6,8 +6,8 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 // executor uses that average outside of Gradient.
 func (t *Trainer) Executor() *Executor { return t.exec }
 
-// Parameters returns the parameters whose tensors ParamTensors lists. They are not a copy, so they change as training
-// continues.
+// Parameters returns the parameters that would be saved as the model (see ParamTensors). They are not a copy, so they
+// change as training continues.
 func (t *Trainer) Parameters() *Parameters { return &Parameters{t.model(), t.plan} }
 
 // Predict calls Executor.Predict.
@@ -65,7 +65,8 @@ func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
 	params, cached := e.run.Params, e.run.Cache.Test
-	e.run.Params, e.run.Cache.Test = t.model(), nil // Bypass the feature cache, because do may evaluate other records.
+	// Bypass the cache of frozen layers' outputs, because the callback may evaluate other records than the cached ones.
+	e.run.Params, e.run.Cache.Test = t.model(), nil
 	defer func() { e.run.Params, e.run.Cache.Test = params, cached }()
 	return do()
 }

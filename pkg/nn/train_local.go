@@ -31,7 +31,7 @@ type Replicas struct {
 	current, start origin
 	// open is true while a round is in progress.
 	open  bool
-	steps int // the number of non-empty steps that the current lane has taken
+	steps int // steps counts the local steps that the current lane has taken in this round, except those without records.
 	idle  idleRows
 
 	velocity []float32 // the momentum of the outer optimizer
@@ -42,7 +42,8 @@ type Replicas struct {
 	outer     Bucket        // outer is the gradient of the outer optimizer, which is the sum of the parameter changes of all replicas.
 	outerSums []tensor.Grad // outerSums holds each parameter's part of the outer optimizer's gradient.
 	state     *meanState
-	streams   []philox.Stream // the random numbers for stochastic rounding, per local lane
+	// streams holds the random streams for stochastic rounding, one for each replica that this rank trains.
+	streams []philox.Stream
 	// largest holds the magnitudes from which the ranks choose the scales of their integer sums. Each replica has one
 	// entry for the change of each parameter, and one for each part of the optimizer state. The entries are float32 bit
 	// patterns.
@@ -52,8 +53,8 @@ type Replicas struct {
 	// laneTotals accumulates the losses and metrics of the round. It has one row of Layout.Totals numbers for each lane
 	// (a slice of the batch).
 	laneTotals []float64
-	sums       []float64   // the running statistics, summed over all lanes
-	sum        tensor.Grad // sum is a temporary variable of the method add. It is kept here to avoid an allocation.
+	sums       []float64   // sums holds the running statistics of layers such as batch_norm, summed over all replicas.
+	sum        tensor.Grad // sum is scratch space for [Replicas.add]. It is kept here to avoid an allocation.
 	rounding   tensor.Rounding
 	rounder    quant.Rounder
 	share      func(words []int32) error
@@ -160,7 +161,7 @@ func (r *Replicas) next(lane int) error {
 	return nil
 }
 
-// begin starts a round, and saves the state that every lane starts from.
+// begin starts a round of local steps, and saves the training state that every replica starts from.
 func (r *Replicas) begin() {
 	r.open, r.lanes = true, r.lanes[:0]
 	r.start.set(r.t.grad.Eng, &r.current)
@@ -169,8 +170,8 @@ func (r *Replicas) begin() {
 	clear(r.laneTotals)
 }
 
-// measure saves how far the current lane has moved the parameters, and the state of its optimizer. It also records the
-// magnitudes of both, from which the ranks later choose the scales of their integer sums.
+// measure saves the current replica's change of the parameters and its optimizer state. It also records the largest
+// magnitudes of both, from which the ranks later choose the fixed-point scales for summing them.
 func (r *Replicas) measure() {
 	p, eng, i := r.t.plan.g, r.t.grad.Eng, len(r.lanes)-1
 	move, ranges := r.moves[i], r.largestOf(r.lanes[i])
@@ -197,7 +198,7 @@ func (r *Replicas) finish() {
 	}
 }
 
-// Rewind discards a round in progress, and restores the State from its beginning.
+// Rewind discards an unfinished round of local steps, and restores the training state from the beginning of that round.
 func (r *Replicas) Rewind() {
 	if r.open {
 		r.current.set(r.t.grad.Eng, &r.start)

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// largestOf returns the magnitudes that a lane has recorded in this round, as the bits of float32s. There is one for
-// the change of each parameter, followed by one for each part of the optimizer state.
+// largestOf returns the largest absolute values of the tensors that one lane's replica contributes to this round of
+// local steps, as float32 bit patterns. There is one for the change of each parameter, followed by one for each part of
+// the optimizer state.
 func (r *Replicas) largestOf(lane int) []int32 {
 	n := len(r.largest) / r.t.plan.g.Spec.Lanes
 	return r.largest[lane*n:][:n]
@@ -38,11 +39,11 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }
 
-// add sums one tensor over the replicas that this rank has trained, and adds the result to the accumulator to. In exact
-// arithmetic, it first converts each replica's values to integers.
+// add sums one tensor over the replicas that this rank has trained, and adds the result to the accumulator in its first
+// argument. In exact arithmetic, it first converts each replica's values to integers.
 //
-// lanes holds one array for each replica, and the tensor begins at offset from in each array. i is the tensor's index
-// in the result of largestOf.
+// The argument lanes holds one array for each replica, and the last argument is the tensor's offset in each array. i is
+// the tensor's index in the result of largestOf.
 func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int) error {
 	unit, err := r.unit(i, bits)
 	if err != nil {
@@ -101,7 +102,8 @@ func newSums(mem *tensor.Arena, sizes []int, bits int) (b Bucket, parts [][]int3
 	return b, parts
 }
 
-// allocateOuter allocates the outer gradient.
+// allocateOuter allocates the gradient of the outer optimizer, which is the sum of the parameter changes of all
+// replicas.
 func (r *Replicas) allocateOuter(mem *tensor.Arena) {
 	p := r.t.plan.g
 	r.outerSums = make([]tensor.Grad, len(p.Params))
@@ -134,7 +136,8 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	}
 	r.finish()
 	r.t.grad.Eng.Fill(r.outer.Float, 0)
-	// Also clear the padding between the parts, where a faulty rank may have left nonzero values.
+	// Clear the whole buffer, including the padding between the parameters, where a faulty rank may have left nonzero
+	// values.
 	r.t.grad.Eng.ClearInt(r.outer.Int)
 	for _, b := range r.state.buckets {
 		r.t.grad.Eng.ClearInt(b.Int)
@@ -220,8 +223,9 @@ func (r *Replicas) update() error {
 	return nil
 }
 
-// merge combines the remaining state of the replicas. Each gradient exponent becomes the highest of any lane, and the
-// running statistics become their mean over the lanes.
+// merge combines the state of the replicas other than their parameters. Each gradient exponent, which sets the
+// fixed-point scale of a gradient, becomes the highest of any replica. The running statistics become their mean over
+// the replicas.
 func (r *Replicas) merge() {
 	t, sums := r.t, r.sums
 	clear(sums)

@@ -63,7 +63,8 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	return m
 }
 
-// shared returns the arrays that hold the optimizer state from which every lane begins a round.
+// shared returns the arrays that hold the optimizer state with which every replica of the model begins a round of local
+// steps.
 func (m *meanState) shared() [][]float32 {
 	if m.roots != nil {
 		return [][]float32{m.roots}
@@ -71,8 +72,8 @@ func (m *meanState) shared() [][]float32 {
 	return slices.Concat(m.t.opt.Slots...)
 }
 
-// restart initializes the optimizer for local lane i. It computes the second moments from their averaged factors, and
-// zeroes all other optimizer state.
+// restart initializes the optimizer for this rank's i-th replica. It rebuilds the second moments from their row and
+// column factors, which were averaged over all replicas, and zeroes all other optimizer state.
 func (m *meanState) restart(i int) {
 	eng, plan := m.t.grad.Eng, m.t.plan.g
 	for n, slots := range m.t.opt.Slots {
@@ -120,7 +121,7 @@ func (m *meanState) measure(i int, ranges []int32) {
 	}
 }
 
-// add sums the optimizer states of the local lanes into the buckets.
+// add sums the optimizer states of the replicas that this rank has trained into the buffers for the all-reduce.
 func (m *meanState) add(r *Replicas) error {
 	for k, p := range m.parts {
 		if err := r.add(tensor.Grad{Int: p.Sums}, len(m.t.plan.g.Params)+k, p.Width, m.lanes, p.At); err != nil {
@@ -130,7 +131,7 @@ func (m *meanState) add(r *Replicas) error {
 	return nil
 }
 
-// merge sets the optimizer's state to the mean over all lanes, from the sums in the buckets.
+// merge sets the optimizer's state to the mean over all replicas, which it computes from the all-reduced sums.
 func (m *meanState) merge(r *Replicas) error {
 	for _, b := range m.buckets {
 		r.rounder.Round(m.t.grad.Eng, b.Int, cmp.Or(b.Bits, 32))

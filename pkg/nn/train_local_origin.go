@@ -5,10 +5,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// origin is the training state from which every lane starts a round of local steps.
+// origin is a snapshot of the training state. In a round of local steps (DiLoCo), every replica of the model starts
+// from the same snapshot.
 type origin struct {
 	floats [][]float32 // the trained parameters, the running statistics, and the optimizer state
-	ints   [][]int32   // the number of updates, and the gradient exponents
+	ints   [][]int32   // the number of updates, and the exponents of the gradients' fixed-point scales
 }
 
 func (o *origin) weights() []float32 { return o.floats[0] }
@@ -72,7 +73,8 @@ func (r idleRows) note(gradient []tensor.Grad) {
 	}
 }
 
-// restore resets the rows that were never used to the weights that they had at the start of the round.
+// restore resets the embedding rows that were never looked up to the weights that they had at the start of the round of
+// local steps.
 func (r idleRows) restore(weights, start []float32) {
 	for _, t := range r {
 		columns := t.param.Columns()

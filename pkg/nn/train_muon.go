@@ -31,16 +31,16 @@ func (t *Trainer) Directions(ranks int) []Directions {
 	return due
 }
 
-// WatchDirections sets a function that [Directions.Compute] calls after each matrix. Its argument is the number of
-// leading words of the rank's part that are complete, and can be sent while Compute continues. The calls may come from
-// any thread, but never concurrently.
+// WatchDirections sets a function that [Directions.Compute] calls after it has orthogonalized each matrix. The argument
+// is the number of int32s at the beginning of the rank's buffer that are complete, and can be sent while Compute
+// continues. The calls may come from any thread, but never concurrently.
 func (t *Trainer) WatchDirections(computed func(words int)) { t.opt.Computed = computed }
 
 // DivideUpdates divides Muon's Newton-Schulz iterations among the given number of ranks, which does not affect the
-// result. Before Commit changes any state, it then calls exchange to fill all parts of the Directions. Usually exchange
-// computes this rank's part, and gathers the other parts.
+// result. Before Commit changes any state, it then calls the given function to fill all parts of the Directions. That
+// function usually computes this rank's part, and gathers the other parts.
 //
-// The trainer computes all parts itself if exchange is nil, which is the default, or if the job has local steps.
+// The trainer computes all parts itself if the function is nil, which is the default, or if the job has local steps.
 func (t *Trainer) DivideUpdates(ranks int, exchange func(Directions) error) {
 	if exchange == nil || t.replicas != nil {
 		ranks, exchange = 1, nil

@@ -18,8 +18,8 @@ func (t *Trainer) probeBatch(b *Batch) *Batch {
 	return t.exec.run.Head(b, max(i, 0), i < 0 && t.replicas == nil)
 }
 
-// commitProbe chooses the initial gradient exponents from the maxima that a probe (a trial run on a few records) has
-// measured.
+// commitProbe chooses the initial fixed-point scales of the gradients from the largest gradient values in a probe (a
+// trial run on a few records).
 func (t *Trainer) commitProbe() Outcome {
 	if s := t.stats; s.Brief != nil {
 		s.Brief.Estimate(t.plan.g.Spec.Lanes)

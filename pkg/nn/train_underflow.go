@@ -28,8 +28,8 @@ const smallRow = 1.0 / 1024
 // Underflow checks whether much of some parameter's gradient is so small that it is lost when gradients are converted
 // to integers. It returns a warning if so, and otherwise "".
 //
-// It computes a float gradient for a few records from the first lane of b. It needs no other rank, and does not change
-// the State. Do not call it between Gradient and Commit.
+// For the check, it computes a float gradient for a few records from the first lane (slice) of batch b. It needs no
+// other rank, and does not change the State. Do not call it between Gradient and Commit.
 func (t *Trainer) Underflow(b *Batch) (string, error) {
 	if !t.plan.g.Spec.Exact || t.plan.g.HasBatchLoss() {
 		return "", nil
@@ -80,7 +80,7 @@ func clearSmallRows(eng *tensor.Engine, g []float32, columns int, limit float32)
 }
 
 // floatGradient computes the float32 gradient of the summed loss over the first few records of b, and returns it for
-// each parameter. The result reuses the memory of the integer sums.
+// each parameter. The result is stored in the memory that normally holds the integer gradient.
 func (t *Trainer) floatGradient(b *Batch) ([]tensor.Grad, error) {
 	if err := t.exec.run.Check(b); err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // gradients, and the means to exchange data with other ranks.
 type backprop struct {
 	plan  *graph.Plan
-	Opt   *training.Optimizer // holds the parameters that are trained
+	Opt   *training.Optimizer // Opt is the optimizer, which holds the parameters that are trained.
 	Grad  *training.Gradient
 	stats *training.Stats
 
@@ -27,15 +27,20 @@ type backprop struct {
 	Watch     func(running bool)       // called when a backward pass begins and ends; may be nil
 	Progress  func(done float64) error // called before each layer with the fraction of the work that is done; may be nil
 
-	head window // head holds the first few records of the batch, which Executor.Head selects for a trial run.
+	// head holds the first few records of the batch, on which a trial run estimates the scale of the gradients.
+	// Executor.Head selects them.
+	head window
 
 	// counts holds the number of loss terms for each lane (a slice of the batch) and each model output. Each count is a
 	// float64, encoded as two int32s.
 	counts []int32
-	scales []float32 // per output: the factor by which the gradient of its loss is multiplied
+	// scales holds, for each output of the model, the factor by which the gradient of its loss is multiplied.
+	scales []float32
 
-	ready    func(bucket int) // called for each bucket of the gradient once it is final; may be nil
-	lastTurn bool             // true while the last lanes of the batch are being computed
+	ready func(bucket int) // called for each bucket of the gradient once it is final; may be nil
+	// lastTurn is true while the last part of a batch is being computed. A batch that does not fit into the executor's
+	// memory is computed in several parts, called turns.
+	lastTurn bool
 	// These counters track the progress of the backward pass. params counts the parameters whose gradients are final,
 	// and elements is the total size of those gradients. buckets counts the gradient buckets that have been passed to
 	// the ready callback.
@@ -99,8 +104,8 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 	return nil
 }
 
-// turn prepares the gradient for a pass over the lanes [from, to) of b. It returns an error if more lanes follow, but a
-// layer needs the whole batch at once.
+// turn prepares the gradient for a pass over one part of batch b, the lanes (slices) in [from, to). It returns an error
+// if more lanes follow, but a layer needs the whole batch at once.
 func (k *backprop) turn(b *record.Batch, from, to int) error {
 	k.lastTurn = to == len(b.Lanes)
 	if !k.lastTurn && len(k.shared) > 0 {
@@ -110,8 +115,8 @@ func (k *backprop) turn(b *record.Batch, from, to int) error {
 	return nil
 }
 
-// addInputs adds the input gradients that a layer has written to temporary buffers to the actual gradients of those
-// inputs.
+// addInputs adds the input gradients that the current layer has written to temporary buffers to the accumulated
+// gradients of those inputs. Temporary buffers are needed when several layers read the same input.
 func (k *backprop) addInputs(p *Pass) {
 	for j, d := range p.unit.sinks {
 		if d.sum != nil {
@@ -121,8 +126,8 @@ func (k *backprop) addInputs(p *Pass) {
 	}
 }
 
-// announce calls ready for the gradient buckets that have become final now that the backward pass of network net has
-// passed node i.
+// announce is called when the backward pass of the given network has passed node i. It hands the gradient buckets that
+// have thereby become final to the ready callback, so that their all-reduce can start.
 //
 // A gradient can be final only in its network's last backward pass of the step, or at once if the step does not update
 // that network. A tied parameter belongs to the first layer that uses it, which the backward pass reaches last.

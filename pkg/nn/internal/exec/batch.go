@@ -29,12 +29,13 @@ func (w *window) allocate(p *graph.Plan, rows, lanes int) {
 	}
 }
 
-// whole resets the window to a single lane with the given number of records, without weights or record ids.
+// whole makes the window treat a batch with the given number of records as a single lane, without record weights or
+// ids.
 func (w *window) whole(rows int) {
 	w.Batch = record.Batch{Lanes: w.lane[:], Rows: append(w.Rows[:0], 0, rows), Inputs: w.Inputs, Targets: w.Targets}
 }
 
-// cut points the window at the lanes [from, to) of b.
+// cut makes the window a view of one part of batch b, the lanes (slices) in [from, to).
 func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
 	first, end := b.Rows[from], b.Rows[to]
 	rows := append(w.Rows[:0], b.Rows[from:to+1]...)
@@ -83,7 +84,7 @@ func (e *Executor) Head(b *record.Batch, i int, empty bool) *record.Batch {
 	return &w.Batch
 }
 
-// cutInputs points the window's inputs at those of the records [first, end) of b.
+// cutInputs makes the window's input columns views of the inputs of batch b, limited to the records in [first, end).
 func (w *window) cutInputs(p *graph.Plan, b *record.Batch, first, end int) {
 	for i, f := range p.Features {
 		c, at := b.Input(i), first*shapes.Size(f.Shape)

@@ -15,7 +15,8 @@ type featureCache struct {
 	missed      record.Batch  // a batch of only the records whose features are not cached
 }
 
-// featureStore holds the cached features of either the training or the test records.
+// featureStore caches the outputs of the model's leading frozen layers, called features, for either the training or the
+// test records.
 type featureStore struct {
 	slot  map[int64]int
 	data  []float32 // data holds the cached features, as one row of Plan.FeatureSize elements for each cached record.
@@ -70,8 +71,8 @@ func (c *featureCache) Clear() {
 	}
 }
 
-// cached returns the feature cache that applies to the current batch. It returns nil if caching is off, or if the
-// network's input x is something other than the batch's own records.
+// cached returns the cache of frozen layers' outputs that applies to the current batch. It returns nil if caching is
+// off, or if the network's input x is something other than the batch's own records.
 func (n *Network) cached(x []float32) *featureStore {
 	b, s := n.S.Batch, n.S.E.Cache.train
 	if !n.Pass.Train {
@@ -85,8 +86,8 @@ func (n *Network) cached(x []float32) *featureStore {
 }
 
 // Run applies the network to its input x. If the outputs of its leading frozen layers are cached, it runs those layers
-// only for the records that are missing from the cache. If whole is false, it skips final activations that the loss
-// computes itself.
+// only for the records that are missing from the cache. Unless the second argument is true, it skips a final activation
+// that is fused into the loss, such as a softmax before cross-entropy.
 func (n *Network) Run(x []float32, whole bool) {
 	e, store, b := n.S.E, n.cached(x), n.S.Batch
 	n.part = allLayers
@@ -101,7 +102,7 @@ func (n *Network) Run(x []float32, whole bool) {
 			c.missing = append(c.missing, r)
 		}
 	}
-	// Run the fixed layers on the missing records alone, and cache their output.
+	// Run the leading frozen layers on only the records that are missing from the cache, and cache their output.
 	if m := len(c.missing); m > 0 {
 		if m < b.Len() {
 			n.Pass.Batch = c.gather(e.Plan, b)
@@ -115,7 +116,7 @@ func (n *Network) Run(x []float32, whole bool) {
 		}
 		store.keep(e, b)
 	}
-	// Assemble the features of the whole batch, and run the remaining layers on them.
+	// Combine the cached and the newly computed outputs of the frozen layers, and run the remaining layers on them.
 	store.spread(e, b)
 	n.part = freeLayers
 	n.apply(n.Plan().From, whole, freeLayers)
@@ -152,8 +153,8 @@ func (c *featureCache) gather(p *graph.Plan, b *record.Batch) *record.Batch {
 	return m
 }
 
-// keep adds the newly computed features to the cache, as long as it has free slots. These features occupy the first
-// rows of the activations.
+// keep adds the newly computed outputs of the frozen layers to the cache, as long as it has free slots. It reads them
+// from the first rows of the executor's activation buffers.
 func (s *featureStore) keep(e *Executor, b *record.Batch) {
 	for k, r := range e.Cache.missing {
 		slot := len(s.slot)

@@ -15,8 +15,9 @@ type chunker struct {
 	weights []float32 // the loss weight of every row of the batch
 
 	// The remaining fields describe the current chunk.
-	source     []int // for each row of the chunk, its row in the batch
-	from       int   // the first local lane that the chunk covers
+	source []int // for each row of the chunk, its row in the batch
+	// from is the index of the first lane (slice of the batch) that the chunk covers, counted among this rank's lanes.
+	from       int
 	bounds     []int // the boundaries between the lanes within the chunk, in rows
 	x, dx      []float32
 	logits, dy []float32
@@ -92,13 +93,13 @@ func (c *chunker) inputGradient() []float32 {
 	return c.p.DX(0)
 }
 
-// begin starts an empty chunk whose first rows will come from the given local lane.
+// begin starts an empty chunk of rows, whose first rows will come from the given lane (slice) of this rank's batch.
 func (c *chunker) begin(lane int) {
 	c.from, c.source, c.bounds = lane, c.source[:0], append(c.bounds[:0], 0)
 }
 
-// take appends the next lane to the chunk. It adds at most n of the rows [row, end), skipping those of weight 0, and
-// returns the row at which to continue.
+// take appends rows of the next lane (a slice of the batch) to the current chunk. It adds at most n rows from the range
+// [row, end), skipping those with weight 0 in the loss, and returns the row at which to continue.
 func (c *chunker) take(row, end, n int) int {
 	for ; row < end && n > 0; row++ {
 		if c.weights[row] != 0 {

@@ -15,7 +15,7 @@ type Executor struct {
 	Plan   *graph.Plan
 	Params *graph.Store
 	Mem    Workspace
-	Part   window // the lanes of the batch that are currently being computed
+	Part   window // Part is a view of the part of the batch that is currently being computed.
 	Step   Step
 	Cache  featureCache
 	// Back holds the state that only training needs, such as the gradient. It is nil unless the executor belongs to a
@@ -43,8 +43,8 @@ func (e *Executor) allocate(rows, lanes int) {
 	e.Step.allocate(e)
 }
 
-// Predict implements nn.Executor.Predict. It runs the model on the first rows records of b, and returns its first
-// output.
+// Predict implements nn.Executor.Predict. It runs the model on the given number of records from the beginning of batch
+// b, and returns the model's first output.
 func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	if e.Plan.Recipe.Drawn {
 		return nil, errors.New("nn: the model generates records and reads none; use Sample")

@@ -59,8 +59,8 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 type Part struct {
 	Cache  *KVCache
 	Tokens []int32
-	// Last requests the model's output for the part's last token. ExtendAll stores it in Output, which is valid until
-	// the executor's next computation.
+	// Last requests the model's output for the last of this part's tokens. ExtendAll stores that output in the field
+	// Output, which is valid until the executor's next computation.
 	Last   bool
 	Output []float32
 }

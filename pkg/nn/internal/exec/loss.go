@@ -7,9 +7,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Score computes the loss and the metrics for one output of the model, and adds them to the step's totals. head is the
-// index of the output, and to is the index of the loss total that receives the result. layerLoss, which may be nil,
-// holds additional per-record losses from layers, which are added to the same total.
+// Score computes the loss and the metrics for one output of the model, and adds them to the step's totals. The first
+// argument is the index of the output. The step keeps one loss total for each network or output, and the third argument
+// selects the total that receives the result. layerLoss, which may be nil, holds additional per-record losses from
+// layers, which are added to the same total.
 func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.S.E, &n.Pass
 	h := &e.Plan.Heads[head]
@@ -61,8 +62,8 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	}
 }
 
-// Compute computes the loss for every row of the output with index head. In training it also computes the weighted
-// gradient of that loss.
+// Compute computes the loss for every row of one model output, whose index is the first argument. In training it also
+// computes the weighted gradient of that loss.
 func (n *Network) Compute(head int, y Targets) {
 	e, b := n.S.E, n.S.Batch
 	h := &e.Plan.Heads[head]
@@ -97,8 +98,8 @@ func (n *Network) computeMembers(head int, y Targets) {
 	}
 }
 
-// applyLoss computes the loss of the output with index head, for the predictions x and the targets y. If dx is not nil,
-// it receives the gradient.
+// applyLoss computes the loss between the predictions x and the targets y for one model output, whose index is the
+// first argument. If dx is not nil, it receives the gradient.
 func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 	e, p := n.S.E, &n.Loss
 	h, mem := &e.Plan.Heads[head], &e.Mem.loss
@@ -117,8 +118,8 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 	}
 }
 
-// rowWeights returns the weight of each row of the loss of h, for the records that are currently being computed. It is
-// the weight of the row's record, multiplied by the row's entry in mask. mask may be nil.
+// rowWeights returns the weight that each row of model output h has in the loss, for the records that are currently
+// being computed. It is the weight of the row's record, multiplied by the row's entry in the mask, which may be nil.
 func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	b, v, weights := &e.Part.Batch, &e.Plan.Values[h.Logits], e.Mem.loss.weight[:0]
 	rows := h.Objective.Rows()
@@ -144,8 +145,9 @@ func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	return weights
 }
 
-// countTerms returns the weighted number of terms in the loss of h, for the records that are currently being computed.
-// It reads only the targets, so it needs no forward pass.
+// countTerms returns the weighted number of terms in the loss of model output h, which is the divisor for the mean
+// loss. It counts the records that are currently being computed. It reads only the targets, so it needs no forward
+// pass.
 func (e *Executor) countTerms(h *graph.Head) (sum float64) {
 	y := e.Part.Targets[h.Column]
 	weigher, byClass := h.Objective.(objective.ClassWeigher)

@@ -14,7 +14,8 @@ type Workspace struct {
 	Train             bool // true if the workspace must support backward passes
 	Chunk             int  // Chunk, if not 0, restricts the workspace to text generation with at most that many positions per pass.
 
-	Shared []float32 // the arena in which all blocks of the MemoryPlan lie
+	// Shared is the arena that holds all activations and their gradients, at the offsets that graph.MemoryPlan assigns.
+	Shared []float32
 	// These slices hold the activations, their recomputed copies and their gradients. They are indexed by
 	// graph.Value.Root. An entry is nil if the value has no such buffer.
 	Acts, recomputed, gradients [][]float32

@@ -29,9 +29,9 @@ func (n *Network) ReadsBatch() bool {
 	return n.Plan().Input.Tokens > 0 || n.Number == 0 && n.Plan().Input.Shape == nil
 }
 
-// apply runs the forward pass of some of the network's layers. The argument from is the index of the first node to run,
-// and part selects which kinds of layers run. If whole is false, apply skips final activations that the loss computes
-// itself.
+// apply runs the forward pass of some of the network's layers. The first argument is the index of the first node to
+// run, and the last selects which kinds of layers run. Unless the second argument is true, apply skips a final
+// activation that is fused into the loss, such as a softmax before cross-entropy.
 func (n *Network) apply(from int, whole bool, part layerPart) {
 	p := n.S.E.Plan
 	for i := from; i < n.Plan().To; i++ {

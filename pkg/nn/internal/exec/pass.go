@@ -10,12 +10,14 @@ import (
 // layer.Pass with that layer's inputs, outputs and parameters.
 type Pass struct {
 	layer.Pass
-	E        *Executor
-	Net      *Network
-	Params   *graph.Store
-	Batch    *record.Batch
-	texts    *joined   // texts holds the texts that are being generated, with their KV caches. It is nil in all other passes.
-	Mask     []float32 // per position: 0 if the network's output is not needed there; may be nil
+	E      *Executor
+	Net    *Network
+	Params *graph.Store
+	Batch  *record.Batch
+	texts  *joined // texts holds the texts that are being generated, with their KV caches. It is nil in all other passes.
+	// Mask has one entry for each sequence position, which is 0 if the network's output is not needed there. It may be
+	// nil.
+	Mask     []float32
 	Train    bool
 	Draws    bool // whether layers such as gaussian_sample draw random numbers; false in predictions
 	Nth      int  // the number of earlier forward passes of the network in this step
@@ -24,15 +26,15 @@ type Pass struct {
 	back     bool // true during a backward pass
 
 	N     *graph.Node
-	index int // the index of N in Plan.Nodes
+	index int // index is the position of the current node, N, in Plan.Nodes.
 	unit  *nodeMemory
 }
 
 // view returns the buffers and settings that the current layer sees.
 func (p *Pass) view() *layer.View { return layer.ViewOf(&p.Pass) }
 
-// Enter makes node i the current node of the pass, and gives its layer access to its buffers. The activations in
-// unsaved were not kept for the backward pass, so the layer gets nil for them.
+// Enter makes node i the current node of the pass, and gives its layer access to its buffers. The second argument lists
+// the activations that were not kept for the backward pass. The layer gets nil for them.
 func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	e, v := p.E, p.view()
 	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
@@ -86,8 +88,8 @@ func (p *Pass) enterBackward() {
 	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false
 }
 
-// setRows prepares the layer's view for a computation on the rows of the given value. The rows are the value's
-// positions if it has a variable length, and otherwise the records of the batch.
+// setRows prepares the current layer to process the given tensor of the graph row by row. A row is one sequence
+// position if the tensor has a variable length, and otherwise one record of the batch.
 func (p *Pass) setRows(of *graph.Value) {
 	e, v := p.E, p.view()
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
@@ -107,8 +109,8 @@ func (p *Pass) setRows(of *graph.Value) {
 	v.Rows = v.Bounds[len(v.Bounds)-1]
 }
 
-// activation returns the data of value v, or its recomputed copy during a backward pass. It returns nil if unsaved
-// indicates that the value was not kept.
+// activation returns the data of the graph's value v, or its recomputed copy during a backward pass. It returns nil if
+// the second argument marks the value as not kept for the backward pass.
 func (p *Pass) activation(v int, unsaved layer.Saved) []float32 {
 	value := &p.E.Plan.Values[v]
 	buf := p.E.Mem.Acts[value.Root]

@@ -11,8 +11,8 @@ import (
 // sampleUse selects the random stream of Sample, so that its numbers are independent of those that recipes draw.
 const sampleUse = 1 << 15
 
-// Sample implements nn.Executor.Sample. It generates records from random latent vectors, of which vector i depends only
-// on seed and first+i.
+// Sample implements nn.Executor.Sample. It generates records from random latent vectors. The i-th vector depends only
+// on the seed and on the record's number, which is first+i.
 func (e *Executor) Sample(seed uint64, first, rows int) ([]float32, error) {
 	size := e.Plan.Latent()
 	z := make([]float32, max(rows, 0)*size)

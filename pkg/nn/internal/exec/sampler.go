@@ -131,8 +131,9 @@ func (s *Sampler) choose(y []float32) (int32, error) {
 	return s.rank(n - 1), nil
 }
 
-// prefix adds up the weights of the tokens, from the likeliest down, until the sum exceeds limit. It returns the number
-// of tokens taken and their total weight. It takes at most n tokens, and never a token of weight 0.
+// prefix adds up the unnormalized probabilities of the tokens, from the likeliest down, until the sum exceeds the
+// limit. It returns the number of tokens taken and that sum. It takes at most n tokens, and never a token of
+// probability 0.
 func (s *Sampler) prefix(n int, limit float64) (count int, sum float64) {
 	for ; count < n && sum <= limit && s.weights[s.rank(count)] > 0; count++ {
 		sum += s.weights[s.rank(count)]

@@ -17,8 +17,8 @@ type Step struct {
 	Sums   *graph.Accumulator
 	Err    error
 	recipe func()
-	// allRows is the number of rows in the whole batch, and rowsBefore is the number that were computed before the
-	// current lanes. They serve to report progress.
+	// allRows is the number of records in the whole batch, and rowsBefore is the number of them that were computed
+	// before the current part of the batch. Both are used to report progress.
 	allRows, rowsBefore int
 	// Calibrating is set while the moving average of the parameters is run to measure its own running statistics. The
 	// layers then work in training mode, but no backward pass follows.

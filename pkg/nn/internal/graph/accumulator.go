@@ -25,9 +25,11 @@ type Accumulator struct {
 	LaneTotals []float64
 	Rankings   []ranking // the samples of each roc_auc metric, in the order of Layout.Ranking
 	Confusion  *Confusion
-	Total      []float64 // the totals over all lanes, which Combine computes
-	decoded    []float64 // scratch memory in which Combine decodes one lane
-	Metrics    []float64
+	// Total holds the sums of the losses and metrics over the whole batch. Combine computes it from the sums of each
+	// lane.
+	Total   []float64
+	decoded []float64 // scratch memory in which Combine decodes one lane
+	Metrics []float64
 }
 
 // NewAccumulator returns an empty Accumulator for the losses and metrics of a plan.
@@ -48,7 +50,7 @@ func (a *Accumulator) Clear() {
 	}
 }
 
-// Lane returns the totals of a lane.
+// Lane returns the loss and metric totals of one lane (a slice of the batch).
 func (a *Accumulator) Lane(lane int) []float64 {
 	return a.LaneTotals[lane*len(a.Total):][:len(a.Total)]
 }
@@ -84,8 +86,8 @@ func (a *Accumulator) AddMetrics(lane, head int, b *metric.Batch, from, to int, 
 	}
 }
 
-// Merge adds the loss and metric statistics in other to totals. Most statistics are plain sums, but those of r2 have
-// their own rule for merging.
+// Merge adds one set of loss and metric statistics (the second argument) to another (the first). Most statistics are
+// plain sums, but those of r2 have their own rule for merging.
 func (p *Plan) Merge(totals, other []float64) {
 	for i, v := range other[:p.Layout.Sums] {
 		totals[i] += v
@@ -97,8 +99,9 @@ func (p *Plan) Merge(totals, other []float64) {
 	}
 }
 
-// Combine computes a.Total from the encoded totals of all lanes, which lie stride words apart. It adds them in the
-// order of the lanes, so every rank gets a bit-identical result.
+// Combine computes a.Total, the losses and metrics of the whole batch, from the encoded totals of its lanes (slices).
+// The totals of consecutive lanes begin stride int32s apart. Combine adds them in the order of the lanes, so every rank
+// gets a bit-identical result.
 func (a *Accumulator) Combine(words []int32, stride int) {
 	clear(a.Total)
 	for lane := range a.Plan.Spec.Lanes {
@@ -123,7 +126,8 @@ func (a *Accumulator) TakeRanked(words func(lane int) []int32) {
 	}
 }
 
-// Terms returns the weighted number of terms in loss n, over all lanes. Combine must have been called.
+// Terms returns the weighted number of terms in the n-th loss over the whole batch, which is the divisor for the mean
+// loss. Combine must have been called.
 func (a *Accumulator) Terms(n int) float64 { return a.Total[2+2*n] }
 
 // Empty reports whether the loss is undefined because it has no terms in any lane. For a model with several outputs,

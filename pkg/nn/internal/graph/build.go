@@ -16,12 +16,13 @@ type fitter struct {
 }
 
 type (
-	// layerFitter adds the networks, with their nodes, values and parameters.
+	// layerFitter infers the shapes of all layers, and adds the networks to the plan, with their nodes, values and
+	// parameters.
 	layerFitter struct {
 		fitter
 		valueNames map[string]int // the index of each named value of the network being fitted
-		// tensorNames maps the name of each parameter to its index in Params. The name of a buffer maps to the constant
-		// aBuffer.
+		// tensorNames maps the name of each parameter to its index in Params. It also holds the names of buffers, such
+		// as running statistics, which map to the marker aBuffer.
 		tensorNames map[string]int
 	}
 	// headFitter pairs the outputs with their targets, losses and metrics.
@@ -49,8 +50,8 @@ func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 	return p, nil
 }
 
-// build implements New, but does not complain if the spec's precision applies to no layer. If trainedInInt8 is set,
-// trained weights are quantized as well as frozen ones.
+// build implements New. Unlike New, it does not complain if the spec asks for int8 or mixed precision and no layer can
+// use it. If trainedInInt8 is set, trained weights are quantized as well as frozen ones.
 func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan, error) {
 	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
 	var errs schema.Errors

@@ -76,7 +76,8 @@ func (p compiler) findRegions() *regions {
 	return r
 }
 
-// add records the constraints that node n puts on the layouts of its inputs and its output.
+// add records the constraints that node n puts on the memory layouts (channels-first or channels-last) of its inputs
+// and its output.
 func (r *regions) add(n *Node) {
 	values := slices.DeleteFunc(append([]int{n.OutValue}, n.In...), r.indifferent)
 	converter, converts := n.Layer.(layer.Converter)
@@ -98,7 +99,7 @@ func (r *regions) add(n *Node) {
 }
 
 // spread propagates the channels-last layout through convolutions that prefer the same layout for their input and their
-// output. It reports whether any region has changed.
+// output. It reports whether the layout of any tensor has changed.
 func (r *regions) spread() (changed bool) {
 	for i := range r.plan.Nodes {
 		n := &r.plan.Nodes[i]
@@ -114,7 +115,8 @@ func (r *regions) spread() (changed bool) {
 	return changed
 }
 
-// follows reports whether a node works in either layout, so that its output simply has the layout of its input.
+// follows reports whether a node works with both channels-first and channels-last images, so that its output simply has
+// the layout of its input.
 func (r *regions) follows(n *Node) bool {
 	if n.Alias {
 		in, out := r.plan.Values[n.In[0]].Shape, r.plan.Values[n.OutValue].Shape

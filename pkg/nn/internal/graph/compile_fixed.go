@@ -34,7 +34,7 @@ func (p compiler) findFixed() {
 		}
 	}
 	clear(fixed[:len(p.Features)]) // The inputs come with every batch, so they need not be cached.
-	// Find the values that the losses or the remaining layers read.
+	// Find the values that are read by the losses or by layers whose output cannot be cached.
 	read := make([]bool, len(p.Values))
 	read[p.Values[net.Logits].Root], read[p.Values[net.Output].Root] = true, true
 	for _, h := range p.Heads[1:] {

@@ -58,8 +58,8 @@ func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	}
 }
 
-// soleProducer returns the node that computes value v, provided that v owns its memory and has exactly one reader.
-// Otherwise it returns nil.
+// soleProducer returns the node that computes value v, provided that v is not an alias of another value and has exactly
+// one reader. Otherwise it returns nil.
 func (p *Plan) soleProducer(v int) *Node {
 	source := p.Values[v]
 	if source.Root != v || source.users != 1 || source.Node < 0 {
@@ -68,8 +68,8 @@ func (p *Plan) soleProducer(v int) *Node {
 	return &p.Nodes[source.Node]
 }
 
-// join completes the fusion of n into producer, which now does the work of both. The output of n becomes an alias of
-// the output of producer.
+// join completes the fusion of node n into the node that computes its input (the producer), which now does the work of
+// both. The output of n becomes an alias of the producer's output.
 func (p compiler) join(n, producer *Node) {
 	n.Layer, n.Alias = nil, true
 	p.Values[producer.OutValue].users = p.Values[n.OutValue].users

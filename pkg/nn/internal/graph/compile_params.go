@@ -53,7 +53,8 @@ func (p compiler) placeParams() {
 	}
 }
 
-// placeNode assigns offsets to the frozen parameters of n if frozen is set, and otherwise to its trained parameters.
+// placeNode assigns offsets in the flat parameter array to some parameters of node n: to its frozen parameters if the
+// second argument is true, and otherwise to its trained ones.
 func (p compiler) placeNode(n Node, frozen bool) {
 	for _, j := range n.ParamIndices {
 		if p.Params[j].Node != n.Number || (p.Params[j].Factor == 0) != frozen {

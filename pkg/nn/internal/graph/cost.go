@@ -78,7 +78,7 @@ func (p costModel) recomputedProducts() map[int]bool {
 	return nodes
 }
 
-// fill returns the mean length of a value as a fraction of its maximum.
+// fill returns the mean length of the sequence v in the graph, as a fraction of its maximum length.
 func (p costModel) fill(v int) float64 {
 	value := &p.Values[v]
 	if !value.Variable {
@@ -141,8 +141,8 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 	// float32.
 	case interface{ Inner() layer.SDPA }:
 		macs -= float64(2 * l.Inner().Steps * p.Values[n.OutValue].Size)
-	// Discount the share of the LoRA adapter, which stays in float32 and which nodeCost does not count separately. The
-	// adapter needs three matrix products where the frozen weight needs two, hence the factor 1.5.
+	// Leave out the work of the LoRA adapter, because it stays in float32. nodeCost does not count that work
+	// separately. The adapter needs three matrix products where the frozen weight needs two, hence the factor 1.5.
 	case layer.LoRA:
 		adapter := 0
 		for _, j := range n.ParamIndices[len(n.ParamIndices)-2:] {
@@ -153,8 +153,8 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.multiplied(n))
 }
 
-// outlierProduct returns the operations per record that the float32 outlier channels add to the forward pass of a node.
-// They add the same amount to the gradient of its input.
+// outlierProduct returns the extra operations per record that an int8 layer spends in its forward pass on computing its
+// largest input channels (outliers) in float32. It spends the same amount on the gradient of its input.
 func (p costModel) outlierProduct(n *Node) float64 {
 	if !p.Spec.OutlierChannels || !p.Recipe.Supervised {
 		return 0
@@ -178,7 +178,7 @@ func (p costModel) perMixedWeight() float64 {
 }
 
 // mixedProducts returns the number of operations that a mixed-precision node runs in int8. It also returns the time per
-// operation as a factor, where 1 stands for the reference layer on which the speedup of int8 is measured.
+// operation, relative to the reference layer on which the speedup of int8 is measured.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	prm := &p.Params[n.ParamIndices[0]]
 	products = p.weightProducts(n, 1)

@@ -13,7 +13,8 @@ func (p *Plan) Ends() (input, output []string) {
 		}
 		return names
 	}
-	plain := make([]bool, len(p.Values)) // plain marks the values that are computed from the input without any parameters.
+	// plain marks the values that the input reaches without passing through a layer with parameters.
+	plain := make([]bool, len(p.Values))
 	for v := range p.Features {
 		plain[v] = true
 	}
@@ -28,7 +29,8 @@ func (p *Plan) Ends() (input, output []string) {
 			plain[n.OutValue] = reads
 		}
 	}
-	open := make([]bool, len(p.Values)) // open marks the values from which the output is computed without any parameters.
+	// open marks the values that reach the model's output without passing through a layer with parameters.
+	open := make([]bool, len(p.Values))
 	for i := range p.Heads {
 		open[p.OutputValue(i)] = true
 	}

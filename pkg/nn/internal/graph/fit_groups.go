@@ -71,7 +71,8 @@ func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 	return own.Rule
 }
 
-// groupSchedule returns the schedule of a group, or nil if it follows the job's.
+// groupSchedule returns the learning rate schedule of a parameter group, or nil if the group follows the job's
+// schedule.
 func (p trainingFitter) groupSchedule(g *schema.Group) schedule {
 	switch g.Schedule.Kind {
 	case "":
@@ -83,9 +84,9 @@ func (p trainingFitter) groupSchedule(g *schema.Group) schedule {
 	return nil
 }
 
-// Scheduled returns the learning rate factor and the momentum for parameter j in update t of total. jobFactor is the
-// factor of the job's schedule, which applies unless the parameter's group has its own schedule. The momentum is 0
-// unless the schedule sets it.
+// Scheduled returns the learning rate factor and the momentum for parameter j in update t, out of the given total
+// number of updates. jobFactor is the factor of the job's schedule, which applies unless the parameter's group has its
+// own schedule. The momentum is 0 unless the schedule sets it.
 func (p *Plan) Scheduled(j, t, total int, jobFactor float64) (factor, momentum float64) {
 	if own := p.Params[j].schedule; own != nil {
 		return own.Factor(t, total), momentumOf(own, t, total)

@@ -67,7 +67,7 @@ func (p headFitter) findTargets() {
 	}
 }
 
-// fitLosses fits each output's loss to the shapes of that output and its target.
+// fitLosses builds the loss of each model output for the shapes of that output and its target.
 func (p headFitter) fitLosses() {
 	for i := range p.Heads {
 		h := &p.Heads[i]
@@ -167,7 +167,7 @@ func (p headFitter) lossSite(h *Head, a schema.Args, path string) *objective.Los
 	return s
 }
 
-// fitMetrics fits the metrics of all outputs, and adds them to the plan in the order of MetricNames.
+// fitMetrics builds the metrics of all model outputs, and adds them to the plan in the order of MetricNames.
 func (p headFitter) fitMetrics() {
 	for i := range p.Heads {
 		h := &p.Heads[i]

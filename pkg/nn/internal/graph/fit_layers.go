@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// fitNetworks fits the model and the other networks of the recipe.
+// fitNetworks infers the shapes of the model and of any other networks that are trained with it, such as a GAN's
+// discriminator, and adds them to the plan.
 func (p layerFitter) fitNetworks() {
 	before := len(*p.errs)
 	model := p.withTowers()
@@ -84,8 +85,8 @@ func (p layerFitter) modelInputs() ([]record.Feature, record.Value) {
 	return []record.Feature{{Name: f.Name, Value: in}}, in
 }
 
-// fitNode fits n, which is layer i of the network being built, to its inputs, and adds it to the plan. It reports
-// whether that succeeded.
+// fitNode builds n, layer i of the network under construction, for the shapes of its inputs, and adds it to the plan.
+// It reports whether that succeeded.
 func (p layerFitter) fitNode(i int, n schema.Node, kinds []layer.LayerKind) bool {
 	before := len(*p.errs)
 	kind, ok := schema.Lookup(kinds, n, "layer", p.errs)
@@ -281,8 +282,8 @@ func (p layerFitter) checkUsed(net *Network) {
 	}
 }
 
-// findOutputs sets the value that each head reads. net must be the last network of the plan, whose outputs the losses
-// are applied to.
+// findOutputs records, for each output of the model, which value of the graph its loss reads. The argument must be the
+// last network of the plan, because the losses are applied to that network's outputs.
 func (p layerFitter) findOutputs(net *Network) {
 	for i := range p.Heads {
 		h := &p.Heads[i]

@@ -98,8 +98,8 @@ func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, 
 	}
 }
 
-// addTensors adds the parameters and buffers of node n to the plan, under the given full names. For each parameter,
-// shared holds the index of an earlier parameter to reuse, or -1 if the parameter is new.
+// addTensors adds the parameters and buffers of node n to the plan, under the given full names. The last argument has
+// one entry for each parameter: the index of an earlier parameter to share, or -1 if the parameter is new.
 func (p layerFitter) addTensors(n *Node, names []string, shared []int) {
 	for i, prm := range n.Params {
 		prm.Uses = max(prm.Uses, 1) * p.Nets[n.Net].Runs()

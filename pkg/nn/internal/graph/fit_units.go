@@ -33,8 +33,8 @@ func (p layerFitter) outputSize(i int) (n int, byRow bool) {
 	return 0, false
 }
 
-// makesOutput reports whether layer i determines the size of an output, because only activations and reshapes lie
-// between the two. name is the layer that computes the output. If it is empty, the last layer does.
+// makesOutput reports whether layer i determines the size of a model output, because only activations and reshapes lie
+// between the two. The output is that of the layer with the given name, or of the last layer if the name is empty.
 func makesOutput(model []schema.Node, i int, name string) bool {
 	at := len(model) - 1
 	named := func(name string) int {

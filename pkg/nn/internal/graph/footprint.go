@@ -14,8 +14,8 @@ type Footprint struct{ *Plan }
 // Footprint returns the memory model of the plan.
 func (p *Plan) Footprint() Footprint { return Footprint{p} }
 
-// FixedValues returns the number of 4-byte values that a trainer for maxRows records allocates, apart from those that
-// BatchValues counts per record and per lane.
+// FixedValues returns the constant part of a trainer's memory, in 4-byte values, for batches of at most maxRows
+// records. BatchValues gives the part that grows with each record and each lane (a slice of the batch).
 func (p Footprint) FixedValues(maxRows int) float64 {
 	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
 	if l, ok := p.Heads[0].Objective.(objective.Gatherer); ok {
@@ -183,9 +183,10 @@ func (p Footprint) LossSizes() (logits, rows, work int) {
 	return logits, rows, work
 }
 
-// ChunkSizes returns the buffer sizes of a ChunkedHead for batches of at most the given number of records. rows is the
-// number of rows in a chunk. lane is the size of the float buffer for the gradient of a lane that spans several chunks,
-// or 0 if that buffer is not needed.
+// ChunkSizes returns the buffer sizes for computing the logits of a large vocabulary in chunks (see ChunkedHead), for
+// batches of at most the given number of records. The first result is the number of rows in a chunk. The second is the
+// size of the float buffer for the gradient of a lane (a slice of the batch) that spans several chunks, or 0 if that
+// buffer is not needed.
 func (p Footprint) ChunkSizes(records int, train bool) (rows, lane int) {
 	h := p.Chunked
 	all := records * h.Node.Each * h.Each

@@ -63,7 +63,7 @@ func (m *MemoryPlan) addGradients(i int) (until int) {
 	return until
 }
 
-// hold records that block b stores the gradient of the value root.
+// hold records that memory block b stores the gradient of the given value of the graph.
 func (m *MemoryPlan) hold(root int, b *Block) {
 	m.Gradients[root] = b
 	b.holders++
@@ -106,8 +106,8 @@ func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	return holders == 1
 }
 
-// canShareBlock reports whether the gradients of a and b, two inputs of n, can share a block. They can if the backward
-// pass reads one of them for the last time, without modifying it, before it uses the other.
+// canShareBlock reports whether the gradients of a and b, two inputs of node n, can use the same buffer. They can if
+// the backward pass reads one of them for the last time, without modifying it, before it uses the other.
 func (m *MemoryPlan) canShareBlock(n *Node, a, b int) bool {
 	p := m.Plan
 	if p.Values[a].Node < p.Values[b].Node {
@@ -169,7 +169,8 @@ func (n *Node) saved() layer.Saved {
 	if !ok {
 		return layer.SavesAll
 	}
-	// A masked node needs its input even if it is frozen, because the executor rearranges the input's rows.
+	// A layer that skips masked positions needs its input even if it is frozen, because the executor rearranges the
+	// input's rows.
 	return l.Saves(n.Factor > 0 || n.Masked)
 }
 

@@ -28,7 +28,8 @@ const (
 )
 
 // FindChunkedHead returns a ChunkedHead with the given number of rows per chunk, if the model ends in a dense layer
-// that predicts one of at least classes classes at each position. Otherwise it returns nil.
+// that predicts a class at each position. The first argument is the smallest number of classes that qualifies. For
+// other models it returns nil.
 func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 	h := &p.Heads[0]
 	_, isCrossEntropy := h.Objective.(objective.CrossEntropy)

@@ -54,15 +54,16 @@ func (p Precision) Int8Weights() (n int) {
 // most one block of rows for each thread, so that it stays in the CPU caches.
 const quantizePiece = 1 << 20
 
-// quantized is the int8 form of a parameter, together with its float32 outlier channels.
+// quantized is the int8 form of a weight matrix, together with the float32 weights for its largest input channels
+// (outliers), which are not quantized.
 type quantized struct {
 	matrix   *tensor.Int8Matrix // each filter of a convolution is one row, in channels-last order
 	outliers tensor.Outliers
 }
 
-// complete brings q up to date for tensor t and the given outlier channels. It quantizes the matrix unless q already
-// has it, and extracts the float32 weights of the channels, in a single pass over t. It can fail only if t is read from
-// a file through a Stream.
+// complete brings the int8 form q up to date for the weights t and the given outlier channels, which are the input
+// channels that stay in float32. It quantizes the matrix unless q already has it, and extracts the float32 weights of
+// the channels, in a single pass over t. It can fail only if t is read from a file through a Stream.
 func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error {
 	hasMatrix := q.matrix != nil
 	if hasMatrix && slices.Equal(q.outliers.Channels, channels) {

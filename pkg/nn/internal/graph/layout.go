@@ -19,8 +19,8 @@ import (
 type layout struct {
 	// Totals is the number of float64 accumulators, for losses and metrics, that each lane has.
 	Totals int
-	// Sums is the number of accumulators that are combined across lanes by plain addition. They precede all other
-	// accumulators.
+	// Sums is the number of loss and metric accumulators that are combined across lanes (slices of the batch) by plain
+	// addition. They precede those that need another rule, such as the accumulators of r2.
 	Sums    int
 	Numbers int
 	Metric  []int // Metric holds, for each metric, the index of its first accumulator.
@@ -31,15 +31,18 @@ type layout struct {
 
 	// Pooled statistics are those that layers compute over the whole batch. They belong to no lane, and are stored in a
 	// separate array that is not exchanged.
-	Pooled     []int // the index of each node's first pooled statistic
+	Pooled     []int // Pooled holds, for each node, the offset of its whole-batch statistics in the array of pooled statistics.
 	PooledSize int
 }
 
-// rankingSlot locates the samples of one roc_auc metric among the words of a lane.
+// rankingSlot locates the scores and labels for one roc_auc metric among the int32s that each lane (a slice of the
+// batch) sends to the other ranks.
 type rankingSlot struct {
-	Metric  int // an index into Plan.Metrics
-	Offset  int // Offset is where the metric's samples begin, counted in int32s from Layout.Ranked.
-	samples int // samples is the largest number of samples. Each sample takes two int32s.
+	Metric int // an index into Plan.Metrics
+	Offset int // Offset is where the metric's samples begin, counted in int32s from Layout.Ranked.
+	// samples is the largest number of scores that one lane contributes to the metric. Each takes two int32s, together
+	// with its label.
+	samples int
 }
 
 func (p compiler) newLayout() layout {

@@ -38,17 +38,17 @@ func (p *Plan) Rounds() Rounds { return Rounds{p} }
 // of local steps.
 type StatePart struct {
 	Param, Slot int
-	// Factors gives the exchanged shape. Second moments may be reduced to row and column factors, and other arrays are
-	// exchanged in full.
+	// Factors gives the shape in which the array is sent to other ranks. Second moments may be reduced to row and
+	// column factors, and other arrays are sent in full.
 	Factors optim.Factors
-	At      int // the offset of this part in a lane's exchanged state
+	At      int // At is the offset of this array within the optimizer state that one replica of the model sends to other ranks.
 	Sums    []int32
 	Width   int
 }
 
-// StateParts lists some of the optimizer's state arrays, and returns their total number of elements. If second is true,
-// it lists the arrays that hold second moments, and otherwise all other arrays. If factored is true, the second moments
-// are compressed to row and column factors.
+// StateParts lists some of the optimizer's state arrays, and returns their total number of elements. If the first
+// argument is true, it lists the arrays that hold second moments, and otherwise all other arrays. The other argument
+// selects whether the second moments are compressed to row and column factors.
 func (p Rounds) StateParts(second, factored bool) (parts []StatePart, size int) {
 	for _, j := range p.Order {
 		prm, rule := &p.Params[j], p.Rule(j)
@@ -87,8 +87,8 @@ func (p Rounds) RoundBits() int {
 	return 0
 }
 
-// exchangedState returns how many elements of optimizer state the lanes exchange after a round of local steps. roots
-// counts the second moments, and moments counts everything else.
+// exchangedState returns how many elements of optimizer state the lanes exchange after a round of local steps. The
+// result roots counts the second moments. The other result counts all remaining state, such as the first moments.
 func (p Rounds) exchangedState() (moments, roots int) {
 	_, moments = p.ExchangedParts(false)
 	_, roots = p.ExchangedParts(true)

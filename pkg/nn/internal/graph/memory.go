@@ -21,7 +21,9 @@ type MemoryPlan struct {
 	Plan   *Plan
 	Blocks []*Block
 	Size   int // Size is the total size of the arena, in elements per record.
-	budget int // how many more elements per record may be recomputed instead of kept
+	// budget limits the activations that the backward pass recomputes instead of keeping them. It is the remaining
+	// allowance, in elements per record.
+	budget int
 	// products allows the backward pass to also recompute the outputs of int8 layers with LoRA, instead of keeping
 	// them. These outputs do not count against the budget for recomputation.
 	products bool
@@ -38,8 +40,10 @@ type MemoryPlan struct {
 // Block is one buffer of a MemoryPlan. Its size and offset are in elements per record.
 type Block struct {
 	Size, Offset int
-	first, last  int // the first and the last time at which the block is in use
-	holders      int // the number of values whose gradient the block currently stores
+	// first and last delimit the block's lifetime, as positions in the sequence of the layers' forward and backward
+	// passes.
+	first, last int
+	holders     int // holders is the number of tensors whose gradients currently share this memory block.
 }
 
 // NodeBlocks is the part of a MemoryPlan that belongs to one node.
@@ -49,9 +53,11 @@ type NodeBlocks struct {
 	Saved     layer.Saved
 	Recompute []int // Recompute lists, in order, the nodes whose output must be recomputed before this node's backward pass.
 
-	How     []writeMode // How specifies, for each input of the node, how the backward pass stores that input's gradient.
-	Sums    []*Block    // Sums holds a temporary gradient buffer for each input whose mode is WriteSum.
-	Pending bool        // a postponed weight gradient may still be outstanding after this node's backward pass
+	How []writeMode // How specifies, for each input of the node, how the backward pass stores that input's gradient.
+	// Sums holds a temporary gradient buffer for each input whose gradient must be added to the accumulated one
+	// afterwards (WriteSum).
+	Sums    []*Block
+	Pending bool // a postponed weight gradient may still be outstanding after this node's backward pass
 	// ZeroDY means that the gradient of the node's output must be zeroed, because no later layer or loss writes it.
 	ZeroDY bool
 }
@@ -91,8 +97,8 @@ func (p *Plan) PlanMemory(train bool, chunk int) *MemoryPlan {
 	return m
 }
 
-// FindLifetimes returns a MemoryPlan whose blocks have lifetimes, but no offsets yet. The plan recomputes at most
-// budget elements per record, preferring those of the last layers.
+// FindLifetimes returns a MemoryPlan whose blocks have lifetimes, but no offsets yet. The budget limits the activations
+// that are recomputed instead of kept, in elements per record. Those of the last layers are preferred.
 func (p *Plan) FindLifetimes(train bool, budget, chunk int) *MemoryPlan {
 	return (&MemoryPlan{Plan: p, budget: budget}).findLifetimes(train, chunk)
 }
@@ -136,8 +142,8 @@ func (m *MemoryPlan) findLifetimes(train bool, chunk int) *MemoryPlan {
 	return m
 }
 
-// pinCustom gives the inputs, the output and the Keep buffers of custom layers memory that nothing else shares. A
-// custom layer may rely on zeros in elements that it never writes, or hold on to a slice from Forward until Backward.
+// pinCustom reserves unshared memory for the inputs, the output and the Keep buffers of custom layers. A custom layer
+// may rely on zeros in elements that it never writes, or hold on to a slice from Forward until Backward.
 func (m *MemoryPlan) pinCustom() {
 	for i, n := range m.Plan.Nodes {
 		if n.Alias || !n.custom {
@@ -159,7 +165,8 @@ func (m *MemoryPlan) backwardTime(i int) int { return 2*len(m.Nodes) - i }
 // value returns the block that stores value v. It returns nil for the input of a network, which lies outside the arena.
 func (m *MemoryPlan) value(v int) *Block { return m.Values[m.Plan.Values[v].Root] }
 
-// add creates a block of the given size that is first used at the given time. It returns nil if size is 0.
+// add creates a memory block of the given size, whose lifetime begins at the given time. It returns nil if the size is
+// 0.
 func (m *MemoryPlan) add(size, time int) *Block {
 	if size == 0 {
 		return nil
@@ -235,7 +242,8 @@ func (m *MemoryPlan) addBackward(net *Network) {
 		_, scratch := layer.ScratchSizes(&n.Fitted, n.Factor > 0)
 		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*scratch, m.backwardTime(i))
 		m.save(i, blocks.Saved, i, until)
-		// A chunked head runs its forward pass during the backward pass, so it needs its input even if it is frozen.
+		// An output layer that computes its logits in chunks runs its forward pass during the backward pass, so it
+		// needs its input even if it is frozen.
 		if p.IsChunked(n) {
 			blocks.Saved = layer.SavesX
 			m.restore(n.In[0], i, until)
@@ -281,8 +289,8 @@ func (m *MemoryPlan) restore(v, reader, until int) {
 	cmp.Or(m.Recomputed[root], m.Values[root]).use(until)
 }
 
-// recomputes decides whether the output of node n is recomputed instead of kept. If so, it deducts size from the
-// budget, except for LoRA layers.
+// recomputes decides whether the backward pass recomputes the output of node n instead of keeping it. If so, it deducts
+// the given size from the budget for recomputation, except for LoRA layers.
 func (m *MemoryPlan) recomputes(n *Node, size int) bool {
 	if _, ok := n.Layer.(layer.LoRA); ok {
 		return m.products && m.Plan.Params[n.ParamIndices[0]].Int8

@@ -6,11 +6,10 @@ import (
 	"sort"
 )
 
-// Place gives every block the lowest offset that is free throughout its lifetime, the largest
-// block first.
+// Place assigns an offset in the arena to every memory block. It takes the blocks from the largest to the smallest, and
+// gives each the lowest offset that is free throughout the block's lifetime.
 //
-// Source: Y. Pisarchyk, J. Lee, "Efficient Memory Management for Deep Neural Net Inference", 2020
-// (greedy by size).
+// Source: Y. Pisarchyk, J. Lee, "Efficient Memory Management for Deep Neural Net Inference", 2020 (greedy by size).
 func (m *MemoryPlan) Place() {
 	slices.SortStableFunc(m.Blocks, func(a, b *Block) int { return cmp.Compare(b.Size, a.Size) })
 	end := m.backwardTime(0)
@@ -41,14 +40,16 @@ type occupancy struct {
 	updates   []*extents
 }
 
-// period is a node of the segment tree, and stands for an interval of time. It records two sets of memory addresses.
-// The field whole covers the blocks that are live during the entire interval, but not during the entire interval of the
-// parent node. The field some covers those blocks and also the blocks in descendant nodes, which are live for only a
-// part of the interval.
+// period is a node of the segment tree, and stands for an interval of time. It records two sets of memory addresses:
+//
+//   - whole: the addresses of the blocks that are live during this entire interval, but not during the entire
+//     interval of the parent node.
+//   - some: the same addresses, and also those of the blocks in descendant nodes, which are live for only a part of
+//     the interval.
 type period struct{ whole, some extents }
 
-// visit descends into period i, which spans the times first to last inclusive, and collects the conflicts and updates
-// for block b.
+// visit descends into node i of the segment tree, which spans the time interval [first, last]. It collects the sets of
+// addresses that block b must avoid (conflicts), and the sets to which its addresses must be added (updates).
 func (t *occupancy) visit(b *Block, i, first, last int) {
 	switch p, middle := &t.periods[i], (first+last)/2; {
 	case b.last < first || last < b.first:
@@ -66,7 +67,7 @@ type extents []extent
 
 type extent struct{ from, to int }
 
-// skip returns the lowest offset, not below the given one, at which size consecutive addresses are free.
+// skip returns the lowest offset, not below the given one, at which a free range of the given size begins.
 func (e extents) skip(offset, size int) int {
 	for i := sort.Search(len(e), func(i int) bool { return e[i].to > offset }); i < len(e) && e[i].from < offset+size; i++ {
 		offset = e[i].to

@@ -96,14 +96,15 @@ func (p Directions) Bits() int {
 	return 8
 }
 
-// PieceWords returns the number of int32s reserved for one packed piece of the Muon update of parameter j.
-// Updates.PieceSize gives the number of elements in a piece.
+// PieceWords returns the number of int32s reserved for one piece of the Muon update of parameter j, after the piece has
+// been quantized and bit-packed. Updates.PieceSize gives the number of elements in a piece.
 func (p Directions) PieceWords(j int) int {
 	blocks := (p.Updates().PieceSize(j) + bitpack.Block - 1) / bitpack.Block
 	return (blocks*(2+p.Bits()*bitpack.Block/8) + 3) / 4
 }
 
-// Words returns the number of int32s reserved for the whole packed Muon update of parameter j.
+// Words returns the number of int32s reserved for the whole Muon update of parameter j, after it has been quantized and
+// bit-packed.
 func (p Directions) Words(j int) int {
 	size := p.Updates().PieceSize(j)
 	return (p.Params[j].Size() + size - 1) / size * p.PieceWords(j)

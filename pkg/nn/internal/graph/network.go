@@ -29,7 +29,8 @@ func (n *Network) Prefix() string {
 	return n.Name + "."
 }
 
-// Judged returns the network whose output the loss reads.
+// Judged returns the network whose output the loss reads. That is the last network: the discriminator of a GAN, and
+// usually the model itself.
 func (p *Plan) Judged() *Network { return &p.Nets[len(p.Nets)-1] }
 
 // Network returns the network that parameter j belongs to.

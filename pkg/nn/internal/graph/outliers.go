@@ -32,7 +32,8 @@ func (p *Param) wide() bool {
 	return p.multiplied && p.bf16 && p.Shape[0] >= tensor.Int8Block && p.Shape[1] >= minOutlierInputs
 }
 
-// wideMatrices returns the indices of the parameters that are large enough to have outlier channels.
+// wideMatrices returns the indices of the weight matrices that are large enough to have outlier channels, which are
+// input channels that int8 products compute in float32.
 func (p Precision) wideMatrices() (all []int) {
 	for j := range p.Params {
 		if p.Params[j].wide() {
@@ -42,7 +43,8 @@ func (p Precision) wideMatrices() (all []int) {
 	return all
 }
 
-// HasOutliers implements nn.Plan.HasOutlierChannels.
+// HasOutliers implements nn.Plan.HasOutlierChannels. It reports whether some int8 layer computes its largest input
+// channels in float32.
 func (p Precision) HasOutliers() bool {
 	if !p.Spec.OutlierChannels || !p.Recipe.Supervised {
 		return false
@@ -133,8 +135,8 @@ func (p Precision) ReadChannels(tensors []Tensor) (Channels, error) {
 	return channels, nil
 }
 
-// SetChannels sets the outlier channels of the store, and of the stores that Variant has derived from it. If it reports
-// a change, the caller must call Quantize.
+// SetChannels sets the outlier channels (the input channels that stay in float32) of the store, and of the stores that
+// Variant has derived from it. If it reports a change, the caller must call Quantize.
 func (s *Store) SetChannels(channels Channels) (changed bool) {
 	for j, own := range channels {
 		if !slices.Equal(own, s.Outliers[j].Channels) {

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Head is an output of the last network, together with its target and its loss.
+// Head is an output of the model, together with its target and its loss. If several networks are trained, as in a GAN,
+// it is an output of the last one.
 type Head struct {
 	schema.Output
 	// Layer is the name of the layer that computes the output. It differs from Output.From if the job refers to the
@@ -23,8 +24,8 @@ type Head struct {
 	Truth     record.Target
 	Objective objective.Loss
 	Factor    float64
-	// Whole means that the final activation must be computed even though the loss skips it, because metrics read its
-	// output.
+	// Whole means that the final activation, such as a softmax, must be computed because metrics read its output. The
+	// loss itself reads the activation's input.
 	Whole bool
 	// Ensemble is the node that computes the logits, if it is an ensemble whose members have their own losses.
 	// Otherwise it is nil.
@@ -70,8 +71,8 @@ func (p *Plan) HasBatchLoss() bool {
 // Losses returns the number of losses that are accumulated separately: one for each network or for each output.
 func (p *Plan) Losses() int { return max(len(p.Nets), len(p.Heads)) }
 
-// LengthsOf returns the index of the variable-length input whose length target i shares, or -1 if the target has a
-// fixed size.
+// LengthsOf returns the index of the variable-length input that has the same length as target i in every record. It
+// returns -1 if the target has a fixed size.
 func (p *Plan) LengthsOf(i int) int {
 	return slices.IndexFunc(p.Features, func(f record.Feature) bool { return f.Variable && f.Name == p.Targets[i].Along })
 }

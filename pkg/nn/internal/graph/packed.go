@@ -14,8 +14,8 @@ const (
 )
 
 // packed chooses the weight matrices to pack in advance for the matrix kernels. It considers only the parameters that
-// pass the filter qualifies, and chooses at most limit elements in total. It skips narrow matrices, which have their
-// own kernels.
+// the callback accepts, and their total number of elements stays within the given limit. It skips narrow matrices,
+// which have their own kernels.
 func (p Precision) packed(limit int, qualifies func(j int) bool) (chosen []int) {
 	for j, prm := range p.Params {
 		if prm.multiplied && !prm.Int8 && min(prm.Shape[0], prm.Shape[1]) >= 64 && prm.Size() <= limit && qualifies(j) {

@@ -18,25 +18,31 @@ type Plan struct {
 	Features []record.Feature
 	Targets  []record.Target
 	Recipe   Recipe
-	Nets     []Network // the model, followed by the additional networks of the recipe
-	Values   []Value   // Values holds the edges of the graph, grouped by network. Each network's inputs come first.
-	Nodes    []Node    // in order of computation
-	Params   []Param   // the parameters, in the order of the model's layers
-	Buffers  []planBuffer
-	Order    []int // the indices of the trained Params, in the order in which their gradients become final
-	Size     int   // the number of elements in all parameters
-	Trained  int   // the number of elements in the trained parameters, which are stored first
-	Dense    int   // the number of elements in the gradient, without sparse embedding tables
+	// Nets holds the model, followed by any other networks that are trained with it, such as a GAN's discriminator.
+	Nets    []Network
+	Values  []Value // Values holds the edges of the graph, grouped by network. Each network's inputs come first.
+	Nodes   []Node  // in order of computation
+	Params  []Param // the parameters, in the order of the model's layers
+	Buffers []planBuffer
+	Order   []int // the indices of the trained Params, in the order in which their gradients become final
+	Size    int   // the number of elements in all parameters
+	Trained int   // the number of elements in the trained parameters, which are stored first
+	Dense   int   // the number of elements in the gradient, without sparse embedding tables
 	// shared is the number of elements in the frozen parameters that trainers share (see Param.Shared). These
 	// parameters come last in the flat parameter array.
-	shared      int
-	BufferSize  int // the number of elements in all buffers
-	Heads       []Head
-	Chunked     *ChunkedHead // nil unless the logits are computed in chunks
-	TowerInputs []int        // with the contrastive loss: the input feature that each copy of the model reads
+	shared int
+	// BufferSize is the number of elements in all tensors that are not parameters, such as running statistics.
+	BufferSize int
+	Heads      []Head
+	Chunked    *ChunkedHead // nil unless the logits are computed in chunks
+	// TowerInputs is set only for the contrastive loss, which applies a copy of the model to each input of a record. It
+	// holds the index of the input that each copy reads.
+	TowerInputs []int
 	Warnings    schema.Errors
 	Sched       schedule
-	Plateau     plateau // Plateau holds the settings of the reduce-on-plateau schedule. It is valid only if Slow is not nil.
+	// Plateau holds the settings of the reduce-on-plateau schedule. It is valid only if the job uses that schedule, in
+	// which case the field Slow is not nil.
+	Plateau plateau
 	// Slow and Stop detect that a metric has stopped improving. Slow serves the reduce-on-plateau schedule, and Stop
 	// serves early stopping. Each is nil if the job does not use that feature.
 	Slow, Stop *watch
@@ -49,10 +55,11 @@ type Plan struct {
 	// Fixed marks the nodes of the model whose output for a record is the same in every epoch, such as the leading
 	// frozen layers.
 	Fixed []bool
-	// Edges lists the values that can be cached between epochs. They are the outputs of Fixed nodes that the rest of
-	// the model reads.
+	// Edges lists the values that can be cached between epochs. They are the outputs of the leading frozen layers (see
+	// Fixed) that the rest of the model reads.
 	Edges []int
-	// FeatureSize is the number of elements per record that can be cached between epochs, summed over all Edges.
+	// FeatureSize is the number of elements per record in those outputs of the leading frozen layers that can be cached
+	// between epochs (see Edges).
 	FeatureSize int
 
 	// OptimizerStart holds each parameter's optimizer state from an earlier training. It is nil if the optimizer starts
@@ -65,7 +72,9 @@ type Plan struct {
 type Value struct {
 	record.Value
 	Size int // elements per record
-	Root int // Root is the index of the value that owns this value's memory.
+	// Root is the index of the value that owns this value's memory. A reshaped tensor, for example, uses the memory of
+	// the original.
+	Root int
 	Node int // Node is the index of the node that computes the value, or -1 for the input of a network.
 	Grad bool
 	// users is the number of nodes that read this value or one of its aliases. It is maintained only for values that
@@ -149,13 +158,17 @@ type Node struct {
 	Args          schema.Args
 	Factor        float64 // the highest learning rate factor of its parameters; 0 if the node is frozen
 	Each          int     // the largest number of rows that the layer processes per record
-	Masked        bool    // the layer skips the positions that the target's mask excludes
-	FirstOnly     bool    // the layer is a dense layer that computes only the first position
-	Mixed         bool    // in training, the layer multiplies by its weights in mixed precision
-	// MixedLanes means that a dense weight's gradient is computed in mixed precision too. It applies only if Mixed is
-	// set.
+	Masked        bool    // Masked means that the layer skips the sequence positions that the target's mask excludes from the loss.
+	// FirstOnly marks a dense layer that computes only the first position of each sequence, because nothing reads the
+	// others.
+	FirstOnly bool
+	Mixed     bool // in training, the layer multiplies by its weights in mixed precision
+	// MixedLanes means that a dense layer computes its weight gradient in mixed precision too, and not only its forward
+	// pass and its input gradient. It applies only if Mixed is set.
 	MixedLanes bool
-	InLoss     bool // the layer is a final activation that only a loss reads, and that the loss computes itself
+	// InLoss marks a final activation that is fused into the loss, such as a softmax before cross-entropy. Only the
+	// loss reads its output.
+	InLoss bool
 }
 
 // Param is one parameter tensor of a plan, together with its position in the flat parameter array.
@@ -195,8 +208,8 @@ type Param struct {
 	schedule schedule
 }
 
-// Tensor returns a tensor with the parameter's shape whose elements are the start of data. Its name is the parameter's
-// name with the given prefix.
+// Tensor returns a view of the first elements of the given slice, as a tensor with the parameter's shape. Its name is
+// the parameter's name with the given prefix.
 func (p *Param) Tensor(prefix string, data []float32) Tensor {
 	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: data[:p.Size()]}
 }
@@ -207,7 +220,7 @@ type planBuffer struct {
 	layer.Buffer
 	FullName string
 	offset   int
-	node     int // the node that it belongs to
+	node     int // node is the index of the node that this buffer belongs to.
 }
 
 // MetricNames returns the names of the job's metrics, followed by those that the recipe reports.

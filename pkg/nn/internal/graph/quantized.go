@@ -61,9 +61,9 @@ func (p FixedPoint) Shift(i int) int { return quant.Shift(p.StepBits(), p.terms(
 // and each use of the parameter.
 func (p FixedPoint) terms(i int) int { return p.Spec.Lanes * max(p.Params[i].Uses, 1) }
 
-// Margin returns the minimum headroom, in bits, between the largest recent gradient of parameter i and its exponent.
-// With this headroom, the gradients of all lanes can grow to 4 times that size without an overflow. With 32-bit sums, a
-// single lane can instead grow to 16 times that size.
+// Margin returns the minimum headroom, in bits, between the largest recent gradient of parameter i and the range 2^e of
+// its fixed-point format. With this headroom, the gradients of all lanes (slices of the batch) can grow to 4 times that
+// size without an overflow. With 32-bit sums, a single lane can instead grow to 16 times that size.
 func (p FixedPoint) Margin(i int) int {
 	if p.QuantizedSteps() {
 		return 3

@@ -15,9 +15,11 @@ const (
 
 // ranking holds the scores and labels from which one roc_auc metric is computed.
 type ranking struct {
-	Lanes []metric.Ranking // the samples that this rank has collected for each lane since the last clear
-	All   metric.Ranking   // the samples of all lanes
-	words []int32          // the buffer for the exchange between ranks
+	// Lanes holds, for each lane (a slice of the batch), the scores and labels that this rank has collected since the
+	// last reset.
+	Lanes []metric.Ranking
+	All   metric.Ranking // All holds the scores and labels of all lanes together.
+	words []int32        // the buffer for the exchange between ranks
 }
 
 func (r *ranking) clear() {
@@ -26,8 +28,9 @@ func (r *ranking) clear() {
 	}
 }
 
-// Exchange gathers the samples of all ranks into r.All. count returns the number of samples that a lane has, on
-// whichever rank computed it. sum adds its argument over all ranks, and is nil if there is only one rank.
+// Exchange gathers the scores and labels of all ranks into r.All. The first callback returns the number of samples that
+// a lane (a slice of the batch) has, on whichever rank computed it. The second is an all-reduce, and is nil if there is
+// only one rank.
 func (r *ranking) Exchange(count func(lane int) int, sum func(words []int32) error) error {
 	total := 0
 	for lane := range r.Lanes {

@@ -39,8 +39,8 @@ func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 	}
 }
 
-// CheckInputs checks that the inputs of the first rows records of b have the sizes and the token ranges that the
-// network needs.
+// CheckInputs checks that the inputs in batch b have the sizes and the token ranges that the network needs. It checks
+// only the given number of records, from the beginning of the batch.
 func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 	if n, _ := b.Columns(); n != len(p.Features) {
 		return fmt.Errorf("nn: a batch has %d inputs; the network needs %d", len(b.Inputs), len(p.Features))

@@ -64,7 +64,8 @@ func (s *rateTable) period() int { return s.at[len(s.at)-1] + 1 }
 
 func (s *rateTable) Factor(t, total int) float64 { return s.lookUp(s.factors, t, total) }
 
-// lookUp returns the value that a column of the table, such as the factors, has in update t of total.
+// lookUp returns the value that a column of the table, such as the learning rate factors, has in update t, out of the
+// given total number of updates.
 func (s *rateTable) lookUp(column []float64, t, total int) float64 {
 	total = max(total, 1)
 	high, low := bits.Mul64(uint64(min(max(t, 0), total-1)), uint64(s.length))

@@ -61,7 +61,7 @@ type NetworkSpec struct {
 	// Passes is the largest number of times that a step may call Network.Forward. The same limit applies to
 	// Network.Backward. 0 means 1.
 	Passes int
-	// InputGradient means that Backward also computes the gradient with respect to the
+	// InputGradient means that the network's backward pass also computes the gradient with respect to the network's
 	// input.
 	InputGradient bool
 }

@@ -61,7 +61,8 @@ func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
 }
 
 // For returns a store that shares the tensors of s, but belongs to the given plan. That plan must be newly built, with
-// the same layers but different inputs. For modifies the plan, so that it stores the same parameters in int8 as s does.
+// the same layers but different inputs. The method modifies the plan, so that it stores the same parameters in int8 as
+// s does.
 func (s *Store) For(plan *Plan) (*Store, error) {
 	for j := range min(len(plan.Params), len(s.Int8)) {
 		plan.Params[j].Int8 = s.Plan.Params[j].Int8
@@ -123,8 +124,8 @@ func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
 	return v
 }
 
-// sliceParams points the values of each parameter at its part of flat. It skips the parameters whose offset lies beyond
-// the end of flat.
+// sliceParams makes the values of each parameter a view of its part of the given flat array. It skips the parameters
+// whose offset lies beyond the end of that array.
 func (s *Store) sliceParams(flat []float32) {
 	s.Flat = flat
 	for j, p := range s.Plan.Params {
@@ -150,7 +151,7 @@ func (s *Store) Tensor(prefix string, j int) Tensor {
 	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: s.Values[j], BF16: s.BF16[j], Stream: s.streams[j]}
 }
 
-// UseFrozen makes the store read the frozen parameters of base.
+// UseFrozen makes the store share the frozen parameters of another store.
 func (s *Store) UseFrozen(base *Store) {
 	for j, p := range s.Plan.Params {
 		if p.Factor == 0 {

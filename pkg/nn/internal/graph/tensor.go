@@ -88,8 +88,8 @@ func holds(t Tensor, n int) bool {
 	return len(t.F32)+len(t.I32)+len(t.BF16) == n && max(len(t.F32), len(t.I32), len(t.BF16)) == n && (t.BF16 == nil || len(t.BF16) == n)
 }
 
-// CopyTensor copies the elements of t to dst as float32, starting at element from, until dst is full or t ends. It
-// returns the number of elements copied.
+// CopyTensor copies the elements of t to dst as float32, starting at the given index in t, until dst is full or t ends.
+// It returns the number of elements copied.
 func CopyTensor(t Tensor, dst []float32, from int) int {
 	if t.BF16 == nil {
 		return copy(dst, t.F32[from:])
@@ -114,7 +114,8 @@ func sameNumbers(t Tensor, u Tensor) bool {
 	return slices.EqualFunc(t.Widen().F32, u.Widen().F32, func(a, b float32) bool { return math.Float32bits(a) == math.Float32bits(b) })
 }
 
-// MatchTensors checks that tensors has exactly the names and shapes of want, and returns the tensors indexed by name.
+// MatchTensors checks that the tensors in the second list have exactly the names and shapes of those in the first, and
+// returns them indexed by name.
 func MatchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
 	found, known := make(map[string]Tensor, len(tensors)), make(map[string]bool, len(want))
 	for _, f := range tensors {

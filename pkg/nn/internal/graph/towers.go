@@ -82,8 +82,8 @@ func alike(v record.Value, o record.Value) bool {
 	return slices.Equal(v.Shape, o.Shape) && v.Tokens == o.Tokens && v.Variable == o.Variable
 }
 
-// checkGlobalBatch reports the settings that would prevent a loss from seeing the whole batch of a step. needs is the
-// beginning of the error messages, and explains why the loss requires that.
+// checkGlobalBatch reports the settings that would prevent a loss from seeing the whole batch of a step. The argument
+// is the beginning of the error messages, and explains why the loss requires the whole batch.
 func (p headFitter) checkGlobalBatch(needs string) {
 	switch path := p.Spec.Loss.Path; {
 	case !p.Recipe.Supervised:

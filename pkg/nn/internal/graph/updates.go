@@ -22,12 +22,12 @@ const (
 	minPerLookup = 16
 )
 
-// LaneRecords returns the largest number of records in a lane.
+// LaneRecords returns the largest number of records in a lane, which is one of the fixed slices of a batch.
 func (p *Plan) LaneRecords() int {
 	return cmp.Or((max(p.Spec.GlobalBatch, 0)+p.Spec.Lanes-1)/p.Spec.Lanes, defaultLaneRecords)
 }
 
-// Sparse reports whether the gradient holds only the rows that a batch looks up.
+// Sparse reports whether the parameter is an embedding table whose gradient holds only the rows that a batch looks up.
 func (p *Param) Sparse() bool { return p.Lookups > 0 }
 
 // Columns returns the number of elements in a row.
@@ -45,7 +45,8 @@ func (p Updates) maxTouched(j int) int {
 	return min(p.Params[j].Shape[0], p.Spec.Lanes*p.Params[j].Lookups)
 }
 
-// Summed returns the largest number of elements in the gradient of parameter j.
+// Summed returns the largest number of elements in the gradient of parameter j. That is the size of the parameter,
+// unless its gradient is sparse.
 func (p Updates) Summed(j int) int {
 	if prm := &p.Params[j]; prm.Sparse() {
 		return p.maxTouched(j) * prm.Columns()

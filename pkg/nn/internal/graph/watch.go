@@ -27,8 +27,8 @@ func watchFields(patience int, then string) []schema.Field {
 	}
 }
 
-// See records an evaluation in state, and reports whether it is the best so far. A metric that is NaN counts as no
-// improvement. Evaluations before the metric's first defined value are ignored.
+// See records the result of an evaluation in the watch's state array, and reports whether the result is the best so
+// far. A metric that is NaN counts as no improvement. Evaluations before the metric's first defined value are ignored.
 func (w *watch) See(state []int32, loss float64, metrics []float64) bool {
 	now, best := loss, GetFloat(state[watchBest:], 0)
 	if w.metric >= 0 {
@@ -80,7 +80,7 @@ func earlyStopEntry() schema.Entry {
 const (
 	watchBest  = 0 // the best value of the metric, a float64 in two words
 	WatchSince = 2 // evaluations since the best one, or since the last drop of the learning rate
-	WatchSeen  = 3 // the number of evaluations that have counted
+	WatchSeen  = 3 // the number of evaluations so far, except those before the metric was first defined
 	WatchDrops = 4 // the number of times that the learning rate was lowered
 	WatchWords = 5
 )

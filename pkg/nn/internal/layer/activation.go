@@ -65,7 +65,7 @@ func ActivationKinds() []LayerKind {
 // Apply applies the activation to x[0] in an autodiff graph, so that the layer can be used inside a custom loss.
 func (a Activation) Apply(x []autodiff.Value) autodiff.Value { return x[0].Activate(a.Act, a.slope) }
 
-// ChannelsLast implements Follower.
+// ChannelsLast implements Follower. An elementwise layer works on channels-last images unchanged.
 func (a Activation) ChannelsLast() Layer { return a }
 
 // Forward implements Layer.
@@ -86,7 +86,8 @@ func (a Activation) backwardInPlace(p *Pass, dy []float32) {
 	}
 }
 
-// Recomputes implements Recomputer.
+// Recomputes implements Recomputer. It reports whether the output may be recomputed for the backward pass instead of
+// being kept.
 func (a Activation) Recomputes(bool) bool { return a.Act.ReadsX() }
 
 // Recompute implements Recomputer.

@@ -20,8 +20,10 @@ type staging struct {
 	// moves values in the direction of the forward pass. If back is set, it moves gradients in the opposite direction.
 	move func(p *Pass, inner, outer []float32, back bool)
 
-	keep    int // keep is the index of the copy in Fitted.Keep, or -1 if Backward does not read the copy.
-	scratch int // scratch is the offset of the copy's gradient in Pass.Scratch, in elements per record.
+	// keep is the index of the buffer in Fitted.Keep that saves the rearranged tensor for Backward, or -1 if Backward
+	// does not read it.
+	keep    int
+	scratch int // scratch is the offset in Pass.Scratch of the rearranged tensor's gradient, in elements per record.
 }
 
 // wrap returns f with its layer wrapped in the adapter. The adapter's buffers are appended to the layer's own buffers.

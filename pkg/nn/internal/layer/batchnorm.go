@@ -74,8 +74,8 @@ func fitBatchNorm(s *Site) Fitted {
 	if l.perLane {
 		f.Words = l.words()
 	} else {
-		// Add a buffer for the two values per channel that each lane contributes to the all-reduce. See
-		// batchNorm.terms.
+		// Add a buffer for the two values per channel that each lane (slice of the batch) contributes to the
+		// all-reduce: the mean and variance, or the weight and bias gradients. See batchNorm.terms.
 		f.KeepLanes = append(f.KeepLanes, 2*l.channels)
 		f.shared, f.summed, f.pooled = l.words(), 2*l.channels, l.words()
 	}
@@ -108,8 +108,8 @@ func (l batchNorm) Plus(a Activation) Layer {
 func (l batchNorm) Passes(input int) bool { return input == 1 || !l.plusInput }
 func (l batchNorm) KeepsDY() bool         { return l.act.Act == tensor.ActNone }
 
-// norm returns the kernel arguments that normalize the records in [from, to) with the statistics stored for local lane
-// i.
+// norm returns the kernel arguments that normalize the records in [from, to) with the mean and variance that are stored
+// for this worker's i-th lane (slice of the batch).
 func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.Act,
 		Weight: l.weight(p), Bias: p.normBias(l.work(p, 5)),

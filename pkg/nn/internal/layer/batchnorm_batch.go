@@ -27,8 +27,9 @@ const (
 	sumTolerance = 0x1p-28
 )
 
-// terms returns the two per-channel vectors that local lane i contributes to the sums over the global batch. In the
-// forward pass they are the lane's mean and variance. In the backward pass they are its weight and bias gradients.
+// terms returns the two per-channel vectors that this worker's i-th lane (slice of the batch) contributes to the sums
+// over the global batch. In the forward pass they are the lane's mean and variance. In the backward pass they are its
+// weight and bias gradients.
 func (l batchNorm) terms(p *Pass, i int) (first, second []float32) {
 	both := p.KeepLane(3, i)
 	return both[:l.channels], both[l.channels:]
@@ -80,9 +81,9 @@ func (l batchNorm) sumMoments(p *Pass) (fixedSums, bool) {
 	return sums, sums.valid()
 }
 
-// readMoments computes the means, the variances and the element count from the fixed-point sums, and stores them in
-// pooled. It reports whether the result is precise enough. The error must be small relative to every variance plus
-// epsilon, and also relative to the largest variance without epsilon.
+// readMoments computes the means, the variances and the element count from the all-reduced fixed-point sums, and stores
+// them in its last argument. It reports whether the result is precise enough. The error must be small relative to every
+// variance plus epsilon, and also relative to the largest variance without epsilon.
 func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) bool {
 	records := max(sums.records(), 1)
 	rounding, largest := float64(sums.rounding()*min(float64(lanes)/records, 1)), 0.0
@@ -130,9 +131,9 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	p.Engine().ChannelNormInput(p.DX(0), both[:l.channels], both[l.channels:], p.DY(), p.Y(), n)
 }
 
-// sumGradients all-reduces the weight and bias gradients of all lanes in fixed point. It stores the weight gradients,
-// followed by the bias gradients, in the slice both. It reports whether the rounding error is small enough relative to
-// the largest sum.
+// sumGradients all-reduces the weight and bias gradients of all lanes (slices of the batch) in fixed point. It stores
+// the weight gradients, followed by the bias gradients, in its last argument. It reports whether the rounding error is
+// small enough relative to the largest sum.
 func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	sums, ok := p.fixedSums(gradientLimit)
 	if !ok {

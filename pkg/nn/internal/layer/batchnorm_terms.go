@@ -7,7 +7,7 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 type laneTermsBatch struct {
 	batchNorm
 	p    *Pass
-	all  tensor.ChannelNorm // all holds the kernel arguments for all local records.
+	all  tensor.ChannelNorm // all holds the arguments of the normalization kernel for all records of this worker.
 	back bool               // back selects the backward pass, which computes gradients instead of moments.
 }
 
@@ -21,8 +21,9 @@ const (
 	minWholeLanes = 8
 )
 
-// laneTerms computes the moments of every local lane or, if back is set, its parameter gradients. Each thread takes
-// whole lanes if that keeps most threads busy. Otherwise the lanes run one after another, each on all threads.
+// laneTerms computes the per-channel means and variances of each of this worker's lanes (slices of the batch). In the
+// backward pass, which the last argument selects, it computes each lane's parameter gradients instead. Each thread
+// takes whole lanes if that keeps most threads busy. Otherwise the lanes run one after another, each on all threads.
 func (l batchNorm) laneTerms(p *Pass, back bool) {
 	b, eng, lanes := &p.v.Room.laneTerms, p.Engine(), p.LaneCount()
 	*b = laneTermsBatch{l, p, l.norm(p, 0, 0, p.Rows()), back}

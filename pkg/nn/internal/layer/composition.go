@@ -49,7 +49,7 @@ func (s *Site) compose(y autodiff.Value, params ...Param) Fitted {
 	return f
 }
 
-// Program returns the operations of the layer.
+// Program returns the compiled graph of primitive operations that the layer consists of.
 func (l composition) Program() *autodiff.Program { return l.program }
 
 func (l composition) Apply(x []autodiff.Value) autodiff.Value { return l.program.Apply(x...) }
@@ -157,8 +157,8 @@ func axisField(def int, purpose string) schema.Field {
 	return schema.Integer("axis", def, "axis of a record "+purpose+"; -1 is the last").AtLeast(-1).AtMost(7)
 }
 
-// onAxis returns a shape in which one axis has the given length, and all other axes have length 1. rank is the number
-// of axes.
+// onAxis returns a shape in which one axis has the given length, and all other axes have length 1. The first argument
+// is the number of axes.
 func onAxis(rank, axis, length int) []int {
 	shape := slices.Repeat([]int{1}, rank)
 	shape[axis] = length

@@ -55,8 +55,8 @@ func fitConv2d(s *Site) Fitted {
 	return f
 }
 
-// same sets the padding of c so that the output has the height and width of the input at stride 1. It fails for a
-// kernel of even size.
+// same applies "same" padding to the convolution c, so that at stride 1 the output has the height and width of the
+// input. It fails for a kernel of even size.
 func (s *Site) same(c *tensor.Conv) bool {
 	if c.KH%2 == 0 || c.KW%2 == 0 {
 		s.Fail("same", "needs a kernel of odd size, not %d x %d", c.KH, c.KW)
@@ -94,7 +94,8 @@ func (l Conv) Fuse(a Activation) Layer { l.act = a; return l }
 // Layouts implements Converter.
 func (l Conv) Layouts(inLast, outLast bool) Layer { l.c.XLast, l.c.YLast = inLast, outLast; return l }
 
-// Prefers implements Converter.
+// Prefers implements Converter. It returns the memory layout, channels-first or channels-last, in which the convolution
+// is fastest.
 func (l Conv) Prefers() Preference {
 	switch c := l.c; {
 	// A depthwise convolution is fastest in channels-last layout if it has enough channels to fill SIMD vectors.
@@ -107,7 +108,7 @@ func (l Conv) Prefers() Preference {
 	return PrefersPlanes
 }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged unless the layer has a fused activation.
 func (l Conv) KeepsDY() bool { return l.act.Act == tensor.ActNone }
 
 func (l Conv) at(p *Pass) tensor.Conv {
@@ -153,7 +154,8 @@ func (l Conv) Backward(p *Pass) {
 	}
 }
 
-// BackwardWeights implements Postponer.
+// BackwardWeights implements Postponer. It computes the weight gradient, which may happen later than the rest of the
+// backward pass.
 func (l Conv) BackwardWeights(p *Pass) {
 	if p.v.Mixed {
 		p.Engine().ConvBackwardWeightLanesMixed(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))

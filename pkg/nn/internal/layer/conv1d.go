@@ -154,7 +154,7 @@ func (d delay) move(_ *Pass, inner, x []float32, back bool) {
 // Fuse implements Fuser.
 func (l Conv1d) Fuse(a Activation) Layer { l.act = a; return l }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged unless the layer has a fused activation.
 func (l Conv1d) KeepsDY() bool { return l.act.Act == tensor.ActNone }
 
 func (l Conv1d) at(p *Pass) tensor.Conv {
@@ -187,7 +187,8 @@ func (l Conv1d) Backward(p *Pass) {
 	}
 }
 
-// BackwardWeights implements Postponer.
+// BackwardWeights implements Postponer. It computes the weight gradient, which may happen later than the rest of the
+// backward pass.
 func (l Conv1d) BackwardWeights(p *Pass) {
 	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
 }

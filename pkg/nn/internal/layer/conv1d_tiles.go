@@ -20,7 +20,8 @@ type tiles struct {
 	in, out int
 }
 
-// piece is a range of consecutive outputs that belong to one record and lie in one tile.
+// piece is a range of consecutive outputs of a 1-D convolution that belong to one record and lie in one tile. A tile is
+// a block of tileWidth output positions.
 type piece struct {
 	start, n     int // start is the record's first position in the packed input, and n is the record's length.
 	first, count int // first is the index of the piece's first output within the record, and count is its number of outputs.
@@ -49,7 +50,8 @@ func fitTiles(w window, c tensor.Conv, bias bool, f Fitted) Fitted {
 
 func tileCount(outputs int) int { return (outputs + tileWidth - 1) / tileWidth }
 
-// outputs returns the total number of output positions of the records in a lane.
+// outputs returns the total number of positions that the convolution outputs for the records in one lane (a slice of
+// the batch).
 func (t tiles) outputs(p *Pass, lane int) (sum int) {
 	for r, end := p.Lane(lane); r < end; r++ {
 		_, n := p.span(r)
@@ -68,8 +70,9 @@ func (t tiles) updatePass(p *Pass) {
 	p.v.Bounds, p.v.Rows = bounds, bounds[len(bounds)-1]
 }
 
-// moveX copies the layer's input x into the tile buffer inner (im2col). If back is set, it does the reverse: x is then
-// the input gradient, and moveX adds the gradients of the tiles to it, in the order of the outputs.
+// moveX copies the layer's input x into fixed-width tiles (im2col), which it stores in the argument inner. If back is
+// set, it does the reverse: x is then the input gradient, and moveX adds the gradients of the tiles to it, in the order
+// of the outputs.
 func (t tiles) moveX(p *Pass, inner, x []float32, back bool) {
 	eng, size := p.Engine(), t.kernel*tileWidth*t.in
 	taps := p.Work()[:size] // taps holds one tile in transposed form, (kernel, tileWidth, In).
@@ -122,8 +125,8 @@ func (t tiles) movePiece(eng *tensor.Engine, at piece, taps, x []float32, back b
 	}
 }
 
-// moveY copies the output tiles in inner to y. If back is set, y is the output gradient, and moveY copies it to the
-// tiles.
+// moveY copies the convolution's output from the fixed-width tiles (the argument inner) to the layer's output y. If
+// back is set, y is the output gradient, and moveY copies it to the tiles.
 func (t tiles) moveY(p *Pass, inner, y []float32, back bool) {
 	eng, size := p.Engine(), tileWidth*t.out
 	for lane := range p.LaneCount() {

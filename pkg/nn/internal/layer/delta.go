@@ -90,10 +90,10 @@ func (l DeltaRule) macs() int {
 	return l.heads * (3*l.keyWidth*l.valueWidth + 2*deltaChunk*(l.keyWidth+l.valueWidth))
 }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged.
 func (DeltaRule) KeepsDY() bool { return true }
 
-// Continues implements Incremental.
+// Continues implements Incremental. The layer can always decode incrementally, from a cache of its recurrent state.
 func (DeltaRule) Continues() bool { return true }
 
 // CacheSize implements Incremental.
@@ -106,8 +106,8 @@ func (l DeltaRule) Forward(p *Pass) { l.run(deltaBatch{p: p}) }
 func (l DeltaRule) Backward(p *Pass) {
 	n := p.positions() * l.heads
 	b := deltaBatch{p: p, back: true, dRate: p.Scratch()[:n], dBias: p.Scratch()[n:][:n]}
-	// Start from zero, because the value heads of a group accumulate into the gradients of their shared queries and
-	// keys.
+	// Zero the input gradient first, because several value heads share one query head and one key head, and accumulate
+	// into their gradients.
 	clear(p.DX(deltaQKV))
 	l.run(b)
 	p.Engine().ColSumLanes(p.Grad(deltaRate), b.dRate, l.heads, p.LanePositions())

@@ -2,8 +2,8 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// deltaGradients holds the gradients for one chunk of positions. Each field is the gradient of the deltaHead field of
-// the same name.
+// deltaGradients holds the gradients of the delta rule's intermediate results, for one chunk of sequence positions.
+// Each field is the gradient of the deltaHead field of the same name.
 type deltaGradients struct {
 	s []float32 // s starts as the gradient of the state after the chunk, and ends as the gradient of the state before it.
 	// q and k are the gradients of the normalized queries and keys. Both have the shape (chunk size, key width).
@@ -126,8 +126,8 @@ func (h *deltaHead) backScores(d *deltaGradients) {
 	h.eng.Gemm(d.k, d.b, h.q, g)
 }
 
-// backState backpropagates through the products q S and k S, where S is the state. It also updates d.s to be the
-// gradient of the state at the start of the chunk.
+// backState backpropagates through the products of the queries and of the keys with the recurrent state. It also
+// updates d.s to be the gradient of the state at the start of the chunk.
 func (h *deltaHead) backState(d *deltaGradients) {
 	m, w := h.hi, h.valueWidth
 	for t := range m {
@@ -145,8 +145,9 @@ func (h *deltaHead) backState(d *deltaGradients) {
 	h.eng.Gemm(d.s, h.k, d.e, g)
 }
 
-// backGates computes the gradients of the two gate inputs, a and b. It also stores each position's contribution to the
-// gradients of the parameters A_log and dt_bias.
+// backGates computes the gradients of the layer's two gate inputs: a, which controls the decay, and b, which controls
+// the update strength. It also stores each position's contribution to the gradients of the parameters A_log and
+// dt_bias.
 func (h *deltaHead) backGates(d *deltaGradients) {
 	da, db, slope := h.p.DX(deltaA), h.p.DX(deltaB), h.z[:h.hi]
 	h.eng.ActForward(slope, slope, tensor.ActSigmoid)

@@ -50,7 +50,7 @@ type deltaHead struct {
 	// These are the matrices D, A and B of the formulas above: the decays between pairs of positions, the key-key
 	// scores and the query-key scores. Each has the shape (chunk size, chunk size).
 	d, a, b      []float32
-	qRoot, kRoot []float32 // qRoot and kRoot hold the inverse L2 norm of each query and key.
+	qRoot, kRoot []float32 // qRoot and kRoot hold the reciprocal of the L2 norm of each query and of each key.
 	// These buffers have one value per position of the chunk. z is the decay gate's input plus dt_bias. alpha is the
 	// decay, g is its logarithm, and gamma is the cumulative decay. beta is the update strength.
 	z, g, alpha, beta, gamma []float32
@@ -77,7 +77,7 @@ func (l DeltaRule) Scratch(n int, back bool) int {
 	return size
 }
 
-// take allocates n elements for each buffer from the scratch memory in h.free.
+// take allocates each of the given buffers, with n elements, from the unassigned scratch memory in h.free.
 func (h *deltaHead) take(n int, buffers ...*[]float32) {
 	for _, b := range buffers {
 		*b, h.free = h.free[:n], h.free[roundToCacheLine(n):]
@@ -110,8 +110,8 @@ func (h *deltaHead) allocate() {
 // rowOf returns row t of the row-major matrix x, which has width columns.
 func rowOf(x []float32, t, width int) []float32 { return x[t*width:][:width] }
 
-// dense returns a strided view of the contiguous matrix x, which has width columns. The view starts at h.lo, the first
-// row of the chunk that is being computed.
+// dense returns a strided view of the contiguous matrix x, whose number of columns is the second argument. The view
+// starts at row h.lo, which is the first sequence position of the current chunk that is being computed.
 func (h *deltaHead) dense(x []float32, width int) tensor.Strided {
 	return tensor.Strided{X: x[h.lo*width:], Step: width}
 }
@@ -166,7 +166,8 @@ func (h *deltaHead) forward() {
 	}
 }
 
-// gates computes the update strength β and the cumulative decays γ and D for the current rows.
+// gates computes the update strength β and the cumulative decays of the recurrent state (γ and D in deltaHead), for the
+// sequence positions that are being computed.
 func (h *deltaHead) gates() {
 	lo, hi := h.lo, h.hi
 	for t := lo; t < hi; t++ {
@@ -233,7 +234,8 @@ func (h *deltaHead) write() {
 // their scores against the keys of the chunk.
 func (h *deltaHead) read() { h.project(operandQ, h.q, h.qRoot, h.qS, h.b) }
 
-// scaleRows multiplies row t of x by factors[t], for the first h.hi rows.
+// scaleRows multiplies row t of x by factors[t], for the sequence positions of the current chunk that have been reached
+// so far (the first h.hi rows).
 func (h *deltaHead) scaleRows(x, factors []float32, width int) {
 	for t := range h.hi {
 		h.eng.Scale(rowOf(x, t, width), factors[t])

@@ -63,8 +63,9 @@ func fitDense(s *Site) Fitted {
 	return withLoRA(s, d, Fitted{Layer: d, Out: out, Params: params, MACs: d.Each * d.In * d.Out})
 }
 
-// inferUnits infers the number of output units from the size of the target, for a layer whose job file omits "units".
-// rows is the number of rows per record. It stores the result in the layer's fields and returns it.
+// inferUnits infers the number of output units from the size of the target, for a dense layer whose entry in the job
+// file omits "units". The argument is the number of rows per record. It stores the result in the layer's fields and
+// returns it.
 func (s *Site) inferUnits(rows int) int {
 	n, byRow := s.at.OutputSize()
 	rows *= max(s.positions, 1)
@@ -81,7 +82,8 @@ func (s *Site) inferUnits(rows int) int {
 // Fuse implements Fuser.
 func (d Dense) Fuse(a Activation) Layer { d.act = a; return d }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged unless the layer has a fused activation or a
+// soft cap.
 func (d Dense) KeepsDY() bool { return d.Linear() && d.Softcap == 0 }
 
 // Linear reports whether the layer has no fused activation. It ignores Softcap.

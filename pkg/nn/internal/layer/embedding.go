@@ -14,15 +14,15 @@ import (
 //
 // If the layer looks up only one token of each record (see Column), y has the shape (B, Dim).
 type Embedding struct {
-	// dim is the length of a vector, Each the number of tokens looked up per record, and size the number of elements in
-	// the table.
+	// dim is the length of an embedding vector. Each is the number of tokens that are looked up per record. size is the
+	// number of elements in the embedding table.
 	dim, Each, size int
 	// Column is the index of the token to look up in each record, or -1 for all tokens. Columns is the number of tokens
 	// in a record.
 	Column, Columns int
 }
 
-// LargeTable is the number of elements at which an embedding table is large enough to warn about its unused rows.
+// LargeTable is the size, in elements, from which unused rows in an embedding table are worth a warning.
 const LargeTable = 1 << 22
 
 func embeddingKind() LayerKind {

@@ -9,7 +9,8 @@ func ExchangedWords(f *Fitted, lanes int) int {
 	return min(fixedSumWords(f.summed, lanes), lanes*f.shared)
 }
 
-// Pooled returns the number of global batch statistics that the layer stores in View.Pooled.
+// Pooled returns the number of whole-batch statistics, such as the means and variances of batch normalization, that the
+// layer stores in View.Pooled.
 func Pooled(f *Fitted) int { return f.pooled }
 
 // sharedWords is the buffer with which a layer gathers data from all workers. It has the same number of int32 words for
@@ -19,7 +20,7 @@ type sharedWords struct {
 	each  int
 }
 
-// Lanes returns the number of lanes.
+// Lanes returns the number of lanes (slices of the global batch) for which the buffer has space.
 func (s sharedWords) Lanes() int { return len(s.words) / s.each }
 
 // Words returns the part of the buffer that belongs to the given lane (slice of the batch).
@@ -33,12 +34,12 @@ func (p *Pass) sharedWords() sharedWords {
 	return s
 }
 
-// local returns the part of the buffer that belongs to the i-th of the lanes that this worker computes.
+// local returns the part of the buffer that belongs to this worker's i-th lane (a slice of the batch).
 func (s sharedWords) local(p *Pass, i int) []int32 { return s.Words(p.v.Batch.Lanes[i]) }
 
-// Exchange sums words over all workers, in place. Words that only one worker has filled in are thereby copied to all
-// others. An error is stored in v.Err. The step is then discarded, so it does not matter what the layers compute
-// afterwards.
+// Exchange all-reduces the given int32s in place, by summing them over all workers. Entries that only one worker has
+// filled in are thereby copied to all others. An error is stored in v.Err. The step is then discarded, so it does not
+// matter what the layers compute afterwards.
 func (v *View) Exchange(words []int32) {
 	if v.Share != nil && *v.Err == nil {
 		*v.Err = v.Share(words)

@@ -27,8 +27,9 @@ func ReadsOnlyFirst(l Layer, input int, firstOut bool) bool {
 // firstRows is a compact copy of the first position of every non-empty record in a batch.
 type firstRows struct {
 	rows  []int // rows lists the batch row at which each non-empty record starts.
-	lanes []int // lanes holds the lane boundaries in rows: lane i has rows[lanes[i]:lanes[i+1]].
-	// in and out hold the dense layer's inputs and outputs at these first positions, with one row per non-empty record.
+	lanes []int // lanes divides the field rows among the lanes (slices of the batch): lane i has rows[lanes[i]:lanes[i+1]].
+	// in and out hold the dense layer's input and output at the first position of each sequence, with one row per
+	// non-empty record.
 	in, out []float32
 }
 

@@ -28,8 +28,9 @@ const (
 	fixedHeader = 2
 )
 
-// fixedDigits returns the number of digits in a fixed-point number and the width of each digit in bits. The width
-// leaves enough headroom in an int32 to add one digit from every lane.
+// fixedDigits returns how many digits a fixed-point number is split into, and the width of each digit in bits. Each
+// digit is stored in its own int32. The width leaves enough headroom to add one digit from every lane (slice of the
+// batch) without an overflow.
 func fixedDigits(lanes int) (digits, width int) {
 	width = 32 - bits.Len(uint(lanes))
 	return (fixedBits + width - 1) / width, width
@@ -41,8 +42,8 @@ func fixedSumWords(n, lanes int) int {
 	return fixedHeader + n*digits
 }
 
-// newFixedSums returns n zeroed sums that are stored in memory. limit must be a power of two, and bounds the magnitude
-// of the numbers that can be added. It returns false if memory is too small.
+// newFixedSums returns n zeroed fixed-point sums, which it stores in the given slice. The limit must be a power of two,
+// and bounds the magnitude of the numbers that can be added. It returns false if the slice is too small.
 func newFixedSums(memory []int32, n, lanes int, limit float64) (fixedSums, bool) {
 	size := fixedSumWords(n, lanes)
 	if size > len(memory) {
@@ -60,7 +61,7 @@ func (p *Pass) fixedSums(limit float64) (fixedSums, bool) {
 	return newFixedSums(p.v.Shared[:lanes*f.summed], f.summed, lanes, limit)
 }
 
-// count adds records to the record count, which is all-reduced together with the sums.
+// count adds the given number to the record count, which is all-reduced together with the fixed-point sums.
 func (s *fixedSums) count(records int) { s.words[0] += int32(records) }
 
 // records returns the record count. After the all-reduce, it covers all workers.

@@ -98,8 +98,9 @@ func normal(eng *tensor.Engine, w []float32, deviation float64, s philox.Stream)
 // generates numbers in pairs.
 const drawPiece = 1 << 14
 
-// inPieces splits w into pieces and calls draw for them in parallel. from is the offset of the piece in w. The random
-// stream is indexed by that offset, so the result does not depend on the number of threads.
+// inPieces splits w into pieces, and calls the given function in parallel to fill them with random numbers. The
+// function's last argument is the offset of its piece in w. The random stream is indexed by that offset, so the result
+// does not depend on the number of threads.
 func inPieces(eng *tensor.Engine, w []float32, draw func(e *tensor.Engine, piece []float32, from uint64)) {
 	const workPerDraw = 64 // in multiply-adds
 	eng.Parallel(drawing{w, draw}, (len(w)+drawPiece-1)/drawPiece, workPerDraw*len(w))

@@ -57,7 +57,8 @@ const TieField = "tie"
 // parameters has this field.
 const TensorsField = "tensors"
 
-// trained adds the fields that all layers with parameters have.
+// trained adds the job file fields that all layers with parameters have, such as lr_factor, to the given kinds of
+// layers.
 func trained(kinds ...LayerKind) []LayerKind {
 	for i := range kinds {
 		kinds[i].Fields = append(kinds[i].Fields, schema.Number(LRFactor, 1,
@@ -68,8 +69,8 @@ func trained(kinds ...LayerKind) []LayerKind {
 	return kinds
 }
 
-// Fit sets up the built-in layer n on its own, outside of a network. in describes the layer's inputs, and input
-// describes the input of the network, as in Place.Input.
+// Fit sets up the built-in layer n on its own, outside of a network. The last argument describes the layer's own
+// inputs. The second argument describes the input of the whole network, as in Place.Input.
 func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _ Fitted, errs schema.Errors) {
 	kind, ok := schema.Lookup(SharedKinds(), n, "layer", &errs)
 	if !ok {
@@ -87,8 +88,8 @@ func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _
 // The limit only prevents integer overflow before the network's memory use is checked.
 const maxOutput = 1 << 48
 
-// fitAt sets up a layer of kind k at site s. It also checks the output size, and works out which positions of the
-// output are padding.
+// fitAt sets up a layer of kind k for the settings and input shapes in s. It also checks the output size, and works out
+// which positions of the output are padding.
 func fitAt(s *Site, k LayerKind) Fitted {
 	before := len(*s.at.Errs)
 	f := k.Fit(s)

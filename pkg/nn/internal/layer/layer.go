@@ -30,24 +30,25 @@ type Fitted struct {
 	// Keep and KeepInts list the sizes, in elements per record, of buffers that are preserved from the forward to the
 	// backward pass. [Pass.Keep] and [Pass.KeepInts] return those buffers.
 	Keep, KeepInts []int
-	// KeepLanes is like Keep, but for buffers that exist once per lane instead of once per record. [Pass.KeepLane]
-	// returns those buffers.
+	// KeepLanes lists the sizes of buffers that are preserved from the forward to the backward pass, and that exist
+	// once per lane (a slice of the batch) instead of once per record. [Pass.KeepLane] returns those buffers.
 	KeepLanes []int
 	// Scratch is the size of the temporary buffer [Pass.Scratch], in elements per record. Its contents are not
 	// preserved between calls.
 	Scratch int
 	// Buffers describes the layer's state that is not trained by gradients, such as running statistics.
 	Buffers []Buffer
-	// Words is the number of int32 values that the layer reports for every lane in a training step, through
-	// [Pass.Words]. All workers receive them. A layer that sets Words must implement [Committer].
+	// Words is the number of int32 values, such as encoded batch statistics, that the layer reports for every lane (a
+	// slice of the batch) in a training step, through [Pass.Words]. All workers receive them. A layer that sets Words
+	// must implement [Committer].
 	Words int
 	// These fields give the sizes of the all-reduces inside the layer, as in batch normalization. The workers first try
 	// to add up their values in fixed point, and summed is the number of these values (see Pass.fixedSums). If that
 	// fails, they gather the values of every lane instead, and shared is the number of int32 words per lane (see
 	// Pass.sharedWords).
 	shared, summed int
-	// pooled is the number of global batch statistics that the layer computes from its all-reduces and keeps for
-	// Commit. They are identical on all workers.
+	// pooled is the number of whole-batch statistics, such as means and variances, that the layer computes from its
+	// all-reduces. The layer keeps them until Commit updates its running statistics. They are identical on all workers.
 	pooled int
 	// Loss means that the layer adds a term of its own to the loss, by calling [Pass.AddLoss].
 	Loss bool
@@ -75,8 +76,10 @@ type Fitted struct {
 	// batch. Its contents are not preserved between calls.
 	Work int
 
-	detached        bool // detached means that the gradient of every input is 0.
-	gradientScratch bool // gradientScratch means that Scratch is needed only to compute the parameter gradients.
+	detached bool // detached means that the gradient of every input is 0.
+	// gradientScratch means that the layer needs its temporary buffer (Scratch) only to compute the parameter
+	// gradients.
+	gradientScratch bool
 }
 
 // Param describes one trainable tensor of a layer.
@@ -154,14 +157,16 @@ type Place struct {
 	// determine it. If byRow is true, n is the length of the output's last axis. Otherwise n is the size of a record's
 	// whole output.
 	OutputSize func() (n int, byRow bool)
-	InTurns    bool // InTurns means that a worker may compute its lanes one after another instead of in one batch.
-	Local      bool // Local means that the job uses local steps, so the workers do not synchronize at every step.
-	Path       string
-	Errs       *schema.Errors
-	Warnings   *schema.Errors // Warnings collects the warnings about the layer. If it is nil, they are discarded.
+	// InTurns means that a worker may compute its lanes (slices of the batch) one after another instead of all at once.
+	InTurns  bool
+	Local    bool // Local means that the job uses local steps, so the workers do not synchronize at every step.
+	Path     string
+	Errs     *schema.Errors
+	Warnings *schema.Errors // Warnings collects the warnings about the layer. If it is nil, they are discarded.
 }
 
-// NewSite returns the Site for a layer with the fields a and the inputs in.
+// NewSite returns the Site for setting up a layer, given its fields from the job file, its inputs and its place in the
+// network.
 func NewSite(a schema.Args, in []record.Value, at Place) *Site { return &Site{Args: a, In: in, at: at} }
 
 // Fail records an error in the layer's configuration. field is the name of the offending field, or empty if the error

@@ -122,5 +122,5 @@ func (l LoRA) Backward(p *Pass) {
 	}
 }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged.
 func (LoRA) KeepsDY() bool { return true }

@@ -41,7 +41,7 @@ func addKind() LayerKind {
 // Fuse implements Fuser.
 func (l Add) Fuse(a Activation) Layer { l.Act = a; return l }
 
-// ChannelsLast implements Follower.
+// ChannelsLast implements Follower. An elementwise sum works on channels-last images unchanged.
 func (l Add) ChannelsLast() Layer { return l }
 
 // Apply sums the inputs x in an autodiff graph, so that the layer can be used inside a custom loss.
@@ -72,13 +72,13 @@ func (l Add) Backward(p *Pass) {
 	}
 }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged unless the layer has a fused activation.
 func (l Add) KeepsDY() bool { return l.Act.Act == tensor.ActNone }
 
-// Passes implements Passer.
+// Passes implements Passer. The gradient of every input may share its memory with the output gradient.
 func (l Add) Passes(int) bool { return true }
 
-// Adds implements Adder.
+// Adds implements Adder. Backward can add to existing input gradients instead of overwriting them.
 func (l Add) Adds() bool { return true }
 
 func concatKind() LayerKind {

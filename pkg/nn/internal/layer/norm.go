@@ -64,8 +64,8 @@ func (s *Site) normParams(n int) []Param {
 	}
 }
 
-// normWeight returns the weight of a normalization layer. If the layer has no weight, it fills fallback with ones and
-// returns that.
+// normWeight returns the weight of a normalization layer. If the layer has no weight, it fills the given buffer with
+// ones and returns that.
 func (p *Pass) normWeight(fallback []float32) []float32 {
 	if len(p.v.Node.Params) > 0 {
 		return p.Param(0)
@@ -74,8 +74,8 @@ func (p *Pass) normWeight(fallback []float32) []float32 {
 	return fallback
 }
 
-// normBias returns the bias of a normalization layer. If the layer has no bias, it fills fallback with zeros and
-// returns that.
+// normBias returns the bias of a normalization layer. If the layer has no bias, it fills the given buffer with zeros
+// and returns that.
 func (p *Pass) normBias(fallback []float32) []float32 {
 	if len(p.v.Node.Params) > 1 {
 		return p.Param(1)

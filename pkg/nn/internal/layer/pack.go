@@ -16,7 +16,7 @@ import (
 // record, and only that many leading positions are copied.
 type packing struct{ steps, width int }
 
-// pack copies the positions of each record from padded to packed, and omits the padding.
+// pack copies each record's sequence from the padded buffer to the packed buffer, and omits the padding.
 func (l packing) pack(p *Pass, packed, padded []float32) {
 	for r := range p.Rows() {
 		start, n := p.span(r)
@@ -24,7 +24,8 @@ func (l packing) pack(p *Pass, packed, padded []float32) {
 	}
 }
 
-// unpack copies the positions of each record from packed to padded, and fills the rest of each record with zeros.
+// unpack copies each record's sequence from the packed buffer to the padded buffer, and fills the rest of each record
+// with zeros.
 func (l packing) unpack(p *Pass, padded, packed []float32) {
 	for r := range p.Rows() {
 		start, n := p.span(r)

@@ -36,9 +36,10 @@ type mask struct {
 type paddingStrategy func(s *Site, k LayerKind, m mask, f Fitted) Fitted
 
 // skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. If the input is
-// padded, the wrapper calls adapt to modify the layer.
+// padded, the wrapper modifies the layer with the given strategy.
 //
-// If axis is 0 and the layer has a "padding" field, a job can use that field to choose which token counts as padding.
+// If the axis is 0 and the layer has a "padding" field, a job can use that field to choose which token counts as
+// padding.
 func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 	return LayerKind{Entry: k.Entry, Fit: func(s *Site) Fitted {
 		f := k.Fit(s)
@@ -127,8 +128,8 @@ func (m mask) setOffsets(p *Pass) {
 	p.v.Offsets = offsets
 }
 
-// pack copies the positions of x that are not padding to inner, which has the shape (positions, dim). If back is set,
-// it copies gradients the other way and zeroes them at the padding.
+// pack copies the positions of x that are not padding to the wrapped layer's input (inner), which has the shape
+// (positions, dim). If back is set, it copies gradients the other way and zeroes them at the padding.
 func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 	size := m.steps * m.dim
 	for r := range p.Rows() {
@@ -164,8 +165,9 @@ type stateHolder struct {
 	width, forward int
 }
 
-// unpack fills each position of y with the most recent state of each direction, or with zeros if that direction has not
-// read a token yet. If back is set, it sums the gradients in y into inner instead.
+// unpack expands the recurrent layer's unpadded output (inner) to the padded output y. Each position gets the most
+// recent state of each direction, or zeros if that direction has not read a token yet. If back is set, it sums the
+// gradients in y into the unpadded buffer instead.
 func (h stateHolder) unpack(p *Pass, inner, y []float32, back bool) {
 	if back {
 		clear(inner)

@@ -53,7 +53,7 @@ func (p *Pass) Weight(row int) float32 {
 }
 
 // AddLoss adds a term to the loss of a record. Only layers that set Fitted.Loss may call it. Their Backward method must
-// add the gradient of that term, multiplied by [Pass.Weight].
+// add the gradient of that term, multiplied by the record's weight ([Pass.Weight]).
 func (p *Pass) AddLoss(row int, loss float32) { p.v.Losses[row] += loss }
 
 // Inputs returns the number of inputs of the layer.
@@ -132,7 +132,8 @@ func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
 	}
 }
 
-// gather copies the rows ids of the table in parameter j to dst. The table may be stored as float32, bfloat16 or int8.
+// gather copies the rows with the given ids from the embedding table in parameter j to dst. The table may be stored as
+// float32, bfloat16 or int8.
 func (p *Pass) gather(dst []float32, j int, ids []int32, dim int) {
 	if table := p.quantized(j); table != nil {
 		p.Engine().GatherInt8(dst, table, ids)
@@ -160,8 +161,8 @@ func (p *Pass) KeepInts(i int) []int32 {
 	return p.v.Node.KeepInts[i][:p.v.Rows*p.v.Node.Fitted.KeepInts[i]]
 }
 
-// KeepLane returns buffer i of Fitted.KeepLanes for the l-th lane of the batch. Its contents are preserved from the
-// forward to the backward pass.
+// KeepLane returns the i-th of the buffers that the layer requested in Fitted.KeepLanes, for the l-th lane (slice) of
+// the batch. Its contents are preserved from the forward to the backward pass.
 func (p *Pass) KeepLane(i, l int) []float32 {
 	n := p.v.Node.Fitted.KeepLanes[i]
 	return p.v.Node.KeepLanes[i][l*n:][:n]
@@ -170,8 +171,8 @@ func (p *Pass) KeepLane(i, l int) []float32 {
 // Buffer returns buffer i of Fitted.Buffers. It is read-only during a pass: only [Committer.Commit] may change it.
 func (p *Pass) Buffer(i int) []float32 { return p.v.Buffers[p.v.Node.Buffers[i]] }
 
-// Words returns the slots in which the layer reports statistics of the l-th lane of the batch. They start at zero.
-// After the step, [Committer.Commit] receives the values of all lanes.
+// Words returns the int32s in which the layer reports statistics of the l-th lane (slice) of the batch, such as its
+// mean and variance. They start at zero. After the step, [Committer.Commit] receives the values of all lanes.
 func (p *Pass) Words(l int) []int32 {
 	return p.v.Words[p.v.Batch.Lanes[l]*p.v.Stride:][:p.v.Node.Fitted.Words]
 }
@@ -198,8 +199,8 @@ func (p *Pass) LaneCount() int { return len(p.v.Batch.Lanes) }
 // Lane returns the half-open range [from, to) of the records that belong to the i-th lane of the batch.
 func (p *Pass) Lane(i int) (from, to int) { return p.v.Bounds[i], p.v.Bounds[i+1] }
 
-// LaneRows returns the boundaries of the lanes in the batch, counted in rows, for a layer that has `each` rows per
-// record. The result is valid until the next call.
+// LaneRows returns the boundaries of the lanes (slices) in the batch, counted in rows. The argument is the number of
+// rows that the layer has per record. The result is valid until the next call.
 func (p *Pass) LaneRows(each int) []int {
 	if each == 1 {
 		return p.v.Bounds

@@ -98,12 +98,13 @@ func (l piecewise) Backward(p *Pass) {
 	}
 }
 
-// gradients returns the gradients of the parameters weight and slope for the records in x. The results are slices of
-// work.
+// gradients returns the gradients of the layer's two parameters, "weight" and "slope", for the records in x. The
+// results are stored in the scratch buffer that is passed as the first argument.
 func (l piecewise) gradients(work, x, dy []float32) (dw, ds []float32) {
 	clear(work)
 	n := l.n * l.bins * l.dim
-	dw, sums, ds := work[:n], work[n:2*n], work[2*n:] // sums accumulates dy separately for each bin.
+	// sums accumulates the output gradient dy separately for each bin of a feature's range.
+	dw, sums, ds := work[:n], work[n:2*n], work[2*n:]
 	for i, v := range x {
 		f := i % l.n
 		at, fraction, _ := l.locate(f, v)

@@ -13,8 +13,9 @@ type pool struct {
 	c   tensor.Pool // c is the geometry of the pooling. Each pass sets the batch size N.
 	max bool
 	// edgeFactors corrects average pooling at the edges of the image. The kernel always divides by the full window
-	// size, and these factors turn that into the mean over the elements that count. There is one factor per element of
-	// an output plane or, in channels-last layout, of a whole output image. It is nil if all windows are full.
+	// size, and these factors turn that into the mean over only those elements that the pooling includes. There is one
+	// factor per element of an output plane or, in channels-last layout, of a whole output image. It is nil if all
+	// windows are full.
 	edgeFactors []float32
 }
 
@@ -118,7 +119,7 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 }
 
 // meanEdgeFactors returns the factors that correct average pooling for partial windows, or nil if all windows are full.
-// padding selects whether padded elements count towards the mean. Elements beyond the padding never count.
+// The second argument selects whether padded elements count towards the mean. Elements beyond the padding never count.
 func meanEdgeFactors(c tensor.Pool, padding bool) []float32 {
 	counted := func(i, kernel, stride, pad, in int) int {
 		from, end := i*stride-pad, in

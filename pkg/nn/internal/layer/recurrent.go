@@ -42,16 +42,17 @@ type cell interface {
 type cellShape struct {
 	gates  int // gates is the number of gates, G.
 	states int // states is the number of hidden-size vectors that the cell keeps in addition to its output.
-	// apart means that the cell needs two separate pre-activations: the input projection in cellStep.a, and the product
-	// of weight_hh and the previous output in cellStep.b. Otherwise both are summed in cellStep.a.
+	// apart means that the cell needs its two pre-activations separately. cellStep.a then holds the input projection,
+	// and cellStep.b holds weight_hh times the previous output. Otherwise cellStep.a holds their sum.
 	apart bool
 	// direct means that the output depends directly on the previous output, as in a GRU. The cell's backward method may
 	// then leave a nonzero gradient in cellStep.dh.
 	direct bool
 }
 
-// cellStep holds the buffers for one time step of a group of records. Each buffer has one row per record. A row has
-// hidden elements, except in the pre-activations a and b, where it has gates*hidden elements.
+// cellStep holds the buffers for one time step of a recurrent cell, for a group of records. Each buffer has one row per
+// record. The length of a row is the hidden size, except in the pre-activations a and b, where it is the hidden size
+// times the number of gates.
 type cellStep struct {
 	rows, hidden int
 	a, b         tensor.Strided

@@ -32,7 +32,7 @@ type direction struct {
 	eng      *tensor.Engine
 	from, to int // The records in [from, to) are computed.
 	longest  int
-	even     bool  // even means that all of these records have the same length.
+	even     bool  // even means that all records in the range [from, to) have the same sequence length.
 	dh       track // dh is where Backward accumulates the gradients of the outputs.
 	// a and b hold the pre-activations that come from the input and from the previous output. They share one buffer
 	// unless the cell needs them separately. state holds the cell's internal state, and h holds its output.
@@ -50,7 +50,8 @@ type recurrentScratch struct {
 	// dstate is the gradient of the cell's state that flows back from the next time step. It has the shape (records,
 	// states*hidden).
 	dstate []float32
-	zeros  []float32 // zeros serves as the output and the state before the first time step.
+	// zeros is an all-zero buffer. It stands in for the previous output and the previous state in the first time step.
+	zeros []float32
 	// gathered holds contiguous copies of the operand and the result of direction.multiply. Their shapes are (records,
 	// hidden) and (records, gates*hidden).
 	gathered []float32
@@ -78,7 +79,8 @@ func (l recurrent) direction(p *Pass, k int) direction {
 	return d
 }
 
-// choose assigns the records in [from, to) to d, and sets the engine that computes them.
+// choose sets the range of records, [from, to), over which this direction of the recurrent layer runs, and the engine
+// that computes them.
 func (d *direction) choose(eng *tensor.Engine, from, to int) {
 	d.eng, d.from, d.to, d.longest = eng, from, to, 0
 	positions := 0
@@ -154,7 +156,8 @@ func (d *direction) eachRun(i int, f func(stepRun)) {
 	}
 }
 
-// step returns the buffers that the cell reads and writes for the run r.
+// step returns the buffers that the recurrent cell reads and writes for r, which is one time step of consecutive
+// records of equal length.
 func (d *direction) step(r stepRun) cellStep {
 	zeros := tensor.Strided{X: d.zeros}
 	s := cellStep{rows: r.rows, hidden: d.hidden, a: d.a.of(r, r.now), b: d.b.of(r, r.now), h: d.h.of(r, r.now), state: d.state.of(r, r.now),
@@ -168,7 +171,7 @@ func (d *direction) step(r stepRun) cellStep {
 // multiply computes the recurrent matrix product of time step i for all records, using the prepacked weight_hh. g
 // describes the product.
 //
-// The records are grouped into runs of equal length, and the callback operands returns the result and the left operand
+// The records are grouped into runs of equal length, and the callback returns the result buffer and the left operand
 // for one run. If there are several runs, their rows are first gathered so that a single matrix product covers them
 // all.
 func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided)) {

@@ -34,16 +34,16 @@ func (d *direction) byRecords() bool {
 	return weights*max(least-rows, 0) <= positionWork
 }
 
-// recurrentBatch runs a method of direction in parallel as tensor.Tasks. Each task gets a range of records, chosen so
-// that all tasks have about the same number of positions.
+// recurrentBatch runs one direction of a recurrent layer on several threads, as tensor.Tasks. Each task gets a range of
+// records, chosen so that all tasks have about the same number of positions.
 type recurrentBatch struct {
 	all    direction
 	tasks  []direction
 	method func(*direction)
 }
 
-// run applies method to all records. If byRecords is set, each thread calls method for its own range of records.
-// Otherwise method is called once, and its kernels use all threads.
+// run applies the given function to all records. If byRecords is set, each thread calls it for its own range of
+// records. Otherwise it is called once, and its kernels use all threads.
 func (d *direction) run(method func(*direction), byRecords bool) {
 	b, n := &d.p.v.Room.recurrent, min(d.eng.Threads(), d.to)
 	b.all, b.method = *d, method

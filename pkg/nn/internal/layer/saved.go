@@ -34,10 +34,11 @@ type Saver interface {
 // Recomputer is a layer whose output is cheap to recompute. The executor can then free the output after the forward
 // pass, and recompute it when the backward pass needs it.
 type Recomputer interface {
-	// Recomputes reports whether Recompute may be called.
+	// Recomputes reports whether the executor may drop the layer's output, and restore it with Recompute.
 	Recomputes(trained bool) bool
-	// Recompute restores Y, bit-identical to the result of Forward. It may read Keep, KeepLane and the inputs, but the
-	// first input is available only if the layer saves it. Pass.Scratch is not available.
+	// Recompute restores the layer's output, bit-identical to the result of Forward. It may read the buffers that
+	// Forward saved (Keep and KeepLane) and the inputs, but the first input is available only if the layer saves it.
+	// Pass.Scratch is not available.
 	Recompute(p *Pass)
 }
 

@@ -32,8 +32,8 @@ type SDPA struct {
 	factor float32 // factor scales the scores before the softmax. 0 means 1/sqrt(width).
 	fused  bool    // fused means that a single input holds q, k and v side by side.
 	biased bool    // biased means that a fourth input holds a relative position bias, which is added to the scores.
-	// masks and maskRows describe the shape of the attention mask, which is the layer's last input. masks is the length
-	// of its head axis, and maskRows is the length of its query axis. Both are 0 if there is no mask.
+	// masks and maskRows describe the shape of the attention mask, which is the layer's last input. The first is the
+	// length of its head axis, and the second is the length of its query axis. Both are 0 if there is no mask.
 	masks, maskRows int
 	keep            float32 // keep is 1 minus the dropout rate.
 	rope            rope
@@ -89,8 +89,8 @@ func fitSDPA(s *Site) Fitted {
 	return Fitted{Layer: l, Out: []int{l.Steps, l.dim()}, Sequence: KeepsLength, Random: l.keep < 1, MACs: 2 * l.Steps * l.span(1) * l.dim()}
 }
 
-// fitOperands derives the sequence lengths and the head width from the inputs, and checks that their shapes are
-// consistent. in must not include the mask.
+// fitOperands derives the sequence lengths and the head width from the given inputs, and checks that their shapes are
+// consistent. The attention mask must not be among them.
 func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	first := in[0]
 	if len(first.Shape) != 2 || !l.fused && !l.biased && len(in) != 3 || l.heads%l.kvHeads != 0 {
@@ -128,12 +128,13 @@ func (l SDPA) group() int { return l.heads / l.kvHeads }
 // keysFor returns the number of keys in a record with n queries.
 func (l SDPA) keysFor(n int) int { return n + l.keys - l.Steps }
 
-// KeepsDY implements Keeper.
+// KeepsDY implements Keeper. Backward leaves the output gradient unchanged.
 func (SDPA) KeepsDY() bool { return true }
 
 func (l SDPA) scale() float32 { return cmp.Or(l.factor, float32(1/math.Sqrt(float64(l.width)))) }
 
-// Continues implements Incremental.
+// Continues implements Incremental. Decoding with a KV cache requires causal attention without a position bias or a
+// mask.
 func (l SDPA) Continues() bool { return l.Causal && !l.biased && l.masks == 0 }
 
 // CacheSize implements Incremental.
@@ -181,8 +182,8 @@ func (l SDPA) Backward(p *Pass) {
 type sdpaTensors struct {
 	x, dx [4][]float32
 	y, dy []float32
-	// flags has one entry per position, which equals the constant skipped if that position is padding. It is empty if
-	// there is no padding.
+	// flags marks the sequence positions that are padding. It has one entry per position, which equals the constant
+	// "skipped" at padding. It is empty if there is no padding.
 	flags []int32
 }
 
@@ -197,7 +198,7 @@ type sdpaBatch struct {
 	table   *ropeTable // table holds the cosines and sines of the rotary embeddings. It is nil if the layer has none.
 	tables  ropeTables
 	each    int  // each is the number of key/value heads per task.
-	joins   bool // joins means that a task may compute several heads in the same kernel calls.
+	joins   bool // joins means that a task may batch several attention heads into one kernel call.
 	split   sdpaSplit
 }
 

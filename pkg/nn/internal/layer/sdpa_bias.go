@@ -9,8 +9,8 @@ const biasInput = 3
 // queries, diagonal 0 holds the last query and the first key, so the biases of query i start at diagonal m-1-i. The
 // vector borrows the buffer of the dropout mask, which is not needed until after the softmax.
 
-// biasAt returns the index in the bias input for a key that lies distance positions before its query. distance is
-// negative if the key lies after the query.
+// biasAt returns the index of a relative position bias in the layer's bias input, for a key that lies the given
+// distance before its query. The distance is negative if the key lies after the query.
 func (h *sdpaHead) biasAt(head, distance int) int {
 	if distance < 0 {
 		head, distance = h.heads+head, -distance

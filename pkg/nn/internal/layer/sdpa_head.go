@@ -28,13 +28,13 @@ type sdpaHead struct {
 	// k and v hold the keys and the values, and dk and dv their gradients. Each has the shape (keys, head width). The
 	// keys already have rotary embeddings applied.
 	k, v, dk, dv []float32
-	spare        []float32 // spare is a temporary buffer for RoPE, as large as k.
+	spare        []float32 // spare is a temporary buffer for applying rotary embeddings. It is as large as the buffer of keys.
 	// kT and vT are the transposed keys and values, with the shape (head width, ld), where ld is the padded number of
 	// keys. They are transposed once and reused for all query blocks. In this layout each score is one sequential sum,
 	// so its rounding does not depend on the number of keys.
 	kT, vT []float32
 	ld     int
-	base   int // base is the sequence position of the first key in kT and of the first value in v.
+	base   int // base is the sequence position of the first key and value that are held in the buffers kT and v.
 
 	// q holds one block of queries, and dq their gradient. Both have the shape (QueryBlock, head width). The queries
 	// are already scaled and have rotary embeddings applied.
@@ -93,7 +93,8 @@ func (h *sdpaHead) allocate() {
 	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
 }
 
-// origin returns the row at which this record starts in the queries, keys or values, depending on operand.
+// origin returns the row at which this record starts in the queries, the keys or the values. The argument selects which
+// of the three.
 func (h *sdpaHead) origin(operand int) int {
 	if operand == operandQ || h.keys == h.Steps {
 		return h.first
@@ -101,7 +102,7 @@ func (h *sdpaHead) origin(operand int) int {
 	return h.row * h.keys
 }
 
-// load copies m positions of one head's queries, keys or values into dst, starting at position from. It applies RoPE to
+// load copies one head's queries, keys or values at the sequence positions [from, from+m) into dst. It applies RoPE to
 // queries and keys.
 func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
@@ -112,8 +113,8 @@ func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	}
 }
 
-// store is the backward pass of load. It backpropagates d through RoPE, which overwrites d, and copies the result to
-// the gradient of the layer's input.
+// store is the backward pass of load: it copies the gradient d of one head's queries, keys or values to the gradient of
+// the layer's input. It first backpropagates through RoPE, which overwrites d.
 func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	if h.dx[input] == nil {
@@ -190,7 +191,7 @@ func (h *sdpaHead) draws() (lane int, before uint64) {
 }
 
 // hide sets a query's scores to -Inf for keys that are padding or lie before its sliding window. A query always attends
-// to itself, even if it is padding. scores[0] belongs to the key at position first.
+// to itself, even if it is padding. The second argument is the position of the key that scores[0] belongs to.
 func (h *sdpaHead) hide(scores []float32, first, query int) {
 	never := float32(math.Inf(-1))
 	for j := range query - h.reach() - first {
@@ -206,9 +207,9 @@ func (h *sdpaHead) hide(scores []float32, first, query int) {
 	}
 }
 
-// queryBlock is a block of consecutive queries of one query head. from is the position of its first query, and m is the
-// number of queries. The block attends to a range of consecutive keys, which starts at position sdpaHead.base + key and
-// has the length seen.
+// queryBlock is a block of m consecutive queries of one query head. The field from is the position of its first query.
+// The block attends to a range of consecutive keys. That range starts at position sdpaHead.base + key, and the field
+// seen is its length.
 type queryBlock struct{ head, from, m, key, seen int }
 
 // blocks returns the total number of query blocks in the query heads that share this key/value head.

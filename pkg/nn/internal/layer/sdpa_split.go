@@ -20,8 +20,10 @@ type sdpaSplit struct {
 	longest int // longest is the length of the longest record.
 	cuts    int // cuts is the number of tasks per head.
 	stage   sdpaStage
-	first   int  // first is the first query block of the current round.
-	last    bool // last means that the current round is the final one.
+	// first is the index of the first query block in the current round. The backward pass handles a few query blocks
+	// per round.
+	first int
+	last  bool // last means that the current round of the backward pass handles the final query blocks.
 	// shared is the memory through which the tasks of the backward pass exchange results. For each head, it holds the
 	// gradients of the keys and values. They are followed by the queries, the score gradients and the probabilities of
 	// each query block in the current round.
@@ -82,8 +84,9 @@ func (s *sdpaSplit) headSize() int {
 	return 2*keys + s.cuts*(block+2*scores)
 }
 
-// share makes h keep its buffers in s.shared, so that other tasks can read its results. i is the index of the head in
-// the batch, and present is the index of the query block within the current round.
+// share makes the attention head h keep its buffers in s.shared, so that other tasks can read its results. i is the
+// index of the head in the batch. The last argument is the index of the query block among those that are currently
+// being processed.
 func (s *sdpaSplit) share(h *sdpaHead, i, present int) {
 	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
 	head := s.shared[i*s.headSize():]

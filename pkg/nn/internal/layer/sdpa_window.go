@@ -21,8 +21,8 @@ func (l SDPA) span(queries int) int {
 // blockKeys returns the largest number of keys that a block of queries is multiplied by.
 func (l SDPA) blockKeys() int { return l.span(QueryBlock + keyAlignment) }
 
-// firstKey returns the position of the first key to load for a query block that starts at position query. The result is
-// rounded down to a multiple of keyAlignment.
+// firstKey returns the position of the first key to load for a block of queries that starts at the given position. The
+// result is rounded down to a multiple of keyAlignment.
 func (l SDPA) firstKey(query int) int {
 	return max(query-l.reach(), 0) / keyAlignment * keyAlignment
 }
@@ -52,7 +52,7 @@ func (l SDPA) Seen(fill float64) float64 {
 // the shape (capacity, head width). It starts at the first position that the next query needs (see firstKey), and has
 // enough spare capacity for one more block of positions.
 
-// Resized implements Resizer.
+// Resized implements Resizer. It returns a copy of the KV cache with capacity for the given number of positions.
 func (l SDPA) Resized(cache []float32, positions int) []float32 {
 	w, old, ld := l.kvDim()/l.kvHeads, len(cache)/(2*l.kvDim()), paddedKeys(min(positions, l.blockKeys()))
 	resized := make([]float32, 2*ld*l.kvDim())

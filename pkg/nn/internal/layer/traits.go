@@ -13,13 +13,13 @@ type FullFuser interface{ FusesAll() }
 // Plusser is a layer that can fuse an addition, such as a residual connection. It takes one extra input, its last, and
 // adds it to its output.
 type Plusser interface {
-	// Plus returns a copy of the layer that adds its last input and then applies the activation a. It returns nil if
-	// the layer cannot do that.
+	// Plus returns a copy of the layer that adds its last input to its output, and then applies the given activation.
+	// It returns nil if the layer cannot do that.
 	Plus(a Activation) Layer
 }
 
-// Passer is a layer that can leave the gradient of an input in the DY buffer, which saves a copy. If Passes returns
-// true for an input, that input's DX may be the same memory as DY.
+// Passer is a layer that can leave the gradient of an input in the buffer of its output gradient (DY), which saves a
+// copy. If Passes returns true for an input, that input's gradient (DX) may be the same memory as DY.
 type Passer interface{ Passes(input int) bool }
 
 // Keeper is a layer that can report that its Backward method leaves the output gradient DY unchanged.
@@ -82,7 +82,8 @@ type Preference int
 const (
 	// PrefersPlanes means that the layer's kernels need channels-first data, or are just as fast with it.
 	PrefersPlanes Preference = iota
-	// PrefersSame means that either layout is fine if the input and the output use the same one.
+	// PrefersSame means that channels-first and channels-last are both fine, as long as the input and the output use
+	// the same layout.
 	PrefersSame
 	// PrefersLast means that the layer is fastest with channels-last data.
 	PrefersLast

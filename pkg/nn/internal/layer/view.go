@@ -13,15 +13,18 @@ type View struct {
 	Node   *Node
 	Batch  *record.Batch
 	Rows   int   // Rows is the number of records, or of positions if the layer is applied to each position separately.
-	Bounds []int // Bounds holds the lane boundaries, in the same unit as Rows.
+	Bounds []int // Bounds holds the rows at which the lanes (slices of the batch) begin and end.
 	Nth    int   // Nth is the number of times that the network has already run in this step.
 
 	Training, Draws, Back bool
 	Mixed                 bool // Mixed means that products with the weights use mixed precision.
-	MixedLanes            bool // MixedLanes means that the gradient of a dense weight matrix also uses mixed precision.
-	MixedInt8             bool // MixedInt8 means that products with int8 weights use mixed precision.
-	FirstOnly             bool // FirstOnly means that a dense layer computes only the first position of each record.
-	// MayPostpone allows a Postponer to delay its weight gradient. Postponed records that the layer did so.
+	// MixedLanes means that a dense layer computes its weight gradient in mixed precision, in addition to its other
+	// matrix products.
+	MixedLanes bool
+	MixedInt8  bool // MixedInt8 means that products with int8 weights use mixed precision.
+	FirstOnly  bool // FirstOnly means that a dense layer computes only the first position of each record.
+	// MayPostpone allows the layer to compute its weight gradient later than the rest of its backward pass (see
+	// Postponer). Postponed records that the layer has chosen to.
 	MayPostpone, Postponed bool
 
 	Y, DY   []float32
@@ -40,9 +43,13 @@ type View struct {
 
 	// Words holds the statistics that layers report for each lane (slice of the batch), encoded as int32 values. It
 	// starts at this layer's values for lane 0.
-	Words  []int32
-	Stride int       // Stride is the distance in Words from one lane to the next.
-	Pooled []float64 // Pooled holds the global batch statistics that the layer keeps for Commit. It is set only in training.
+	Words []int32
+	// Stride is the distance in the slice Words between the statistics of one lane (a slice of the batch) and those of
+	// the next.
+	Stride int
+	// Pooled holds whole-batch statistics, such as means and variances, from which the layer later updates its running
+	// statistics. It is set only in training.
+	Pooled []float64
 
 	Past  int       // Past is the number of earlier positions in the KV cache.
 	Cache []float32 // Cache is the layer's part of the KV cache, or nil if there is no cache.
@@ -50,8 +57,9 @@ type View struct {
 	// Shared is the buffer for all-reduces inside the layer, as in batch normalization. It has the same number of
 	// entries for each lane.
 	Shared []int32
-	Share  func(words []int32) error // Share sums words over all workers, in place. It is nil if there is only one worker.
-	Err    *error                    // Err points to the first error of the step.
+	// Share is an all-reduce that sums its argument over all workers, in place. It is nil if there is only one worker.
+	Share func(words []int32) error
+	Err   *error // Err points to the first error of the step.
 }
 
 // ViewOf returns the View behind p, so that other internal packages can access its fields.

@@ -7,11 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// mean is embedded in metrics that are a weighted mean. Its two statistics are the sum of the weights and the weighted
-// sum of the values.
+// mean is embedded in metrics that are a weighted mean. It accumulates two numbers: the sum of the weights and the
+// weighted sum of the values.
 type mean struct{}
 
-// Size returns 2.
+// Size implements Metric. A weighted mean accumulates two numbers, the total weight and the weighted sum.
 func (mean) Size() int { return 2 }
 
 // Value returns the mean.

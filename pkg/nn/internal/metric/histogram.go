@@ -27,7 +27,7 @@ func NewHistogram() *Histogram { return &Histogram{bins: make([]bin, 0, 2*MaxBin
 // Reset removes all samples.
 func (h *Histogram) Reset() { h.dropped, h.bins = 0, h.bins[:0] }
 
-// Add adds the samples of a ranking.
+// Add adds the scored samples in r to the histogram.
 func (h *Histogram) Add(r Ranking) {
 	for _, s := range r {
 		b := s.bin()
@@ -82,7 +82,8 @@ func (h *Histogram) AUC() float64 {
 // binWords is the number of int32 words in an encoded bin: one for the score, and two for each of its float64 weights.
 const binWords = 5
 
-// Encode appends the encoding of h to words and returns the result. The encoding is smaller than 640 KiB.
+// Encode appends the histogram, encoded as int32s, to the given slice and returns the result. The encoding is smaller
+// than 640 KiB.
 func (h *Histogram) Encode(words []int32) []int32 {
 	words = append(words, int32(h.dropped), int32(len(h.bins)))
 	for _, b := range h.bins {
@@ -92,7 +93,8 @@ func (h *Histogram) Encode(words []int32) []int32 {
 	return words
 }
 
-// Decode replaces h by the histogram that Encode wrote at the start of words, and returns the rest.
+// Decode replaces h by the histogram that Encode wrote at the start of the given slice, and returns the rest of the
+// slice.
 func (h *Histogram) Decode(words []int32) (rest []int32, err error) {
 	if len(words) < 2 || uint32(words[0]) >= 32 || uint32(words[1]) >= 2*MaxBins || len(words) < 2+binWords*int(words[1]) {
 		return nil, errors.New("invalid histogram of scores")

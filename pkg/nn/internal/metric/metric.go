@@ -12,8 +12,10 @@ type Metric interface {
 
 // Batch holds rows of outputs and their targets.
 type Batch struct {
-	Cols    int
-	Logits  []float32 // Logits holds the network's outputs in the form that the loss reads, with the shape (rows, Cols).
+	Cols int
+	// Logits holds the values that the loss reads: the network's outputs, before any final activation that is fused
+	// into the loss. Its shape is (rows, Cols).
+	Logits  []float32
 	Output  []float32 // Output holds the network's final outputs, with the shape (rows, Cols).
 	Classes []int32   // Classes holds the target class of each row, for classification.
 	Y       []float32 // Y holds the regression targets, with the shape (rows, Cols).
@@ -25,8 +27,9 @@ type Batch struct {
 	// Offsets is set if records have variable lengths. It holds the first row of each record, followed by the total
 	// number of rows.
 	Offsets []int
-	// Scaling undoes the per-record normalization of regression targets. Each row has Scaled pairs of a scale and a
-	// shift, and column c uses pair c % Scaled. Scaled is 0 if there is no such normalization.
+	// Scaling undoes the per-record normalization of regression targets. It holds pairs of a scale and a shift. The
+	// field Scaled is the number of pairs per row, and column c uses pair c % Scaled. Scaled is 0 if there is no such
+	// normalization.
 	Scaling []float32
 	Scaled  int
 }

@@ -36,7 +36,8 @@ func (s Sample) bin() bin {
 // Ranking is a list of samples from which the exact ROC AUC can be computed.
 type Ranking []Sample
 
-// Add appends the rows in [from, to) of b that have a positive weight. It stops when r holds limit samples.
+// Add appends a sample for each row in [from, to) of b that has a positive weight. It stops when the number of samples
+// in r reaches the limit.
 func (r *Ranking) Add(b *Batch, from, to, limit int) {
 	for row := from; row < to && len(*r) < limit; row++ {
 		if b.Weight[row] > 0 {
@@ -45,15 +46,15 @@ func (r *Ranking) Add(b *Batch, from, to, limit int) {
 	}
 }
 
-// Put encodes the samples into words, using two int32 words per sample.
+// Put encodes the samples into the given slice, using two int32s per sample.
 func (r Ranking) Put(words []int32) {
 	for i, s := range r {
 		words[2*i], words[2*i+1] = int32(s), int32(s>>32)
 	}
 }
 
-// Take decodes the samples that [Ranking.Put] stored in words, and appends them to r. It skips unused entries, which
-// are 0.
+// Take decodes the samples that [Ranking.Put] stored in the given slice, and appends them to r. It skips unused
+// entries, which are 0.
 func (r *Ranking) Take(words []int32) {
 	for i := 0; i < len(words); i += 2 {
 		if s := join(words[i:]); s != 0 {

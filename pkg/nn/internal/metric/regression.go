@@ -77,7 +77,7 @@ func (m R2) Add(stats []float64, b *Batch, from, to int) {
 	}
 }
 
-// Merge combines other, the statistics of a different set of rows, into stats.
+// Merge adds the statistics of a different set of rows (the second argument) to the first argument.
 func (m R2) Merge(stats, other []float64) {
 	for c := 0; other[0] > 0 && c < m.Cols; c++ {
 		o := other[1+3*c:]

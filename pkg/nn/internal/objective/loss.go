@@ -10,9 +10,9 @@ import (
 // Loss is the function that training minimizes. It is computed per row. A record has one row for each position that has
 // a target.
 type Loss interface {
-	// Rows returns the number of predictions (rows) per record for which the loss is computed. Count returns the number
-	// of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows' losses,
-	// divided by the weighted sum of Count.
+	// Rows returns the number of predictions (rows) per record for which the loss is computed. The method Count returns
+	// the number of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows'
+	// losses, divided by the weighted number of terms.
 	Rows() int
 	Count() int
 	// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
@@ -41,8 +41,8 @@ type LossPass struct {
 	Scratch []float32
 	Work    []float64
 
-	// divisors is set only for a [Raw] loss, which defines its own denominator. The batch loss is then divided by the
-	// weighted sum of Loss.Count times each row's divisor.
+	// divisors holds one divisor per row. It is set only for a custom loss that defines its own denominator (see
+	// [Raw]). The batch loss is then divided by the weighted sum of these divisors, each multiplied by Loss.Count.
 	divisors []float32
 }
 
@@ -103,12 +103,13 @@ type LossPlace struct {
 	Features    []record.Feature
 	Towers      []int // Towers lists the input features that the contrastive loss embeds. The model is applied once to each.
 	LaneRecords int   // LaneRecords is the largest number of records that a lane can have in one step.
-	// Single means that this is the only loss of a supervised job. Its gradient is then normalized after the
-	// all-reduce.
+	// Single means that this is the only loss of a supervised job. Its gradient is then divided by the number of loss
+	// terms after the all-reduce, instead of before the backward pass.
 	Single bool
 }
 
-// NewLossSite returns the LossSite for a loss or metric with the fields a, the output shape out and the target t.
+// NewLossSite returns the LossSite for setting up a loss or a metric, given its fields from the job file, the shape of
+// the network's output and the target.
 func NewLossSite(a schema.Args, out []int, t record.Target, at LossPlace) *LossSite {
 	return &LossSite{Args: a, Out: out, Target: t, at: at, targetName: "target"}
 }

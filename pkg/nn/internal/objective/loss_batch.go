@@ -30,10 +30,11 @@ import (
 // gradient is multiplied by B.
 type OfBatch struct {
 	each *autodiff.Program
-	// whole maps a batch size to the program for that size. The key anySize is the fallback for all other sizes.
+	// whole holds the second stage of the loss, which maps the features of all records in a batch to one number. It has
+	// one compiled program for each batch size. The key anySize is the fallback for all other sizes.
 	whole       map[int]*autodiff.Program
 	features    int
-	laneRecords int // laneRecords is the largest number of records that a lane can have in one step.
+	laneRecords int // laneRecords is the largest number of records that a lane (a slice of the batch) can have in one step.
 }
 
 const (
@@ -118,7 +119,8 @@ func (l OfBatch) Values(lanes int) float64 {
 	return float64(5 * float64(lanes) * float64(l.laneWords()))
 }
 
-// gathered holds the buffers of an OfBatch loss, including the features gathered from all workers.
+// gathered holds the buffers of a loss over the whole batch (OfBatch). They include the per-record features that the
+// loss gathers from all workers.
 type gathered struct {
 	// words is the all-reduce buffer. For each lane (slice of the batch), it holds the record count and the features of
 	// the records.
@@ -252,8 +254,8 @@ func (l OfBatch) computeWhole(p *LossPass, g *gathered) {
 	}
 }
 
-// backward takes the feature gradients of the local records from g.dAll, and backpropagates them through the per-record
-// stage to p.DX.
+// backward computes p.DX, the gradient of the network's output. It takes the gradients of this worker's per-record
+// features from g.dAll, and backpropagates them through the program that computed those features.
 func (l OfBatch) backward(p *LossPass, g *gathered) {
 	for i, lane := range layer.ViewOf(p.Pass).Batch.Lanes {
 		from, to := p.Lane(i)

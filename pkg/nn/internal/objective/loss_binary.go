@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// BinaryKind describes binary_cross_entropy.
+// BinaryKind returns the catalogue entry of the loss binary_cross_entropy: its job file fields, and how it is set up.
 func BinaryKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "binary_cross_entropy", Class: schema.ClassLoss,

@@ -83,7 +83,7 @@ func (l composedLoss) Compute(p *LossPass) {
 	}
 }
 
-// bind returns the autodiff frame for n rows, starting at row from. It does not set the gradient DX.
+// bind returns the autodiff frame that computes the loss for the rows [from, from+n). It does not set the gradient DX.
 func (l composedLoss) bind(p *LossPass, from, n int) *autodiff.Frame {
 	f := layer.ViewOf(p.Pass).NewFrame()
 	ones, target, other, share := f.Work[:n], f.Work[n:2*n], f.Work[2*n:3*n], f.Work[3*n:4*n]

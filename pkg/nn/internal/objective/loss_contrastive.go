@@ -33,10 +33,10 @@ type Contrastive struct {
 	scale       float32
 	inputs      []int // inputs lists the feature index of the anchor, the positive and each hard negative.
 	features    []record.Feature
-	laneRecords int // laneRecords is the largest number of records that a lane can have in one step.
+	laneRecords int // laneRecords is the largest number of records that a lane (a slice of the batch) can have in one step.
 }
 
-// ContrastiveKind describes the contrastive loss.
+// ContrastiveKind returns the catalogue entry of the contrastive loss: its job file fields, and how it is set up.
 func ContrastiveKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "contrastive", Class: schema.ClassLoss,
@@ -104,7 +104,7 @@ type globalBatch struct {
 	weights, loss []float32 // weights and loss hold the weight and the loss of each record in the global batch.
 	positives     []int32   // positives holds the correct candidate of each anchor, which is simply 0, 1, 2, and so on.
 	hashes        []uint64  // hashes holds a hash of the input behind each embedding, which is used to detect duplicates.
-	inverses      []float32 // inverses holds the inverse L2 norm of each embedding.
+	inverses      []float32 // inverses holds the reciprocal of the L2 norm of each embedding.
 	// units holds the embeddings scaled to unit length, and dunits their gradient. Both have one row per embedding.
 	units, dunits []float32
 	// scores holds the scaled similarities, and dscores their gradient. Both have the shape (anchors, candidates).
