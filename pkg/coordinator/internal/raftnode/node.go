@@ -79,8 +79,8 @@ type Network struct {
 	ClusterAt func(ctx context.Context, id, address string) string
 	// Cluster returns the id of the cluster, or "" while this node does not know it.
 	Cluster func() string
-	// Claimed is called when a node of another cluster mistakes this node for one of its members. by is that node's
-	// address.
+	// Claimed is called when a node of another cluster mistakes this node for one of its members. The argument is that
+	// node's address.
 	Claimed func(by string)
 	// LogVersion returns the version of the log format that another node must support to replicate this node's log.
 	LogVersion func() uint32
@@ -88,7 +88,7 @@ type Network struct {
 
 // Node is one member of a Raft group.
 type Node struct {
-	*raft.Raft // nil until Start
+	*raft.Raft // the running Raft instance; nil until Start is called
 
 	conf      Config
 	log       *zap.Logger
@@ -185,7 +185,7 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.streams.dial(ctx, address)
 }
 
-// Log returns the stored log.
+// Log returns the store that holds this node's Raft log.
 func (n *Node) Log() raft.LogStore { return n.store }
 
 // Variables returns a key-value store for small values. They are kept in the same file as the Raft log.
@@ -197,7 +197,8 @@ func (n *Node) Disk() *machine.DiskWatch { return &n.store.disk }
 // WriteError returns an error if the disk hangs, or the last write to the log failed.
 func (n *Node) WriteError() error { return cmp.Or(n.Disk().Err(), n.store.failure()) }
 
-// SetWriteError makes WriteError return cause until the next write ends. It is for tests.
+// SetWriteError simulates a failed disk write in tests. [Node.WriteError] returns the given error until the next write
+// ends.
 func (n *Node) SetWriteError(cause error) { n.store.failed.Store(&cause) }
 
 // StopWrites makes all further writes return immediately, so that Shutdown does not block on a full disk.

@@ -95,7 +95,8 @@ func (n *Node) load() error {
 	return state.replay(n.store)
 }
 
-// checkAlone returns an error unless id is a member of the group and all other members are unreachable.
+// checkAlone returns an error unless the node with the given id is a member of the group, and all other members are
+// unreachable.
 func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
 		return fmt.Errorf("%s is not in the group of these data: correct --id", id)

@@ -44,8 +44,8 @@ func (n *Node) checkOrigin() {
 
 func (n *Node) recordRollback(how string) error { return n.store.Set([]byte(returnedKey), []byte(how)) }
 
-// Returned calls commit if this node's data may have been rolled back to an older state. how describes the cause. Once
-// commit has succeeded, later calls of Returned do nothing.
+// Returned calls the given function if this node's data may have been rolled back to an older state, and passes it a
+// description of the cause. Once the function has succeeded, later calls of Returned do nothing.
 func (n *Node) Returned(commit func(how string) error) error {
 	how, err := n.store.Get([]byte(returnedKey))
 	if err != nil || len(how) == 0 {

@@ -41,7 +41,7 @@ const (
 )
 
 // writeLatency is an exponential moving average of the duration of writes.
-type writeLatency struct{ average atomic.Int64 } // nanoseconds
+type writeLatency struct{ average atomic.Int64 } // the average, in nanoseconds
 
 // add records the duration of one write. Only one goroutine may call it at a time.
 func (p *writeLatency) add(took time.Duration) {

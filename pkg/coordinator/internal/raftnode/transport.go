@@ -27,8 +27,8 @@ type transport struct {
 }
 
 // newTransport wraps a network transport for a group with the given number of members. If this node's log is new, the
-// transport restricts its voting until the log has caught up (see ballot). exists reports whether another member
-// already belongs to a cluster.
+// transport restricts its voting until the log has caught up (see ballot). The last argument is a function that reports
+// whether another member already belongs to a cluster.
 func newTransport(network *raft.NetworkTransport, store raft.StableStore, members int, exists func() bool) transport {
 	t := transport{network, &ballot{store: store, members: members, exists: exists}, network.Consumer(), func() {}}
 	if isNew, err := store.Get([]byte(newLogKey)); err != nil || len(isNew) > 0 {

@@ -71,12 +71,12 @@ type Recorder struct {
 	// complete caches the ended jobs that are known to be fully recorded. Only the goroutine of Run uses it.
 	complete map[*cluster.Job]bool
 
-	mu   sync.Mutex      // guards busy
+	mu   sync.Mutex      // guards the field busy
 	busy map[string]bool // jobs that are being recorded
 
-	// After a backup is restored, all of its jobs must be recorded at once, so these semaphores limit the load.
-	// catchingUp limits how many ended jobs are recorded concurrently, so that Raft is not starved. beginning and
-	// describing limit how many large job files and manifests are in memory.
+	// After a backup is restored, all of its jobs must be recorded at once, so these semaphores limit the load. The
+	// first limits how many ended jobs are recorded concurrently, so that Raft is not starved. The other two limit how
+	// many large job files and manifests are in memory.
 	catchingUp, beginning, describing slots
 
 	following sync.WaitGroup // tracks the goroutines that record jobs
@@ -202,7 +202,7 @@ func (s slots) takeIf(needed bool) (release func()) {
 	return func() { <-s }
 }
 
-// copy watches a job until it has ended, and writes every update to run.
+// copy watches a job until it has ended, and writes every update to the job's recorded run on disk.
 func (r *Recorder) copy(ctx context.Context, run *runs.Recorder) error {
 	conn, err := r.DialSelf()
 	if err != nil {

@@ -27,8 +27,9 @@ var ErrNotLeading = errors.New("this coordinator does not lead")
 // FSM wraps a cluster.State as a Raft state machine, and makes it safe for concurrent reads. The rules for changing the
 // state are all in pkg/cluster.
 type FSM struct {
-	changed *signal // fires after every change
-	// Logged is the highest log version that any cluster.Upgrade entry in the stored log had set when Raft started.
+	changed *signal // notifies waiters after every change of the state
+	// Logged is the highest version of the log format to which any stored log entry upgrades the cluster. It covers the
+	// entries that were on disk when Raft started.
 	Logged uint32
 
 	mu    sync.RWMutex // guards state: Raft writes, handlers read
@@ -113,7 +114,8 @@ func (f *FSM) Changed() <-chan struct{} { return f.changed.next() }
 // that is not replicated, such as a job's live progress.
 func (f *FSM) Notify() { f.changed.fire() }
 
-// Read calls use with the state, while holding the read lock. use must not modify the state or keep a reference to it.
+// Read calls the given function with the replicated state, while holding the read lock. The function must not modify
+// the state or keep a reference to it.
 func (f *FSM) Read(use func(*cluster.State)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

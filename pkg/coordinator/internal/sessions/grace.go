@@ -27,8 +27,8 @@ type arrivalGrace struct {
 	settled    bool
 	congested  bool      // whether workers were queuing for admission at the last update
 	began      time.Time // when the wait began
-	returned   int       // how many of the jobs' workers have reconnected since began
-	lastReturn time.Time // when returned last increased
+	returned   int       // how many of the jobs' workers have reconnected since the wait began
+	lastReturn time.Time // when the number of reconnected workers last increased
 }
 
 // settledLocked updates the grace period for reconnecting workers. It reports whether the scheduler may treat absent
@@ -52,8 +52,8 @@ func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 	return s.settled || missing == 0
 }
 
-// countMembersLocked counts the workers that the given jobs have reserved. missing is the number that have no usable
-// session, and returned is the number that have opened a session since the given time.
+// countMembersLocked counts the workers that the given jobs have reserved. It returns how many of them have no usable
+// session, and how many have opened a session since the given time.
 func (t *Table) countMembersLocked(jobs []*cluster.Job, since time.Time) (missing, returned int) {
 	count := func(worker string) {
 		s := t.sessions[worker]

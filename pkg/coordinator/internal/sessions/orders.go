@@ -157,8 +157,9 @@ func (s *session) interruptLocked(want workerRole, jobs map[string]*cluster.Job)
 	}
 }
 
-// orderLocked releases the worker from the jobs that it should no longer work on. It then sends the assignment or
-// invitation for want.job, unless the worker already has it.
+// orderLocked brings one worker in line with what the replicated state wants it to do. It releases the worker from the
+// jobs that it should no longer work on. It then sends the assignment or invitation for the wanted job, unless the
+// worker already has it.
 func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
 		j := jobs[key]
@@ -189,8 +190,8 @@ func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*c
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}})
 }
 
-// newcomersLocked returns the connected workers that have been invited to join the job j, in the order of their
-// invitations. The list stops after the worker whose id is last.
+// newcomersLocked returns the connected workers that have been invited to join a job, in the order of their
+// invitations. The list ends with the worker that has the given id.
 func (d *Dispatcher) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
 	for _, i := range slices.SortedFunc(slices.Values(j.Invited), func(a, b cluster.Invitation) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Worker, b.Worker))

@@ -16,14 +16,14 @@ import (
 // minRecheck and maxRecheck bound the exponential backoff between checks of an unreachable worker.
 const minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
 
-// reachability records whether a worker accepts incoming connections at its advertised address. Table.mu guards
-// verdict.
+// reachability records whether a worker accepts incoming connections at its advertised address. The field verdict is
+// guarded by Table.mu.
 type reachability struct {
 	// verdict is the result of the latest reachability check. It is nil until the first check has finished, and the
 	// worker gets no job until then.
 	verdict         *pb.Reachability
 	source          string        // the IP address from which the worker connected
-	via             string        // the leader's local address on which that connection arrived
+	via             string        // the leader's local address on which the worker's connection arrived
 	recheckRequests chan struct{} // triggers another check; has a buffer of one
 }
 

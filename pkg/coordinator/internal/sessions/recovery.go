@@ -42,8 +42,8 @@ type memoSealer struct {
 	secret  bool // false if there is no certificate authority, in which case the key is publicly known
 	current atomic.Pointer[pb.Memo]
 
-	mu   sync.Mutex // guards text, and serializes updates of current
-	text []byte     // the plaintext of current, without its timestamp
+	mu   sync.Mutex // guards the field text, and serializes updates of the encrypted memo
+	text []byte     // the plaintext of the latest memo, without its timestamp
 }
 
 // sealedMemo is the plaintext of the recovery data that a worker stores: either a memo with the revocations, or the
@@ -181,7 +181,8 @@ func (t *Table) recallLocked(s *session) {
 	}
 }
 
-// isOrphan reports whether h is a finished model whose job the cluster has no record of, not even as a deleted job.
+// isOrphan reports whether a worker holds a finished model whose job the cluster has no record of, not even as a
+// deleted job.
 func isOrphan(state *cluster.State, h *pb.Held) bool {
 	_, unknown := state.ByKey(h.JobId)
 	return h.ModelPath != "" && unknown != nil && !slices.Contains(state.Deleted(), h.JobId)

@@ -153,8 +153,9 @@ func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.H
 	}
 }
 
-// recordSeen records that a message has arrived from the worker. busy is true while the message is being handled, which
-// keeps the worker from timing out. For a heartbeat, recordSeen also stores when the worker's certificate expires.
+// recordSeen records that a message has arrived from the worker. The last argument is true while the message is being
+// handled, which keeps the worker from timing out. For a heartbeat, recordSeen also stores when the worker's
+// certificate expires.
 func (srv *Server) recordSeen(s *session, m *pb.ConnectRequest, busy bool) {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()

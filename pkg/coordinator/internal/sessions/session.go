@@ -69,7 +69,7 @@ type session struct {
 	// held maps a job's key to the position of the most advanced training state that the worker has for that job. The
 	// following maps also use job keys.
 	held   map[string]cluster.Cursor
-	saved  map[string]cluster.Cursor // like held, but only for checkpoints on the worker's disk
+	saved  map[string]cluster.Cursor // the position of the worker's most advanced checkpoint on disk, by job key
 	joined map[string]uint64         // the last generation (set of workers) of each job that included this worker
 	// assigned has an entry for each job that the worker may be working on. The value is the last generation (set of
 	// workers) that was sent to the worker, or 0 if the worker already had the job when it connected.
@@ -77,13 +77,13 @@ type session struct {
 	// finishing contains the jobs that the worker was ordered to leave after finishing its current step.
 	finishing map[string]bool
 	handOvers map[string]handOver
-	// saving is the last order to checkpoint and leave a job that is being suspended. vacated is the last such order
-	// that the worker has confirmed.
+	// These fields track the suspension of a job. The field saving is the last order to checkpoint and leave the job.
+	// The field vacated is the last such order that the worker has confirmed.
 	saving  saveOrder
 	vacated generationOf
 
 	sealer    *memoSealer // nil unless the worker is trusted to store recovery data
-	recalling bool        // true until the worker has responded to a request for its receipts
+	recalling bool        // true while the leader waits for the worker to return its records of finished jobs (receipts)
 }
 
 // noteHeld records the training states that the worker listed in its Hello message.

@@ -77,7 +77,7 @@ type Table struct {
 	refused  refusals
 }
 
-// NewTable returns an empty Table for a leadership that began at since and ends when ctx is canceled.
+// NewTable returns an empty Table for a leadership that began at the given time, and that ends when ctx is canceled.
 func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
 	t := &Table{
 		Config: conf, ctx: ctx, since: since, sealer: newMemoSealer(conf.State, conf.Authority),
@@ -191,7 +191,7 @@ func (t *Table) MembersHold(j *cluster.Job, at cluster.Cursor) {
 	}
 }
 
-// Intervals returns how often the leader should do its periodic work, as computed by the last call of Pace.
+// Intervals returns how often the leader should do its periodic work, as computed by the last call of [Table.Pace].
 func (t *Table) Intervals() *pacing.Intervals { return t.paced.Load() }
 
 // Pace recomputes the intervals of the leader's periodic work from the size of the cluster. It also counts the workers

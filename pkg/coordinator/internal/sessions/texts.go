@@ -30,7 +30,8 @@ type textLoad struct {
 	cancel context.CancelFunc
 }
 
-// update starts loading the job files and manifests of the jobs in roles, and evicts those of all other jobs.
+// update takes what each worker should be doing, and starts loading the job files and manifests of the jobs that occur
+// there. It evicts those of all other jobs.
 func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole, load func(context.Context, *cluster.Job, *textLoad)) {
 	needed := map[string]*textLoad{}
 	for _, p := range roles {

@@ -28,7 +28,7 @@ func NewThrottles() Throttles {
 // opened, newest first. It has one entry for each worker that a coordinator can admit concurrently.
 type arrivals struct {
 	last      [16]time.Time
-	lastBurst time.Time // the last time that all entries of last fell within one second
+	lastBurst time.Time // the last time that the recorded sessions were all opened within one second
 }
 
 func (a *arrivals) add(now time.Time) {

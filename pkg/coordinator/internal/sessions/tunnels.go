@@ -19,7 +19,8 @@ import (
 const maxRelays = 128
 
 // Relay handles a worker's request for a tunnel to another worker. It asks the target worker to call back, and passes
-// the resulting connection to serve, which relays the traffic between the two workers. Its error is a gRPC status.
+// the resulting connection to the given function, which relays the traffic between the two workers. Its error is a gRPC
+// status.
 func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn) error) error {
 	t.mu.Lock()
 	caller := t.sessions[r.Caller]

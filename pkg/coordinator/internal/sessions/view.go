@@ -76,7 +76,7 @@ func (s *session) workerLocked() cluster.Worker {
 	return w
 }
 
-// edition returns the newest numerics version (edition) that the worker supports.
+// edition returns the newest version of the numerics that the worker supports.
 func (s *session) edition() uint32 { return max(s.hello.NewestEdition, edition.First) }
 
 // usableLocked reports whether the worker can be given a job. It must be connected, its reachability must have been

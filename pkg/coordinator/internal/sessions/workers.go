@@ -93,7 +93,7 @@ func (t *Table) Sample(n int, required string, minEdition uint32) (all []cluster
 	return all
 }
 
-// Serving returns a copy of workers that omits any worker known to lack one of the required labels.
+// Serving filters a list of workers. It returns a copy that omits any worker known to lack one of the required labels.
 func (t *Table) Serving(workers []cluster.Member, required string) []cluster.Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()

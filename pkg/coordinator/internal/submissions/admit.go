@@ -85,7 +85,8 @@ func (a *admission) compareFiles(ctx context.Context) (*pb.SubmitResponse, error
 	return nil, nil
 }
 
-// listAndQueue stores the submission, so that users see it in the list of jobs, and waits for the queuing stages.
+// listAndQueue stores the submission, so that users see it in the list of jobs. It then waits until the job's data are
+// prepared and the job is queued.
 func (a *admission) listAndQueue(ctx context.Context) (answer *pb.SubmitResponse, err error) {
 	if a.entry.Detached {
 		return a.submitDetached(ctx, a.request, a.entry)

@@ -11,7 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// followsVersion is the Raft log version that introduced cluster.Follows.
+// followsVersion is the version of the Raft log format that lets a job continue the training of an earlier job
+// (cluster.Follows).
 const followsVersion = 7
 
 // describeCall copies the request's information about its client into op, such as the owner and the callbacks. During a
@@ -30,7 +31,7 @@ func (s *Service) describeCall(ctx context.Context, r *pb.SubmitRequest, op *clu
 	s.State.Read(func(s *cluster.State) { s.Trim(op) })
 
 	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
-		// Also count Adam's two moments, which are stored along with the model.
+		// The optimizer's state is stored along with the model, so also count the size of Adam's two moment estimates.
 		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3
 	}
 }

@@ -55,8 +55,8 @@ func (m *Manager) dropPredecessorsOf(ctx context.Context, r *pb.SubmitRequest) {
 // dropPredecessors drops earlier uploads of the same job whose clients have disconnected, so that a user can start over
 // immediately.
 //
-// An earlier upload may block u by using up disk space or the user's quota. In that case, dropPredecessors waits until
-// it is clear whether that upload's client is still connected.
+// An earlier upload may block the new submission by using up disk space or the user's quota. In that case,
+// dropPredecessors waits until it is clear whether that upload's client is still connected.
 func (m *Manager) dropPredecessors(ctx context.Context, u *cluster.Submission) {
 	const goneAfter = 5 * time.Second // Uploading clients send a heartbeat every second.
 

@@ -23,8 +23,9 @@ import (
 // LogVersion is the Raft log version that introduced submissions.
 const LogVersion = 7
 
-// CheckListed runs work, and meanwhile shows r to users as a submission that is being prepared. It is for requests that
-// are validated but do not become a job themselves, such as hyperparameter searches.
+// CheckListed runs the given validation function, and meanwhile shows the request to users as a submission that is
+// being prepared. It is for requests that are validated but do not become a job themselves, such as hyperparameter
+// searches.
 func (m *Manager) CheckListed(ctx context.Context, r *pb.SubmitRequest, work func(context.Context) error) error {
 	r = proto.CloneOf(r)
 	r.ValidateOnly = true

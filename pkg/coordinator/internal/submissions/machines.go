@@ -20,8 +20,8 @@ import (
 type expansion struct {
 	request *pb.SubmitRequest
 	notes   []string
-	// borrowed is true if the plan was copied from an earlier job. Such a plan is valid only if the request turns out
-	// to continue that job.
+	// borrowed is true if the plan for "machines: all" was copied from an earlier job. Such a plan is valid only if the
+	// request turns out to continue that job.
 	borrowed bool
 }
 

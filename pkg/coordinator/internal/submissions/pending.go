@@ -169,8 +169,8 @@ func (s *pendingServer) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*p
 	return &pb.WithdrawResponse{}, nil
 }
 
-// End ends the submission with the given id on behalf of the calling user. The phase to is cluster.Cancelled to cancel
-// the submission, or empty to delete it. End returns nil if there is no such submission.
+// End ends the submission with the given id on behalf of the calling user. Pass the phase cluster.Cancelled to cancel
+// the submission, or an empty phase to delete it. End returns nil if there is no such submission.
 func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
 	for {
 		m, u := s.Leading(), s.State.SubmissionByID(id)

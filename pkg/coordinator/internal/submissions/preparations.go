@@ -46,7 +46,7 @@ const (
 // preparation is the background task that validates and queues a detached submission, which is a submission that does
 // not need its client to stay connected.
 type preparation struct {
-	done   chan struct{} // closed once answer or err is set
+	done   chan struct{} // closed once the preparation has a response or an error
 	answer *pb.SubmitResponse
 	err    error
 }
@@ -78,8 +78,8 @@ func (m *Manager) silence(u *cluster.Submission) (d time.Duration) {
 	return d
 }
 
-// prepareInCall runs work as part of the client's RPC, and lists u as a submission for that time. work must return a
-// gRPC status as its error, and so does prepareInCall.
+// prepareInCall runs the given function as part of the client's RPC, and shows the submission to users in the meantime.
+// The function must return a gRPC status as its error, and so does prepareInCall.
 func (m *Manager) prepareInCall(ctx context.Context, u *cluster.Submission, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -124,8 +124,8 @@ func (m *Manager) startPreparation(u *cluster.Submission) (*preparation, context
 	return p, stop
 }
 
-// checkWithRetries calls check, and retries temporary failures with backoff for up to RetryFor. It does not retry while
-// a client is waiting, because that client retries the request itself.
+// checkWithRetries validates and queues the job of a stored submission, and retries temporary failures with backoff for
+// up to RetryFor. It does not retry while a client is waiting, because that client retries the request itself.
 func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
@@ -239,8 +239,8 @@ func cancelledError(u *cluster.Submission) error {
 	return status.Errorf(codes.FailedPrecondition, "%s was cancelled before it was queued", u.ID)
 }
 
-// endSubmission ends a submission, and cancels its preparation. The parameter to is the submission's final phase, or
-// empty to delete the submission. The result ended is false if the submission's phase had changed since u was read.
+// endSubmission ends a submission, and cancels its preparation. It moves the submission to the given final phase, or
+// deletes it if that phase is empty. It returns false if the submission's phase has changed since the caller read it.
 func (m *Manager) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
 	id, err := m.Propose(endCommand(u, to, why))
 	if id == "" || u.Phase.Ended() {

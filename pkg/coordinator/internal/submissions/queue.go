@@ -18,7 +18,7 @@ type candidate struct {
 	input   string
 	tried   []string
 
-	// The stages fill in the other fields, in this order.
+	// The queuing stages fill in the following fields, in the order in which they are declared.
 	plan     expansion             // the request with "machines: all" resolved
 	op       *cluster.Submit       // the command that queues the job
 	advice   []string              // notes that are shown to the client but not stored in the job's log

@@ -91,8 +91,8 @@ func (m *Manager) attachByInput(ctx context.Context, r *pb.SubmitRequest, u *clu
 	return m.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
 }
 
-// awaitOrphans waits for any earlier run of the same command that is still being prepared after losing its client. u
-// can then attach to the resulting job instead of creating a duplicate.
+// awaitOrphans waits for any earlier run of the same command that is still being prepared after losing its client. The
+// new submission can then take over the resulting job instead of creating a duplicate.
 func (m *Manager) awaitOrphans(ctx context.Context, u *cluster.Submission) error {
 	isOrphan := func(other *cluster.Submission) bool {
 		isSameCall := u.AttachKey != "" && other.AttachKey == u.AttachKey && other.Owner == u.Owner && other.Digest == u.Digest

@@ -69,8 +69,8 @@ func (all *requests) get(key requestKey) request {
 	return *cmp.Or(all.byKey[key], &request{})
 }
 
-// attend marks the request as having a waiting RPC until leave is called. Progress that is reported to the returned
-// context becomes the request's progress.
+// attend records that an RPC is waiting for the request, until the returned function is called. Progress that is
+// reported to the returned context becomes the request's progress.
 func (all *requests) attend(ctx context.Context, key requestKey) (_ context.Context, leave func()) {
 	count := func(calls int) {
 		all.change(key, func(q *request) {

@@ -128,8 +128,8 @@ func (s *Service) NewManager(ctx context.Context) *Manager {
 	return &Manager{Service: s, ctx: ctx, requests: requests{byKey: map[requestKey]*request{}}}
 }
 
-// Attend marks the client of a request as connected until leave is called. Progress that is reported to the returned
-// context is shown to that client.
+// Attend marks the client of a request as connected, until the returned function is called. Progress that is reported
+// to the returned context is shown to that client.
 func (m *Manager) Attend(ctx context.Context, requestID string) (_ context.Context, leave func()) {
 	return m.requests.attend(ctx, callKey(ctx, requestID))
 }

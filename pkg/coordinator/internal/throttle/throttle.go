@@ -36,7 +36,7 @@ func (t *Throttle) Acquire(ctx context.Context) (release func(), err error) {
 	return t.acquire(ctx, nil)
 }
 
-// TryAcquire is like Acquire, but waits for a slot no longer than patience, and then returns ErrBusy. Use it on behalf
+// TryAcquire is like Acquire, but returns ErrBusy if no slot becomes free within the given duration. Use it on behalf
 // of peers that would time out during a longer wait.
 func (t *Throttle) TryAcquire(ctx context.Context, patience time.Duration) (release func(), err error) {
 	late := time.NewTimer(patience)
@@ -60,7 +60,7 @@ func (t *Throttle) acquire(ctx context.Context, late <-chan time.Time) (release 
 	}, nil
 }
 
-// wait blocks until it gets a slot, the timer channel late fires, or ctx ends.
+// wait blocks until it gets a slot, the given timer channel fires, or ctx ends.
 func (t *Throttle) wait(ctx context.Context, late <-chan time.Time) (err error) {
 	t.mu.Lock()
 	t.waiting++

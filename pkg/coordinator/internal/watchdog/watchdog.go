@@ -47,7 +47,7 @@ type Watchdog struct {
 	Scheduling Loop // the scheduling loop, leader.loop
 
 	checked   time.Time
-	change    <-chan struct{} // the channel that was passed to the previous Check
+	change    <-chan struct{} // the state-change channel that was passed to the previous call of Check
 	stalled   bool
 	alarms    int
 	recovered time.Time // when the last alarm ended
@@ -103,11 +103,11 @@ func (l *Loop) begin(timeout time.Duration) {
 	l.timeout, l.idle = timeout, 0
 }
 
-// overdue adds the elapsed time, passed, to the time for which the loop has made no progress. It returns that total if
-// it exceeds the loop's timeout, and otherwise 0.
+// overdue adds the given elapsed time to the time for which the loop has made no progress. It returns that total if it
+// exceeds the loop's timeout, and otherwise 0.
 //
-// The timeout is doubled the given number of times. applied is true if the replicated state has changed since the last
-// check, which counts as progress for a loop that is waiting for Raft.
+// The timeout is doubled the given number of times. The argument applied is true if the replicated state has changed
+// since the last check, which counts as progress for a loop that is waiting for Raft.
 func (l *Loop) overdue(passed time.Duration, applied bool, doublings int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

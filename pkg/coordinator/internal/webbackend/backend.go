@@ -100,7 +100,8 @@ func (b Backend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FileP
 	return missing.GetFiles(), withoutStatus(err)
 }
 
-// Send uploads the chunks that next returns, until next returns io.EOF. It implements [web.Files].
+// Send uploads file chunks, which it gets by calling the given function until that returns io.EOF. It implements
+// [web.Files].
 func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) error {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -226,8 +227,8 @@ func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
 	return withoutStatus(err)
 }
 
-// Model downloads a job's trained model. It calls begin once with the size in bytes, and writes the model to the
-// returned writer. It implements [web.Config.Model].
+// Model downloads a job's trained model. It calls the given function once with the model's size in bytes, and writes
+// the model to the writer that the function returns. It implements [web.Config.Model].
 func (b Backend) Model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
