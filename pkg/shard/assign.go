@@ -28,8 +28,8 @@ func AssignLanes(lanes, size int, speeds []float64) [][]int {
 	return out
 }
 
-// weights returns a positive relative speed for each of size ranks. A missing or invalid entry of speeds is replaced by
-// the mean of the valid entries.
+// weights returns a positive relative speed for each worker, given the number of workers and their measured speeds. A
+// missing or invalid speed is replaced by the mean of the valid ones.
 func weights(size int, speeds []float64) []float64 {
 	w := make([]float64, size)
 	var sum float64

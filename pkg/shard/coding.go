@@ -49,7 +49,7 @@ func (m *Manifest) InputNames() []string {
 	}
 	var names []string
 	if m.Input.Tokens > 0 {
-		names = append(names, "") // Token 0 stands for unknown ids.
+		names = append(names, "") // Token 0 stands for the values of an id column that are not in the vocabulary.
 	}
 	for _, c := range m.Fit.Columns {
 		names = append(names, c.featureNames()...)

@@ -9,13 +9,13 @@ import (
 // Fit holds the preprocessing parameters, such as scales and vocabularies, that were fitted to the training files
 // before training. The same parameters are applied unchanged to test files and to later predictions.
 type Fit struct {
-	// Columns describes the inputs in the order of the record: the columns of a
-	// table, or the channels of an image.
+	// Columns describes how each input is encoded, in the order in which a record stores the inputs. The inputs are the
+	// columns of a table, or the channels of an image.
 	Columns []Column `json:"columns,omitempty"`
 	// Target describes the scaling of numeric targets: a network output p stands for p*Scale + Shift in the units of
 	// the file. If the job has named targets, Target has one column for each target, including class targets.
 	Target []Column `json:"target,omitempty"`
-	// Classes names the classes; class i is Classes[i].
+	// Classes lists the names of the target's classes, indexed by class label.
 	Classes []string `json:"classes,omitempty"`
 	// Vocabulary lists the tokens; token i is Vocabulary[i].
 	Vocabulary []string `json:"vocabulary,omitempty"`
@@ -34,8 +34,9 @@ type Fit struct {
 	// Splitter is the version of the algorithm that randomly chose the held-out records from the training file. It is 0
 	// for the first version, and also if no records were held out at random.
 	Splitter int `json:"splitter,omitempty"`
-	// Separator is the field separator of the training table. It is recorded only if the job sets data.decimal, and is
-	// "" otherwise. The job's decimal separator then applies to files that have this field separator.
+	// Separator is the character between the fields of the training table, such as ";". It is recorded only if the job
+	// sets a decimal separator (data.decimal), and is "" otherwise. That decimal separator then applies to files that
+	// have this field separator.
 	Separator string `json:"separator,omitempty"`
 	// Chat means that a language model was trained on conversations in a chat template. System is the system message of
 	// those conversations, if they all have the same one.
@@ -132,7 +133,7 @@ func (f Fit) Same(g Fit) bool {
 	return err == nil && err2 == nil && bytes.Equal(a, b)
 }
 
-// coded returns f without the fields that do not affect how records are encoded.
+// coded returns a copy of the preprocessing parameters without the fields that do not affect how records are encoded.
 func (f Fit) coded() Fit {
 	plain := func(columns []Column) []Column {
 		columns = slices.Clone(columns)

@@ -63,8 +63,8 @@ type Series struct {
 	Records int64  `json:"records"`
 }
 
-// All returns the manifest of the split [All], which has the training and the held-out records together. It returns nil
-// if m.Refit is not set.
+// All returns the manifest of the split that has the training records and the held-out records together. It returns nil
+// if m.Refit, which describes that split, is not set.
 func (m *Manifest) All() *Manifest {
 	if m == nil || m.Refit == nil {
 		return nil
@@ -85,7 +85,7 @@ const (
 	Train      Split = "train"
 	Test       Split = "test"
 	Validation Split = "validation"
-	// All has every record of the training files, whether it is held out or not.
+	// All is the split that has every record of the training files, including the held-out ones.
 	All Split = "all"
 )
 
@@ -191,10 +191,11 @@ type Feature struct {
 
 // Target describes what the network predicts.
 type Target struct {
-	// Kind is "class" (integers below Classes), "value" (numbers) or "" (none).
+	// Kind is "class" for class labels, which are integers from 0 to Classes-1. It is "value" for a regression target,
+	// and "" if there is no target.
 	Kind    string `json:"kind,omitempty"`
 	Classes int    `json:"classes,omitempty"`
-	// Shape is the shape of one record's target; it is empty for a single class.
+	// Shape is the shape of one record's target. It is empty if the target is a single class label.
 	Shape []int `json:"shape,omitempty"`
 	// Name identifies the target within Input.Targets. The target's column in Fit.Target has the same name.
 	Name string `json:"name,omitempty"`
@@ -312,8 +313,8 @@ func (m *Manifest) Validate() error {
 
 func finite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
 
-// These constants bound the results of Cut and WindowFor. They give a small dataset enough shards to shuffle well, and
-// a large dataset few enough shards to keep its manifest small.
+// These constants bound the sizes of shards (see Cut) and of shuffle windows (see WindowFor). They give a small dataset
+// enough shards to shuffle well, and a large dataset few enough shards to keep its manifest small.
 const (
 	minShardBytes = 16 << 10
 	maxShardBytes = 64 << 20
@@ -347,8 +348,8 @@ func Cut(records, recordBytes int64) []Shard {
 	return shards
 }
 
-// WindowFor returns how many records of recordBytes bytes each are shuffled together. That is as many as fit into 64
-// MiB, but at least 256 and at most 2^20 records.
+// WindowFor returns the size of a shuffle window, which is the number of records that are shuffled together, given the
+// size of one record. A window has as many records as fit into 64 MiB, but at least 256 and at most 2^20.
 func WindowFor(recordBytes int64) int64 {
 	return min(max(windowBytes/max(recordBytes, 1), minWindow), maxWindow)
 }

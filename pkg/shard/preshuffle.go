@@ -26,7 +26,8 @@ func (m *Manifest) FileIndex(stored int64) int64 {
 	})
 }
 
-// StoredIndex is the inverse of FileIndex.
+// StoredIndex converts the index of a record in the split's input files to its index in the shards. It is the inverse
+// of [Manifest.FileIndex].
 func (m *Manifest) StoredIndex(inFile int64) int64 {
 	return m.permute(inFile, func(row, column, side int64) (int64, int64) {
 		for round := feistelRounds - 1; round >= 0; round-- {

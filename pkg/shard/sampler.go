@@ -38,7 +38,7 @@ type Sampler struct {
 	mu     sync.Mutex // guards the fields below
 	stream *stream    // the cached shard order of the latest epoch
 	perm   []laneWindow
-	orders []laneOrder // each lane's cached window order; used only with KeepLanes
+	orders []laneOrder // the cached order in which each lane visits its shuffle windows; used only with KeepLanes
 }
 
 // stream is the sequence of one epoch's records before they are shuffled within windows. It consists of the shards,
@@ -46,7 +46,7 @@ type Sampler struct {
 type stream struct {
 	epoch int
 	first int64 // the first record that the epoch uses; the epoch's range may begin and end in the middle of a shard
-	order []int // shard numbers
+	order []int // the shard numbers, in the order in which the epoch reads them
 	// start[i] is the position in the stream at which shard order[i] begins. The last entry is the length of the
 	// stream.
 	start []int64
@@ -55,7 +55,7 @@ type stream struct {
 // laneWindow caches the permutation of the window of records that one lane is currently reading.
 type laneWindow struct {
 	epoch  int
-	number int64 // the index of the window, or -1 if nothing is cached yet
+	number int64 // the index of the cached shuffle window, or -1 if nothing is cached yet
 	at     []int32
 }
 
@@ -259,10 +259,11 @@ func (d *Sampler) LaneShards(epoch, lane int) []int {
 	return append([]int(nil), s.order[first:last+1]...)
 }
 
-// WindowShards returns the shards that a lane needs for a step, in the epoch's shard order. Records are shuffled within
-// windows, so these are all shards that overlap the windows which the step reads.
+// WindowShards returns the shards that a lane (a fixed slice of the global batch) needs for a step, in the epoch's
+// shard order. Records are shuffled within windows, so these are all shards that overlap the windows which the step
+// reads.
 //
-// until is the first later step that reads another window, or StepsPerEpoch if there is no such step.
+// The second result is the first later step that reads another window, or StepsPerEpoch if there is no such step.
 func (d *Sampler) WindowShards(epoch, step, lane int) (shards []int, until int) {
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
@@ -352,7 +353,7 @@ func (s *stream) find(p int64) int {
 	return sort.Search(len(s.order), func(i int) bool { return s.start[i+1] > p })
 }
 
-// record returns the record at stream position p.
+// record returns the number of the record at position p in the epoch's sequence of concatenated shards.
 func (s *stream) record(shards []Shard, p int64) int64 {
 	i := s.find(p)
 	return max(shards[s.order[i]].First, s.first) + p - s.start[i]

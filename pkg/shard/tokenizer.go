@@ -43,7 +43,7 @@ func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 	return t
 }
 
-// CheckEmbeddings returns an error if ids contains a special token for which the model has no embedding.
+// CheckEmbeddings returns an error if the given token ids include a special token for which the model has no embedding.
 func (t Tokenizer) CheckEmbeddings(ids []int32) error {
 	for _, id := range ids {
 		if int(id) >= t.Size {
