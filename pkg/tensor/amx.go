@@ -86,8 +86,9 @@ func (u *amxUnit) products() []amxProduct {
 	}
 }
 
-// choose decides which kinds of products use AMX, by checking and timing each kind against the fallback kernels. A
-// single wrong result disables AMX for all of them. setting is the value of amxVariable.
+// choose decides which kinds of matrix products use AMX, by checking and timing each kind against the kernels without
+// AMX. A single wrong result disables AMX for all kinds. The argument is the value of the environment variable
+// LOCKSTEP_AMX.
 func (u *amxUnit) choose(setting string) amxChoice {
 	switch setting {
 	case "", "on":
@@ -139,8 +140,8 @@ func (u *amxUnit) installRows(k *int8Kernels, heights ...int) {
 	}
 }
 
-// stacked builds a kernel that multiplies more input rows at once (height) than any existing kernel in form does. The
-// new kernel calls the existing ones repeatedly until all rows are covered.
+// stacked builds a kernel that multiplies the given number of input rows at once, which is more than any of the given
+// int8 kernels can. The new kernel calls the existing ones repeatedly until all rows are covered.
 func stacked(form int8Form, height int) func(*int8Tile) {
 	return func(t *int8Tile) {
 		a, c, panels := t.a, t.c, t.panels

@@ -65,13 +65,14 @@ func (w *worker) affineRow(y, x, scale, shift []float32) {
 	w.k.opChannels(v)
 }
 
-// PlaneDots treats dy and x as consecutive planes of plane elements each, and computes two sums for each plane i:
+// PlaneDots treats dy and x as sequences of planes (single channels of an image), whose size is given by the plane
+// argument. It computes two sums over each plane i:
 //
 //	sums[i] = sum(dy)
 //	dots[i] = sum(dy * (x - mean[i/share]))
 //
-// share is thus the number of consecutive planes that have the same mean. Each sum is accumulated in 16 strided partial
-// sums.
+// The share argument is thus the number of consecutive planes that have the same mean. Each sum is accumulated in 16
+// strided partial sums.
 func (e *Engine) PlaneDots(sums, dots, dy, x, mean []float32, plane, share int) {
 	n := len(sums)
 	positive("PlaneDots", share)

@@ -9,8 +9,9 @@ package tensor
 // images, they also divide the 16 partial sums of an image.
 type pixelJob struct {
 	normJob
-	// do is the function that the pass applies to n elements of the images, starting at index at. If the pass computes
-	// sums, first and second are the buffers in which do accumulates them.
+	// do is the function that the pass applies to a run of elements of the images. Its integer arguments are the index
+	// of the first element and the number of elements. If the pass computes sums, it accumulates them in the two
+	// buffers.
 	do      func(j *pixelJob, w *worker, at, n int, first, second []float32)
 	run     int // run is the number of pixels per kernel call. It is a power of two, at most 16.
 	results int // results is the number of sums that the pass computes per channel: 0, 1 or 2.
@@ -38,7 +39,8 @@ const (
 	pixelFactors
 )
 
-// startPixels prepares the engine's pixelJob for the operands in pass, and returns it.
+// startPixels prepares the engine to normalize channels-last images, with the operands of the given normalization pass.
+// It returns the prepared job.
 func (e *Engine) startPixels(pass normJob) *pixelJob {
 	j := &e.pixelJob
 	j.normJob, j.parts, j.cuts, j.run = pass, threadsFor(pass.size(), e.k.eachPart, e.threads), 1, 1
@@ -67,8 +69,8 @@ func repeat(dst, x []float32) {
 	}
 }
 
-// pass calls do for all pixels of all images. results is the number of sums that do computes for each image and
-// channel. The finished sums are left in j.totals.
+// pass applies the given function to all pixels of all images. The integer argument is the number of sums that the
+// function computes for each image and channel. The finished sums are left in j.totals.
 func (j *pixelJob) pass(e *Engine, results int, do func(j *pixelJob, w *worker, at, n int, first, second []float32)) {
 	j.do, j.results, j.totals = do, results, grow(j.totals, j.Rows*results*j.Count)
 	if results == 0 || j.cuts == 1 {
@@ -101,8 +103,9 @@ func (j *pixelJob) part(w *worker, i int) {
 	}
 }
 
-// sumImage computes one thread's portion of the per-channel sums of image r. Pixel i belongs to partial sum i mod 16,
-// and the range own selects which of these 16 partial sums to compute.
+// sumImage computes one thread's portion of the per-channel sums of image r. Each sum is split into 16 partial sums,
+// where pixel i belongs to partial sum i mod 16. The interval argument selects the partial sums that this thread
+// computes.
 func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	first, second := partial, partial[(j.results-1)*sums*j.Count:]
 	clear(first[own.from*j.Count : own.to*j.Count])

@@ -44,7 +44,7 @@ type normJob struct {
 	spare             []float32 // spare holds five scratch rows of Count elements, for per-channel factors and intermediate results.
 	// These fields divide the work among the threads. count is the number of channels or planes to process, and cuts is
 	// the number of equal ranges into which they are split. For load balancing, each range is split further into pieces
-	// of decreasing size, and rounds is their number.
+	// of decreasing size. rounds is the number of these pieces per range.
 	count, cuts, rounds int
 }
 
@@ -107,9 +107,9 @@ func (e *Engine) ChannelNormInput(dx, dw, db, dy, y []float32, n ChannelNorm) {
 		rows: (*normJob).inputGradRows, pixels: (*pixelJob).inputGrad, y: y, dx: dx, dy: dy, dw: dw, db: db})
 }
 
-// BackwardReadsY reports whether the backward pass of a ChannelNorm with this shape needs the forward output y. act is
-// the activation, and plus is whether ChannelNorm.Plus is set. If y is not needed, the derivative of the activation is
-// computed from the input X.
+// BackwardReadsY reports whether the backward pass of a ChannelNorm with this shape needs the forward output y. The
+// arguments are the activation and whether there is a residual input (ChannelNorm.Plus). If y is not needed, the
+// derivative of the activation is computed from the input X.
 func (c Channels) BackwardReadsY(act Act, plus bool) bool {
 	return act != ActNone && !act.ReadsX() && (!act.rectifies() || plus || c.Plane == 1)
 }
@@ -281,8 +281,8 @@ func (j *normJob) applyPlane(w *worker, r, ch int) {
 // rectifies reports whether a is ReLU or ReLU6, the two activations that are fused into the normalization kernels.
 func (a Act) rectifies() bool { return a == ActReLU || a == ActReLU6 }
 
-// rectified returns the variant of a kernel that has act fused into it. For any activation other than ReLU and ReLU6,
-// it returns plain.
+// rectified selects, from three variants of a kernel, the one that has the given activation fused into it. For any
+// activation other than ReLU and ReLU6, it returns the variant without an activation.
 func rectified(act Act, plain, relu, relu6 func(*vector)) func(*vector) {
 	switch act {
 	case ActReLU:

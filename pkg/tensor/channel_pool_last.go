@@ -4,7 +4,8 @@ package tensor
 // backward pass they divide whole images, because overlapping windows add to the same elements.
 type windowJob struct {
 	poolJob
-	// pixel processes all channels of the output pixel (row, col), which starts at index at of y.
+	// pixel processes all channels of the output pixel (row, col). The argument "at" is the index of that pixel's first
+	// channel in the output y.
 	pixel func(j *windowJob, w *worker, x []float32, at, row, col int)
 	back  bool
 	parts int

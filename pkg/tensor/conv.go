@@ -273,11 +273,11 @@ type interval struct{ from, to int }
 
 func (r interval) len() int { return r.to - r.from }
 
-// piece splits r into n pieces of about equal length and returns piece i.
+// piece splits the interval r into n pieces of about equal length and returns piece i.
 func (r interval) piece(i, n int) interval { return r.alignedPiece(i, n, 1) }
 
-// alignedPiece splits r into n pieces of about equal length and returns piece i. Each piece starts a multiple of unit
-// after r.from.
+// alignedPiece splits the interval r into n pieces of about equal length and returns piece i. The start of each piece,
+// measured from r.from, is a multiple of the given unit.
 func (r interval) alignedPiece(i, n, unit int) interval {
 	units := pieceCount(r.len(), unit)
 	return interval{r.from + units*i/n*unit, min(r.from+units*(i+1)/n*unit, r.to)}

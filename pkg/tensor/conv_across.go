@@ -3,9 +3,9 @@ package tensor
 // whole rounds n up to a multiple of the SIMD vector width.
 func (k *kernels) whole(n int) int { return (n + k.width - 1) / k.width * k.width }
 
-// multiplyAcross computes the output channels of a convolution that the range rows selects. It uses the kernels whose
-// SIMD vectors hold several output channels of one pixel. The weights must already be packed into panels of channels,
-// and the range must start at the beginning of a panel.
+// multiplyAcross computes the given range of output channels of a convolution. It uses the kernels whose SIMD vectors
+// hold several output channels of one pixel. The weights must already be packed into panels (groups of channels that a
+// kernel reads together), and the range must start at the beginning of a panel.
 func (w *worker) multiplyAcross(p *product, rows interval) {
 	// First try the faster kernels, which skip multiplications with the zero padding.
 	if p.banded {
@@ -18,7 +18,8 @@ func (w *worker) multiplyAcross(p *product, rows interval) {
 			return
 		}
 	}
-	// Skipping the padding was not allowed or may have changed a result, so compute everything on the padded image.
+	// The faster kernels, which skip the zero padding, were not allowed or may have changed a result. Compute
+	// everything on the padded image instead.
 	w.prefetchX, w.prefetchY = prefetcher{}, prefetcher{}
 	p.border(w)
 	w.acrossBands(p, rows, p.taps.whole)
@@ -42,8 +43,8 @@ func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	return t.minus == 0
 }
 
-// acrossLines computes the output rows of a convolution that belong to band b. It covers one panel (up to two SIMD
-// vectors) of output channels, and at is the index of the first of these channels.
+// acrossLines computes a band b of consecutive output rows of a convolution. It covers one panel (up to two SIMD
+// vectors) of output channels. The integer argument is the index of the first of these channels.
 func (w *worker) acrossLines(p *product, at int, b *band) {
 	g := p.taps
 	n, shared := strips(g.outW, len(w.k.across[(w.across.channels-1)/w.k.width]))
@@ -60,11 +61,11 @@ func (w *worker) acrossLines(p *product, at int, b *band) {
 	w.acrossStrips(p, at, b, span{line: line + 2*pairs, from: own, to: g.outW, lines: b.lines % 2, step: 1}, 1)
 }
 
-// strips splits an output row of width pixels into n tiles of about equal size. most is the maximum number of pixels in
-// a tile.
+// strips splits an output row with the given width in pixels into n tiles of about equal size. The second argument is
+// the maximum number of pixels in a tile.
 //
 // Sometimes a pair of rows needs one tile fewer if the end of the first row and the start of the second share a tile.
-// In that case, shared is the number of pixels that each row contributes to that tile. Otherwise shared is 0.
+// In that case, the second result is the number of pixels that each row contributes to that tile. Otherwise it is 0.
 func strips(width, most int) (n, shared int) {
 	n = (width + most - 1) / most
 	tiles := 2*n - 1
@@ -82,9 +83,9 @@ func strips(width, most int) (n, shared int) {
 // elements to skip after the first half of the columns.
 type span struct{ line, from, to, lines, step, gap int }
 
-// acrossStrips computes the output pixels that the span r selects within band b. It splits their columns into n strips
-// and makes one kernel call for each. It covers one panel of output channels, and at is the index of the first of these
-// channels.
+// acrossStrips computes the output pixels of a convolution that r selects within the band of rows b. It splits their
+// columns into n strips and makes one kernel call for each. It covers one panel (up to two SIMD vectors) of output
+// channels, and the argument "at" is the index of the first of these channels.
 func (w *worker) acrossStrips(p *product, at int, b *band, r span, n int) {
 	if r.lines == 0 {
 		return

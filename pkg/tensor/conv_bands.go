@@ -18,8 +18,8 @@ type band struct {
 	from, taps  int
 	offsets     []int32 // offsets holds the byte offset of each tap in the input image.
 	rowStep     int     // rowStep is the distance in the input, in elements, between consecutive output rows.
-	// filters is the offset of the band's packed weights from the start of the grid's weights. It is counted in weights
-	// per output channel.
+	// filters locates the packed weights for this band of rows. It is an offset from the start of the packed weights of
+	// all bands, counted in weights per output channel.
 	filters int
 	bare    bool // bare means that the band never reads the padding, so the image needs no padded copy.
 }
@@ -32,8 +32,9 @@ func (b *band) next() uintptr {
 	return uintptr(b.offsets[b.taps] - b.offsets[0])
 }
 
-// cut divides the output rows of a convolution into bands. All rows of a band can skip the same filter taps, which read
-// only the top or bottom padding. If bare is true, the bands may read the unpadded image.
+// cut divides the output rows of a convolution into bands. All rows of a band can skip the same filter taps (filter
+// positions), which read only the top or bottom padding. If the boolean argument is true, the bands may read the
+// unpadded image.
 //
 // Each band that skips taps needs its own shortened copy of the filters. cut returns the total number of weights per
 // output channel in the full filter and in these copies.
@@ -76,8 +77,8 @@ func (g *grid) cut(channels int, bare bool) int {
 	return depth
 }
 
-// inside returns the range of filter taps that read real image rows, and not the top or bottom padding, for the given
-// output row. The argument all is the number of taps per channel.
+// inside returns the range of filter taps (filter positions) that read real image rows, and not the top or bottom
+// padding, for the given output row. The second argument is the number of taps per channel.
 func (g *grid) inside(line, all int) (from, taps int) {
 	for i, at := range g.offsets[:all] {
 		if row := (int(at)+line*g.outRowStep)/g.rowStep - g.top; row >= 0 && row < g.height {

@@ -11,7 +11,8 @@ const (
 	blockBytes = 4 * blockWidth
 )
 
-// blockScratch holds a worker's buffers for channel blocks.
+// blockScratch holds a thread's buffers for channel blocks, which are copies of image rows with 16 channels
+// interleaved.
 type blockScratch struct {
 	in, out, filters []float32
 	temp             []float32 // temp holds the intermediate result of a Winograd transform.
@@ -45,8 +46,9 @@ type padding struct {
 	top, left, cols int
 }
 
-// loadBlock copies rows of image n into a zero-padded block of 16 interleaved channels, and returns the block. The copy
-// starts at channel ch and at row first of the padded image. The block is valid until the next call.
+// loadBlock copies rows of image n into a zero-padded block of 16 interleaved channels, and returns the block. The last
+// three arguments are the first channel, the first row of the padded image, and the number of rows. The block is valid
+// until the next call.
 func (w *worker) loadBlock(p *padding, src []float32, n, ch, first, rows int) []float32 {
 	step := p.cols * blockWidth
 	w.blocks.in = grow(w.blocks.in, rows*step)
@@ -81,7 +83,7 @@ func (w *worker) loadRows(dst []float32, step int, m *images, src []float32, n, 
 	}
 }
 
-// planes describes a region of a channels-first image: up to 16 channels, each with rows rows of width elements.
+// planes describes a region of a channels-first image by its numbers of channels (at most 16), rows and columns.
 // channelStep and rowStep are the strides, in elements.
 type planes struct{ channels, channelStep, rows, rowStep, width int }
 
@@ -140,7 +142,7 @@ func (c *convCall) storeBlock(w *worker, m *images, src []float32, n, ch int, pi
 }
 
 // blockOffsets returns the byte offsets of a grid of rows x cols pixels within a block of 16 interleaved channels. The
-// grid starts at pixel first, and rowStep and colStep are its strides in pixels.
+// first argument is the index of the grid's first pixel, and rowStep and colStep are the grid's strides in pixels.
 func blockOffsets(first, rows, rowStep, cols, colStep int) []int32 {
 	all := make([]int32, rows*cols)
 	for i := range all {

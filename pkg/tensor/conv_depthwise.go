@@ -34,9 +34,12 @@ type depthwisePass struct {
 	direct *[2][]depthwisePhase
 }
 
-// depthwisePhase is a set of result pixels, within one band of rows, that are all computed from the same filter taps.
-// Only the input gradient of a strided convolution has several phases. A phase covers the rows first, first+stride, and
-// so on, and width is its number of pixels in each of these rows.
+// depthwisePhase is a set of result pixels of a depthwise convolution that are all computed from the same filter taps
+// (filter positions). It lies within one band of rows. Only the input gradient of a strided convolution has several
+// phases.
+//
+// A phase covers every stride-th row, starting at the row in the "first" field. The "width" field is the number of its
+// pixels in each of these rows.
 type depthwisePhase struct {
 	first, stride, width int
 	// These are the kernel's tables of byte offsets for inputs, outputs and filter taps; see stencil.
@@ -127,7 +130,8 @@ func (j *depthwiseJob) part(w *worker, i int) {
 	}
 }
 
-// block computes one band of rows of image n, for the 16 channels that start at channel first.
+// block computes one band of rows of image n for 16 channels. The last argument is the index of the first of these
+// channels.
 func (j *depthwiseJob) block(w *worker, n, band, first int) {
 	c, p := &j.plan.c, &j.plan.depthwise[j.kind]
 	taps, rows := c.KH*c.KW, min(p.rows, p.height-band*p.rows)

@@ -71,8 +71,8 @@ func (j *depthwiseJob) directBand(w *worker, filters []float32, n, band int) {
 	}
 }
 
-// padBand returns a zero-padded copy of some rows of the channels-last image n. The copy starts at row first of the
-// padded image.
+// padBand returns a zero-padded copy of some rows of the channels-last image n. The last two arguments are the first
+// row to copy, counted in the padded image, and the number of rows.
 func (w *worker) padBand(p *padding, src []float32, n, first, rows int) []float32 {
 	step, line, done := p.cols*p.channels, p.width*p.channels, 0
 	w.blocks.in = grow(w.blocks.in, rows*step)
@@ -104,8 +104,8 @@ func (p *depthwisePass) lookAhead(s *stencil, x, y []float32, n, band, ch, group
 
 // share returns the memory that the depthwise kernel should prefetch while it computes the 16 channels that start at
 // channel ch. The given rows of the channels-last image n are divided evenly among all such blocks of channels. The
-// results are the start address and the number of cache lines to prefetch per iteration, assuming that the kernel runs
-// steps iterations.
+// last argument is the number of iterations that the kernel runs. The results are the start address and the number of
+// cache lines to prefetch per iteration.
 func (m *images) share(x []float32, n, ch int, rows interval, steps int) (at uintptr, lines int) {
 	first, pixels := m.at(n, 0, rows.from*m.width), rows.len()*m.width
 	if !m.last || first >= len(x) {

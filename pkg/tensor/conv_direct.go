@@ -16,7 +16,8 @@ func (g *grid) far(k *kernels) bool {
 	return last >= k.directDepth && int(g.offsets[last]) > k.directImage
 }
 
-// tapForm returns the fastest strategy for a convolution with m output channels and depth weights per filter.
+// tapForm returns the fastest strategy for computing a convolution. m is the number of output channels, and the last
+// argument is the number of weights per filter.
 func (k *kernels) tapForm(g *grid, m, depth int) tapForm {
 	form, _ := k.tapCost(g, m, depth)
 	return form
@@ -108,8 +109,8 @@ func (w *worker) directRows(p *product, r, rows int) {
 	w.directLines(p, r, rows, span{from: plane / wide * wide, to: plane, lines: 1})
 }
 
-// directLines computes the output pixels in s for the output channels [r, r+rows). It always uses the widest kernel
-// that fits the remaining columns.
+// directLines computes the output pixels of a convolution that s selects, for the output channels [r, r+rows). It reads
+// the image in place, and always uses the widest kernel that fits the remaining columns.
 func (w *worker) directLines(p *product, r, rows int, s span) {
 	t, kernels := &w.t, w.k.direct[rows-1]
 	t.lines = s.lines

@@ -59,9 +59,10 @@ func (j *transposeJob) move(dst, src []float32, channels, outs interval) {
 	}
 }
 
-// packJob packs convolution weights for the kernels whose SIMD vectors run across output channels. The weights are
-// stored in panels of two vectors of channels, one step of k after another. The full filters come first, followed by
-// the shortened filters for the bands of rows that skip the padding. Threads divide the panels of all groups.
+// packJob packs convolution weights for the kernels whose SIMD vectors run across output channels. The output channels
+// are grouped into panels that are two vectors wide, and each panel stores one weight of all its filters after another.
+// The full filters come first. They are followed by shortened filters for the output rows that can skip the zero
+// padding. Threads divide the panels of all groups.
 type packJob struct {
 	*convJob
 	parts int

@@ -10,8 +10,8 @@ import "slices"
 // inputs of all output pixels are then contiguous. Vectors can run across row boundaries, and only the last vector of a
 // channel is partly filled.
 
-// flatPlane describes the shifted copy of an input channel for one filter column. Element i of the copy is element
-// i+move of the channel if keep[i] is 1, and +0 otherwise.
+// flatPlane describes a copy of a convolution's input channel that is shifted for one filter column. Element i of the
+// copy is element i+move of the channel if keep[i] is 1, and +0 otherwise.
 type flatPlane struct {
 	move int
 	keep []float32
@@ -61,9 +61,9 @@ func (g *grid) flattened(k *kernels, channels int) *grid {
 	return &f
 }
 
-// place recomputes the offsets of the filter taps after the image layout has changed. The argument was is the old
-// layout, and g is the new one. The function f maps a row and a column of the old layout to an index within a channel
-// of the new layout.
+// place recomputes the offsets of the filter taps (filter positions) after the image layout has changed. The first
+// argument is the old layout, and the receiver is the new one. The function f maps a row and a column of the old layout
+// to an index within a channel of the new layout.
 func (g *grid) place(was *grid, f func(row, col int) int) {
 	g.offsets, g.offsetsBytes = nil, nil
 	for _, at := range was.offsets {
@@ -94,8 +94,8 @@ func (k *kernels) align(g *grid, m, channels int) {
 	}
 }
 
-// keep returns a mask for shifting a channel horizontally by move. The mask is 1 where the shifted value comes from the
-// same row, and 0 where it would wrap around.
+// keep returns a mask for shifting a channel horizontally by the given number of pixels. The mask is 1 where the
+// shifted value comes from the same row, and 0 where it would wrap around.
 func (g *grid) keep(move int) []float32 {
 	keep := make([]float32, g.height*g.width)
 	for i := range keep {

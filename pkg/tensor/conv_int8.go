@@ -70,8 +70,8 @@ type patchJob struct {
 	g       Gemm        // g describes the matrix product. g.TransB is set in the forward pass.
 
 	images, matrix []float32
-	// pixels is the range of output pixels whose input patches are currently held in matrix, one patch per row. The
-	// pixels are numbered consecutively across all images.
+	// pixels is the range of output pixels whose input patches the im2col matrix currently holds, one patch per row.
+	// The pixels are numbered consecutively across all images.
 	pixels interval
 	parts  int
 }
@@ -149,7 +149,7 @@ func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 }
 
 // placePatches allocates the im2col matrix for a range of output pixels, and sets up e.patches to copy between that
-// matrix and images.
+// matrix and the given images.
 func (e *Engine) placePatches(images []float32, pixels interval) {
 	j, size := &e.patches, pixels.len()*e.patches.c.depth()
 	e.spare = grow(e.spare, size)

@@ -60,7 +60,8 @@ func (e *Engine) ConvBackwardWeightLanesMixed(dst *Grad, x, dy []float32, c Conv
 	}
 }
 
-// addPatches adds to g the weight gradient of the first pixels output pixels. Both x and dy must be channels-last.
+// addPatches adds a convolution's weight gradient to g, summed over the given number of leading output pixels. Both x
+// and dy must be channels-last.
 func (e *Engine) addPatches(g, x, dy []float32, c *Conv, pixels int) {
 	j, depth := &e.patches, c.depth()
 	*j = patchJob{c: *c, g: Gemm{TransB: true}}

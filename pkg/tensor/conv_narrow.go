@@ -47,15 +47,15 @@ type tapRows struct {
 	// copies has one entry for each copy of the image rows that must be made. The entry is the index in the stored
 	// image at which the copy starts. The rows to copy are outRowStep elements apart.
 	copies []int
-	// more is the number of rows by which a copy must be taller than the output, because the lower filter taps start
-	// further down.
+	// more is the number of rows by which each copy of the image must be taller than the convolution's output, because
+	// the lower filter taps start further down.
 	more int
 	size int     // size is the number of elements in one copy.
 	rows []int64 // rows holds the byte offset at which each row of the im2col matrix starts.
 }
 
-// rowsOfTaps plans the im2col rows for a weight gradient that uses the narrow kernel. It returns nil if the convolution
-// does not use that kernel.
+// rowsOfTaps plans where to find the rows of the im2col matrix when the weight gradient uses the narrow kernel, which
+// is meant for filters with few weights. It returns nil if the convolution does not use that kernel.
 func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	if !p.c.narrow() {
 		return nil
@@ -86,8 +86,8 @@ func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	return t
 }
 
-// narrowPart computes part i of the weight gradient with the narrow kernel. A part covers some output channels of one
-// group.
+// narrowPart computes parallel part i of a convolution's weight gradient, using the kernel for filters with few
+// weights. A part covers some output channels of one group.
 func (j *weightJob) narrowPart(w *worker, i int) {
 	c := &j.plan.c
 	oc, depth := c.OutC/c.Groups, c.depth()

@@ -2,7 +2,8 @@ package tensor
 
 // pixelwise reports whether the convolution runs as a single matrix product over the whole batch, with one row per
 // pixel. That requires an unpadded, ungrouped 1 x 1 convolution with stride 1, whose input and output are both
-// channels-last. Convolutions whose weight gradient uses the narrow kernel are excluded.
+// channels-last. Convolutions whose weight gradient uses the kernel for filters with few weights (see Conv.narrow) are
+// excluded.
 func (c *Conv) pixelwise() bool {
 	return c.XLast && c.YLast && c.pointwise() && c.StrideH == 1 && c.StrideW == 1 && !c.narrow()
 }
@@ -74,7 +75,8 @@ func (w *worker) sumPixels(p *product) {
 		return
 	}
 	panel := w.k.panel()
-	// Compute the transposed product if it wastes less of the panels on padding.
+	// The kernels compute a fixed number of columns at once. Compute the transposed product instead if fewer of those
+	// columns would be padding.
 	if !p.load && pieces(p.m, 1, panel)*p.n < pieces(p.n, 1, panel)*p.m {
 		w.spare = grow(w.spare, p.m*p.n)
 		*p = p.swap(w.spare)

@@ -43,8 +43,8 @@ type grid struct {
 	// bands divides the output rows into ranges that can skip the same filter taps, because those taps read only
 	// padding (see cut). whole is the alternative that skips nothing: a single band with all rows and all taps.
 	bands, whole []band
-	// filters is the offset of this grid's packed weights from the start of a group's weights. It is counted in weights
-	// per result channel.
+	// filters locates the packed weights that belong to this image layout. It is an offset from the start of a channel
+	// group's weights, counted in weights per result channel.
 	filters int
 }
 
@@ -154,11 +154,11 @@ func inputGrid(c Conv) grid {
 	return g
 }
 
-// shifts finds the filter taps along one axis that contribute to the input gradient at the positions first,
-// first+stride, and so on. Tap k contributes if first+pad-k*dil is a multiple of stride.
+// shifts finds the filter taps (filter positions) along one axis that contribute to the input gradient at the positions
+// first, first+stride, and so on. Tap k contributes if first+pad-k*dil is a multiple of stride.
 //
-// The result taps lists these taps in descending order. For each of them, from holds the position in the output
-// gradient that the tap reads for the position first.
+// The first result lists these taps in descending order. The second holds, for each tap, the position in the output
+// gradient that the tap reads in order to compute the first of those input positions.
 func shifts(first, kernel, stride, pad, dil int) (taps, from []int) {
 	for k := kernel - 1; k >= 0; k-- {
 		if at := first + pad - k*dil; at%stride == 0 {
@@ -203,8 +203,9 @@ func outputPhases(c Conv) []phase {
 // phaseSize returns how many of the indexes first, first+stride, … are less than size.
 func phaseSize(size, first, stride int) int { return (size - first + stride - 1) / stride }
 
-// commonBorder returns the zero padding that dy needs along one axis, so that all stride phases of the input gradient
-// can share one copy. before is the number of leading zeros, and length is the padded size.
+// commonBorder returns the zero padding that the output gradient dy needs along one axis. The input gradient of a
+// strided convolution consists of several matrix products, and this padding lets all of them share one copy of dy. The
+// results are the number of leading zeros and the padded length.
 func commonBorder(in, kernel, stride, pad, dil, out int) (before, length int) {
 	var after int
 	for first := range min(stride, in) {
@@ -215,9 +216,9 @@ func commonBorder(in, kernel, stride, pad, dil, out int) (before, length int) {
 	return before, before + after
 }
 
-// border computes the zero padding that one axis of an image needs. size is the length of the axis. With the padding, n
-// consecutive elements can be read from each of the start positions listed in from. border returns the number of
-// leading zeros and the padded length.
+// border computes the zero padding that one axis of an image needs, so that n consecutive elements can be read from
+// each of the given start positions. The last argument is the unpadded length of the axis. The results are the number
+// of leading zeros and the padded length.
 func border(from []int, n, size int) (before, length int) {
 	length = size
 	for _, f := range from {

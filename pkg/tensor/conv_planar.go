@@ -54,8 +54,8 @@ func (c Conv) forWeights() Conv {
 	return c
 }
 
-// convWeightPlanar computes the weight gradient for channels-last images, by transposing them to the layouts given in
-// planar. It transposes a few lanes (slices of the batch) at a time, and never splits a lane.
+// convWeightPlanar computes a convolution's weight gradient for channels-last images. It transposes them to the layouts
+// that the second Conv argument specifies, a few lanes (slices of the batch) at a time. It never splits a lane.
 func (e *Engine) convWeightPlanar(dst *Grad, x, dy []float32, c, planar Conv, rows []int) {
 	s, in, out, most := &e.planar, c.xImages(), c.yImages(), e.chunkImages(&c)
 	for lane := 0; lane < len(rows)-1; lane += len(s.rows) - 1 {

@@ -1,6 +1,6 @@
 package tensor
 
-// pointwise returns whether the convolution is a plain matrix product for each image.
+// pointwise reports whether the convolution has 1 x 1 filters that make it a plain matrix product for each image.
 func (c *Conv) pointwise() bool {
 	return c.KH == 1 && c.KW == 1 && c.PadH == 0 && c.PadW == 0 && c.Groups == 1
 }
@@ -11,7 +11,7 @@ func (c *Conv) pointwise() bool {
 // Small images would leave SIMD vectors partly empty, so several of them are copied side by side into one matrix. The
 // pixels of a strided convolution are gathered in the same way.
 type pointwiseJob struct {
-	convCall // For the input gradient, the weights convCall.w are transposed.
+	convCall // convCall holds the convolution's operands. For the input gradient, its weights w are transposed.
 	m, k     int
 	plane    int // plane is the number of pixels in an output image.
 	// These are the numbers of ranges into which the images, pixels and channels are split for the threads.

@@ -17,8 +17,9 @@ type prefetcher struct {
 	done, all int
 }
 
-// next returns a prefetcher for the image that follows image n in x. It covers one channel group of that image, which
-// has size elements. The argument all is the number of results that will be computed for image n.
+// next returns a prefetcher for the image that follows image n in x. It covers one channel group of that image. The
+// last two arguments are the number of elements in that group, and the number of results that will be computed for
+// image n.
 //
 // The prefetcher is empty if n is the last image, or if each thread has at most one image.
 func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
@@ -28,9 +29,9 @@ func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	return prefetcher{x: x[((n+1)*j.plan.c.Groups+group)*size:][:size], all: all}
 }
 
-// setRange assigns the next piece of memory to prefetch to one kernel call. It stores the start address in *at, and the
-// distance between prefetches in *step. part is the number of results that the call computes, and times is the number
-// of prefetches that it issues.
+// setRange assigns the next piece of memory to one kernel call, which will prefetch it. It stores the start address in
+// *at, and the distance between prefetches in *step. The two integers are the number of results that the call computes
+// and the number of prefetches that it issues.
 //
 // If the call issues too few prefetches to touch every cache line of its range, it prefetches nothing useful. It still
 // gets a valid address, because prefetching nil is slow.

@@ -5,16 +5,16 @@ import "slices"
 // convJob computes y or dx of a general convolution, as one matrix product per image and group. Threads divide the
 // images. If there are more threads than images, they also divide the groups or channels of an image.
 type convJob struct {
-	convCall // For the input gradient, the weights convCall.w are transposed.
+	convCall // convCall holds the convolution's operands. For the input gradient, its weights w are transposed.
 	// These are the numbers of ranges into which the images, the groups and the channels of a group are split for the
 	// threads.
 	imageCuts, groupCuts, channelCuts int
 	rounds                            int // rounds is the number of shrinking pieces into which each range of images is split, for load balancing.
 
 	filters []float32 // filters holds the weights, packed for the kernels that vectorize across channels.
-	packed  int       // packed is the number of elements that each channel group occupies in filters.
-	// banded means that the kernels may skip the filter taps that read only zero padding. The field filters then also
-	// holds copies of the weights without those taps.
+	packed  int       // packed is the number of elements that the packed weights of one channel group occupy.
+	// banded means that the kernels may skip the filter taps (filter positions) that read only zero padding. The packed
+	// weights then also include copies of the filters without those taps.
 	banded bool
 }
 

@@ -92,9 +92,9 @@ func (j *weightJob) fewBlocks(threads int) bool {
 	return c.Groups*pieceCount(c.InC/c.Groups, blockSide)*pieceCount(c.OutC/c.Groups, blockSide) < threads
 }
 
-// cut splits the weight gradient into blocks of input and output channels. least is the minimum number of blocks, which
-// is reached only if there are enough channels. Each block copies x for its input channels and dy for its output
-// channels, so roughly square blocks need the fewest copies.
+// cut splits the weight gradient into blocks of input and output channels. It makes at least the given number of
+// blocks, if there are enough channels. Each block copies x for its input channels and dy for its output channels, so
+// roughly square blocks need the fewest copies.
 func (j *weightJob) cut(k *kernels, least int) {
 	c := &j.plan.c
 	ic, oc := c.InC/c.Groups, c.OutC/c.Groups
@@ -129,7 +129,8 @@ func (j *weightJob) cut(k *kernels, least int) {
 	}
 }
 
-// pieces returns the piece size needed to split size into at most n pieces, rounded up to a multiple of unit.
+// pieces returns how large each piece must be for a length (the first argument) to be split into at most n pieces. The
+// result is rounded up to a multiple of the given unit.
 func pieces(size, n, unit int) int { return (size + n*unit - 1) / (n * unit) * unit }
 
 func pieceCount(size, piece int) int { return (size + piece - 1) / piece }

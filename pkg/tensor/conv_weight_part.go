@@ -1,8 +1,8 @@
 package tensor
 
-// weightPart is the piece of a convolution's weight gradient that one thread computes at a time. It covers some input
-// and output channels of one group. in and out are the first of these channels, and tap is the index within a filter of
-// the first weight.
+// weightPart is the piece of a convolution's weight gradient that one thread computes at a time. It covers a range of
+// input channels and a range of output channels of one group. Its "tap" field is the index, within a filter, of the
+// first weight that it covers.
 type weightPart struct {
 	*weightJob
 	w         *worker
@@ -10,8 +10,8 @@ type weightPart struct {
 	out, outs int // out is the index of the first output channel, and outs is the number of output channels.
 	tap, taps int
 	span      int // span is the number of adjacent filter taps that the kernel processes together: 1 or 3.
-	panel     int // panel is the number of output channels in a panel.
-	cols      int // cols is outs, rounded up to a multiple of the vector width.
+	panel     int // panel is the number of output channels that one kernel call computes.
+	cols      int // cols is the number of output channels, rounded up to a multiple of the SIMD vector width.
 	ahead     ahead
 }
 
@@ -32,11 +32,11 @@ func (j *weightJob) weightPart(w *worker, i int) *weightPart {
 	return p
 }
 
-// wide returns the number of columns of the panel that begins with output channel o.
+// wide returns the width of the panel (the group of output channels that one kernel call computes) that begins with
+// output channel o.
 func (p *weightPart) wide(o int) int { return min(p.panel, p.cols-o) }
 
-// kernels returns the weight gradient kernels to use for a panel of output channels. wide is the number of channels in
-// the panel.
+// kernels returns the weight gradient kernels that compute the given number of output channels at once.
 func (p *weightPart) kernels(wide int) []func(*weigh) {
 	return p.w.k.weight[2*flag(p.span > 1)+wide/p.w.k.width-1]
 }
@@ -104,11 +104,11 @@ func (p *weightPart) tiles(sums []float32, wide, size int) {
 	}
 }
 
-// turn transposes a block of src into a panel in dst. The block has n rows of count floats each, and its rows are step
-// elements apart. wide is the number of columns in the panel.
+// turn transposes a block of src into a panel in dst. The block has n rows, which are step elements apart, and the last
+// argument is the length of a row. The argument "wide" is the number of columns in the panel.
 //
-// If n is less than wide, the last column is repeated, so that the unused columns cannot raise the recorded maximum of
-// the gradient. turn may write up to 7 rows past the end of the panel.
+// If the panel has more than n columns, the last column is repeated, so that the unused columns cannot raise the
+// recorded maximum of the gradient. turn may write up to 7 rows past the end of the panel.
 func (p *weightPart) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	w, col := p.w, 0
 	for ; w.k.turn != nil && col+16 <= min(n, wide); col += 16 {

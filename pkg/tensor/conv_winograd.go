@@ -14,8 +14,10 @@ type winogradJob struct {
 	// each panel.
 	shared     pointMatrices
 	shareTiles bool
-	second     bool     // second is true during the second stage.
-	rows       interval // rows is the range of tile rows that is being computed.
+	// second is true during the second stage of the Winograd convolution, which multiplies the transformed tiles and
+	// filters.
+	second bool
+	rows   interval // rows is the range of tile rows that is being computed.
 	// These are the numbers of ranges into which the tile rows and the channels are split for the threads.
 	rowCuts, channelCuts int
 	unit                 int // unit is the number of result channels that are multiplied at once: a whole panel, or 16.
@@ -95,8 +97,9 @@ func (j *winogradJob) part(w *worker, i int) {
 	}
 }
 
-// transformFilters applies the Winograd transform to the filters of one panel of result channels, and stores them in m
-// from index at on. first is the panel's first channel, and steps is the range of input channels to transform.
+// transformFilters applies the Winograd transform to the filters of one panel of result channels, and stores them in m.
+// The remaining arguments are the index in m at which to start, the panel's first channel, and the range of input
+// channels to transform.
 func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first int, steps interval) {
 	p, depth := j.pass, j.plan.c.depth()
 	src := planes{channels: blockWidth, channelStep: depth, rows: steps.len(), rowStep: 9, width: 9}

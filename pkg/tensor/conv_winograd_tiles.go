@@ -88,8 +88,8 @@ func (c *Conv) winograd() bool {
 type winogradPass struct {
 	matrices   [winogradTransforms]winogradMatrix
 	high, wide int // high and wide are the numbers of tiles down and across one image.
-	// in describes the tiles of the input. out describes the tiles of the result, which the weight gradient reads from
-	// dy.
+	// The "in" field describes the Winograd tiles of the input. The "out" field describes the tiles of the result,
+	// which the weight gradient reads from dy.
 	in, out tiling
 	// taps and result are byte offsets into blocks of 16 interleaved channels. taps locates the 9 weights of a filter,
 	// and result the 16 pixels of an output tile.
@@ -125,8 +125,8 @@ type pointMatrices struct {
 	offsets    [winogradPoints]int32
 }
 
-// reshape allocates matrices of rows rows that are step elements apart. The matrices are placed an odd number of cache
-// lines apart, so that the 36 values of a tile map to different cache sets.
+// reshape allocates the 36 matrices, given their number of rows and the distance between rows in elements. The matrices
+// are placed an odd number of cache lines apart, so that the 36 values of a tile map to different cache sets.
 func (m *pointMatrices) reshape(rows, step int) {
 	m.row, m.point = step, rows*step|blockWidth
 	m.data = grow(m.data, winogradPoints*m.point)
@@ -135,8 +135,8 @@ func (m *pointMatrices) reshape(rows, step int) {
 	}
 }
 
-// applyTransform runs one of the Winograd transform kernels. The argument which selects it, for example transformInput.
-// The caller must have set the source and the destination in t.
+// applyTransform runs the Winograd transform kernel that the given constant selects, for example transformInput. The
+// caller must have set the source and the destination in t.
 func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 	w.blocks.temp = grow(w.blocks.temp, winogradPoints*blockWidth)
 	t.matrix, t.temp = &p.matrices[which], start(w.blocks.temp)
@@ -145,8 +145,8 @@ func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 }
 
 // transformTiles applies a Winograd transform to the given tile rows and channels of the images in src. The tiling t
-// selects the transform and locates the tiles. Each transformed tile becomes one row of the matrices m, starting at
-// index at.
+// selects the transform and locates the tiles. Each transformed tile becomes one row of the matrices m. The integer
+// argument is the index in m at which to start.
 func (p *winogradPass) transformTiles(w *worker, m *pointMatrices, at int, t *tiling, src []float32, rows, channels interval) {
 	overlap := p.matrices[t.transform].cols - winogradStep
 	for r := rows.from; r < rows.to; {

@@ -25,8 +25,8 @@ type Engine struct {
 	// threads is the number of parts into which operations are split. It can exceed the number of goroutines: on a CPU
 	// with both performance and efficiency cores, each performance core gets several parts.
 	threads int
-	// extra is the number of additional parts that exist only because performance cores get several parts each. The
-	// method Threads reports threads - extra.
+	// extra is the number of additional parts of an operation that exist only because performance cores get several
+	// parts each. [Engine.Threads] does not count them.
 	extra int
 	pool  *pool
 

@@ -60,7 +60,7 @@ func piece(bytes int) []float32 {
 	return s
 }
 
-// aligned allocates the given number of bytes as a float32 slice whose address is a multiple of at.
+// aligned allocates the given number of bytes as a float32 slice. The second argument is the alignment of its address.
 func aligned(bytes, at int) []float32 {
 	buf := make([]float32, (bytes+at)/4)
 	skip := (at - int(uintptr(unsafe.Pointer(unsafe.SliceData(buf)))%uintptr(at))) % at / 4

@@ -14,8 +14,8 @@ func fail(op, format string, args ...any) {
 	panic("tensor: " + op + ": " + fmt.Sprintf(format, args...))
 }
 
-// need panics if a slice argument is too short. name identifies the argument, got is its length, and want is the length
-// that the shapes require.
+// need panics if a slice that was passed to an operation is too short. Its arguments are the names of the operation and
+// of the slice, the actual length, and the length that the shapes require.
 func need(op, name string, got, want int) {
 	if got < want {
 		fail(op, "%s has %d elements, needs %d", name, got, want)

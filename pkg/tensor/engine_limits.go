@@ -27,7 +27,7 @@ type limits struct {
 	fewRows int
 	// partDepth applies when the last columns of the right matrix B do not fill a SIMD vector. Loading whole vectors
 	// could then read past the end of B, so only its leading rows can be read in place. If fewer than partDepth rows
-	// are safe to read, all rows of these columns are copied instead.
+	// are safe to read, these last columns are copied in all rows instead.
 	partDepth int
 
 	// widePanels is the number of row panels of A above which copying B is faster than reading it in place with
@@ -35,7 +35,7 @@ type limits struct {
 	widePanels int
 	// These fields choose the shape of the result tiles when the right matrix B is read in place. If the left matrix
 	// has more than steepRows rows, tall tiles are faster than wide ones, because they read B less often. If B has more
-	// than steepB elements, tall tiles are already faster above two tiles' worth of rows.
+	// than steepB elements, tall tiles are faster as soon as the left matrix has more rows than two tiles.
 	steepRows, steepB int
 	// These fields describe conflicts in the L1 cache. If the row stride of the right matrix B is a multiple of
 	// pageApart elements, all its rows map to the same cache sets, and only crowdedDepth/2 rows fit. If the stride is
@@ -61,8 +61,8 @@ type limits struct {
 	// fit in L2.
 	batchRun int
 
-	// streamN is the number of result columns above which packA copies a left matrix whose rows map to the same L1
-	// cache sets.
+	// streamN decides whether packA copies a left matrix whose rows map to the same L1 cache sets. It does so if the
+	// result has more than streamN columns.
 	streamN int
 	// skimmedDepth is the length of the inner dimension up to which a transposed left matrix is read in place. Above
 	// it, packA may repack that matrix.
@@ -76,9 +76,9 @@ type limits struct {
 	// and its longer side is at least thinWidth. A thin gradient is summed over thinDepth rows of the batch at a time.
 	thinSide, thinWidth, thinDepth int
 
-	// A convolution avoids the tapDirect kernels if its filters have more than directDepth weights and its image more
-	// than directImage elements. At that size, the input of a tile does not stay in L1, and the image does not stay in
-	// L2.
+	// A convolution avoids the tapDirect kernels, which read the image in place, if its filters have more than
+	// directDepth weights and its image has more than directImage elements. At that size, the input of a tile does not
+	// stay in L1, and the image does not stay in L2.
 	directDepth, directImage int
 	// bandImages is the batch size from which it pays to pack the extra filters that let a convolution skip its zero
 	// padding.
@@ -144,5 +144,5 @@ func (l limits) forL2(bytes int) limits {
 	return l
 }
 
-// multiple reports whether n is a multiple of power, which must be a power of two.
+// multiple reports whether n is a multiple of the second argument, which must be a power of two.
 func multiple(n, power int) bool { return n&(power-1) == 0 }

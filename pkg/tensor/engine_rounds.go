@@ -13,8 +13,8 @@ package tensor
 const maxRounds = 4
 
 // roundsOf returns the number of rounds in which to process one thread's work, for load balancing. Each round takes
-// half of the remaining work. pieces is the largest number of pieces into which that work can be divided, and it limits
-// the result so that no round is empty.
+// half of the remaining work. The argument is the largest number of pieces into which that work can be divided. It
+// limits the result so that no round is empty.
 func (e *Engine) roundsOf(pieces int) int {
 	n := 1
 	for e.threads > 1 && n < maxRounds && pieces>>n > 0 {
@@ -23,8 +23,9 @@ func (e *Engine) roundsOf(pieces int) int {
 	return n
 }
 
-// round returns the subrange of r for round i of n. Each round takes half of what remains, and the last round takes all
-// of it. Subranges start a multiple of unit after r.from.
+// round splits the interval r into n rounds of decreasing size, and returns round i. Each round takes half of what
+// remains, and the last round takes all of it. The start of each round, measured from r.from, is a multiple of the
+// given unit.
 func (r interval) round(i, n, unit int) interval {
 	if n == 1 { // Skip the division in the common case, because it takes as long as a small operation.
 		return r
@@ -37,6 +38,7 @@ func (r interval) round(i, n, unit int) interval {
 	return interval{begin(i), begin(i + 1)}
 }
 
-// part returns the subrange of r that parallel part i of an operation processes. r is first split into equal ranges,
-// and cuts is their number. For load balancing, each of those ranges is then split into n pieces of decreasing size.
+// part returns the subrange of r that parallel part i of an operation processes. The second argument is the number of
+// equal ranges into which r is split first. For load balancing, each of those ranges is then split into n pieces of
+// decreasing size.
 func (r interval) part(i, cuts, n int) interval { return r.piece(i%cuts, cuts).round(i/cuts, n, 1) }

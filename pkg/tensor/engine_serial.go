@@ -1,7 +1,8 @@
 package tensor
 
 // Serialize makes the engine compute on the calling goroutine only, while it still splits each operation into parts for
-// all of its threads. For each operation it calls run, which must call part once for every i in [0, n).
+// all of its threads. For each operation, the engine calls the given function with the number of parts, n, and a
+// callback that computes one part. The function must invoke that callback once for every i in [0, n).
 //
 // A benchmark can use this to time the individual parts, and so estimate the speed on more cores than it has. It does
 // not affect results.

@@ -20,15 +20,17 @@ type worker struct {
 	p        pack
 	weigh    weigh
 	weight   weightPart
-	laneJob  weightJob // laneJob is a copy of the running weightJob, restricted to one lane (slice of the batch).
-	laneGrad Grad      // laneGrad is the destination of laneJob.
+	// laneJob is a copy of the running computation of a convolution's weight gradient, restricted to one lane (slice of
+	// the batch).
+	laneJob  weightJob
+	laneGrad Grad // laneGrad is the gradient to which laneJob adds its result.
 	v        vector
 	vt       vectorTile
 	ofRows   [2][tileRows]float32 // ofRows holds per-row values that one kernel passes to the next.
 	rows     [8]*float32          // rows holds the source rows for the transpose kernel.
 	a, b     []float32
 	serial   *Engine   // serial runs the tasks of Parallel. It is created on first use.
-	widened  []float32 // widened holds a piece of a bfloat16 B, converted to float32.
+	widened  []float32 // widened holds a piece of a matrix product's right operand, converted from bfloat16 to float32.
 
 	product   product // product is the matrix product that the thread is computing.
 	across    across
@@ -38,9 +40,9 @@ type worker struct {
 	int8      int8Scratch
 	mixed     mixedScratch
 	img       []float32
-	imageOf   *grid      // imageOf is the layout for which img currently holds the zero padding.
-	prefetchX prefetcher // prefetchX tracks the input of the next image.
-	prefetchY prefetcher // prefetchY tracks the output of the next image.
+	imageOf   *grid      // imageOf is the image layout whose zero padding is currently in place in the img buffer.
+	prefetchX prefetcher // prefetchX tracks the prefetching of a convolution's input for the next image.
+	prefetchY prefetcher // prefetchY tracks the prefetching of a convolution's output for the next image.
 	spare     []float32
 	random    []uint32
 	part64    [sums]float64
@@ -54,8 +56,8 @@ type worker struct {
 	keys []uint64 // keys holds the rows of one lane as id<<32 | row, so that ScatterAddLanes can sort them by id.
 }
 
-// pool is an engine's thread pool. It runs one job at a time, and passes each part the worker of the thread that runs
-// it.
+// pool is an engine's thread pool. It runs one job at a time. Each part of the job receives the scratch state (a
+// worker) of the thread that runs it.
 type pool struct {
 	threads *forkjoin.Pool
 	workers []*worker                     // workers[0] belongs to the calling goroutine.
@@ -84,8 +86,8 @@ func (p *pool) run(j job, n int) {
 	p.job = nil
 }
 
-// partsOf returns the number of parts into which to split work of the given size. least is the minimum size of a part,
-// and most is the maximum number of parts. The result is at least 1.
+// partsOf returns the number of parts into which to split work of the given size. The other two arguments are the
+// minimum size of a part and the maximum number of parts. The result is at least 1.
 func partsOf(size, least, most int) int {
 	if size < 2*least { // Skip the division for small work, because it takes as long as a small operation.
 		return 1

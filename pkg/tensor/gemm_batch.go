@@ -71,9 +71,9 @@ func (j *batchJob) together(k *kernels) int {
 	return min(k.batchRun/(j.m*j.k+j.k*j.n+j.m*j.n), j.count)
 }
 
-// multiplyTogether computes count small products of the batch, starting with product first, and reads their operands in
-// place. Each kernel call computes the same tile of all these products, because choosing a code path for each product
-// would take longer than its arithmetic.
+// multiplyTogether computes several consecutive small products of the batch, given the index of the first and their
+// number. It reads their operands in place. Each kernel call computes the same tile of all these products, because
+// choosing a code path for each product would take longer than its arithmetic.
 func (w *worker) multiplyTogether(j *batchJob, first, count int) {
 	t := &w.t
 	w.depth(&j.product, 0, 1)

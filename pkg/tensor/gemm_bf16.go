@@ -71,8 +71,8 @@ func (w *worker) packBF16(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// widenRows converts rows of n bfloat16 values, which are step elements apart in src, to float32 in w.widened. It
-// returns the distance between the rows in w.widened.
+// widenRows converts several rows of bfloat16 values to float32, and stores them in w.widened. Each row has n values,
+// and the rows of src are step elements apart. It returns the distance between the rows in w.widened.
 func (w *worker) widenRows(src []uint16, step, rows, n int) int {
 	to := w.k.streamStep(n)
 	w.widened = grow(w.widened, rows*to)

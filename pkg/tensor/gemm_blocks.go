@@ -1,14 +1,14 @@
 package tensor
 
-// blockOfB describes the block of B that is currently being multiplied by blocks of A. It starts at row k0 and covers
-// the columns [j0, j1).
+// blockOfB describes a block of the right matrix B in a product C = A·B. It is the block that is currently being
+// multiplied by blocks of A. It starts at row k0 and covers the columns [j0, j1).
 type blockOfB struct {
 	k0, j0, j1 int
 	last       bool // last means that this is the last block along k, so the sums are complete after it.
 	direct     bool // direct means that B is read in place instead of being packed.
 	wide       bool // wide means that B is read in place by the kernels for wide tiles.
 	shared     bool // shared means that all blocks of A use one packed copy of the whole block of B.
-	made       bool // made means that the shared copy has already been packed.
+	made       bool // made means that the packed copy of B, which all blocks of A share, has already been filled.
 }
 
 // blockRows returns the maximum number of rows in a block of A, chosen so that the block fits in L2.
@@ -66,7 +66,8 @@ func (w *worker) multiplyBlock(p *product, src source, i, rows int, b *blockOfB)
 	}
 }
 
-// multiplyPanel multiplies one block of A by the panel of B that starts at column j.
+// multiplyPanel multiplies one block of the left matrix A by one panel of the right matrix B. A panel is the few
+// columns that one kernel call reads, and this one starts at column j.
 func (w *worker) multiplyPanel(p *product, src source, i, rows, j int, b *blockOfB) {
 	t, vecs := &w.t, blocksOf(min(w.k.panel(), b.j1-j), w.k.width)
 	if b.direct {
@@ -78,8 +79,8 @@ func (w *worker) multiplyPanel(p *product, src source, i, rows, j int, b *blockO
 	w.tiles(p, src, w.k.tile[vecs-1], i, rows, j, b.last)
 }
 
-// copied packs the panel of B that starts at column j, unless it is packed already. It returns the column of the packed
-// buffer at which the panel starts.
+// copied packs the panel (group of columns) of the right matrix B that starts at column j, unless it is packed already.
+// It returns the column of the packed buffer at which the panel starts.
 func (w *worker) copied(p *product, b *blockOfB, j int) int {
 	at, cols := 0, w.k.panel()
 	if b.shared {
@@ -115,7 +116,8 @@ func (w *worker) aheadB(p *product, b *blockOfB, j, rows int) {
 	}
 }
 
-// tiles multiplies the block of A that starts at row i by one panel of B, with one kernel call for each tile height.
+// tiles multiplies the block of the left matrix A that starts at row i by one panel of columns of the right matrix B.
+// It makes one kernel call for each height of the result tiles.
 func (w *worker) tiles(p *product, src source, kernels []func(*tile), i, rows, col int, last bool) {
 	for _, g := range groups(rows, w.k.rows) {
 		if g.panels > 0 {

@@ -102,8 +102,8 @@ func (w *worker) inPlace(p *product, i, rows int, b *blockOfB) {
 	w.multiplyBlock(p, src, i, rows, &rest)
 }
 
-// inPlacePanels computes the columns [j, end) of C for the row panels g, which all have the same height. It reads B in
-// place.
+// inPlacePanels computes the columns [j, end) of the product C = A·B for the rows of A that g selects. Those rows form
+// panels that all have the same height. B is read in place, without packing.
 func (w *worker) inPlacePanels(p *product, src source, i int, g group, b *blockOfB, j, end int) {
 	w.t.bRow = uintptr(4 * p.bRow)
 	for j < end {
@@ -115,8 +115,9 @@ func (w *worker) inPlacePanels(p *product, src source, i int, g group, b *blockO
 	}
 }
 
-// inside returns the number of rows of B that can be read up to column end without leaving the slice. end may exceed
-// the number of columns. Such a read runs into the next row, which is harmless except at the end of the slice.
+// inside returns how many rows of the right matrix B can be read up to the given column without leaving B's slice. The
+// column may lie beyond the width of B. Such a read runs into the next row, which is harmless except at the end of the
+// slice.
 func (p *product) inside(end int) int {
 	return (len(p.b) - end + p.bRow) / max(p.bRow, 1)
 }

@@ -28,7 +28,7 @@ type Grad struct {
 func (g *Grad) none() bool { return g.Float == nil && g.Int == nil }
 
 // from returns a view of g that omits the lanes (slices of the batch) before the given one, so that this lane has the
-// index 0. The view needs its own copy of the Rounding, for which the caller provides the memory in room.
+// index 0. The view needs its own copy of g.Round, which is stored in the second argument.
 func (g Grad) from(lane int, room *Rounding) Grad {
 	if g.Int != nil {
 		g.Max = g.Max[lane:]
@@ -130,8 +130,8 @@ func (j *addLane) part(w *worker, i int) {
 	w.tops[0] = j.dst.add(w, j.lane, run.from, run.from, j.g[run.from:run.to], 0)
 }
 
-// quantize adds round(g*scale) to dst. It returns the largest magnitude in g as float32 bits, or top if that is
-// greater.
+// quantize adds round(g*scale) to dst. It also updates a running maximum of the gradient's magnitude, which is passed
+// in the last argument and returned. That maximum is represented by its float32 bits.
 func (w *worker) quantize(dst []int32, g []float32, scale float32, top uint32) uint32 {
 	v := w.resetVec(len(g))
 	v.p, v.x, v.y, v.s0 = start(dst), start(dst), start(g), bits(scale)

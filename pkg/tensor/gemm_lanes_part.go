@@ -74,7 +74,7 @@ type laneGroup struct {
 }
 
 // group returns the next group of consecutive lanes (slices of the batch) to process together, starting with the given
-// lane. Their total number of rows is at most depth, unless the first lane alone has more.
+// lane. The second argument limits their total number of rows, unless the first lane alone has more.
 //
 // Larger groups read and write the gradient less often, while smaller groups let more rows of the gradient fit in a
 // cache block. With stochastic rounding, every lane forms its own group.
@@ -126,8 +126,9 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	}
 }
 
-// longLane adds the gradient of a lane that has too many rows for its panels to stay in the caches. It computes float32
-// blocks of the gradient as Gemm does, blocking along k, and quantizes each block afterwards.
+// longLane adds the gradient of a lane (slice of the batch) that has too many rows for its operands to stay in the
+// caches. It computes float32 blocks of the gradient as Gemm does, blocking along the inner dimension, and quantizes
+// each block afterwards.
 func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	block, top := &w.product, &w.tops[g.from*laneWidth]
 	for j := j0; j < j1; j += w.k.sharedN {
@@ -145,8 +146,8 @@ func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	}
 }
 
-// laneBlock runs the quantizing kernels for one block of rows of the gradient and all panels of B. If direct is set, it
-// reads B in place instead of from the packed copy.
+// laneBlock computes one block of rows of the gradient Aᵀ·B, with kernels that convert their sums to integers. If the
+// boolean argument is true, it reads B in place instead of from the packed copy.
 func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, direct bool) {
 	t := &w.t
 	src := w.packA(view, i, rows, 0)

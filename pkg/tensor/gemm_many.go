@@ -48,8 +48,8 @@ func (w *worker) strips(p *product, i0, i1, j, cols, k0 int, last bool) {
 	}
 }
 
-// strip multiplies one row panel of A by all panels of a block of B. Meanwhile it prefetches the following panel of A,
-// which has next rows.
+// strip multiplies one panel of rows of the left matrix A by a whole block of the right matrix B. Meanwhile it
+// prefetches the following panel of A. The last argument is the number of rows in that following panel.
 func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int) {
 	t, panel := &w.t, w.k.panel()
 	t.panels, t.rowBias, t.colBias = 1, nil, nil
@@ -74,8 +74,8 @@ func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int
 }
 
 // setB points the kernel arguments at the packed panel of the right matrix B that starts at column j. If all of B was
-// packed in advance, the panel is taken from that copy. Otherwise it is in the worker's buffer, and at is its first
-// column there.
+// packed in advance, the panel is taken from that copy. Otherwise it is in the thread's own buffer, and the argument
+// "at" is its first column there.
 func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	wide := vecs * w.k.width
 	w.t.bRow = uintptr(4 * wide)
