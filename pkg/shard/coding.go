@@ -49,7 +49,7 @@ func (m *Manifest) InputNames() []string {
 	}
 	var names []string
 	if m.Input.Tokens > 0 {
-		names = append(names, "") // Token 0 stands for the values of an id column that are not in the vocabulary.
+		names = append(names, "") // Token 0 stands for ids that are not in the vocabulary, so it has no name.
 	}
 	for _, c := range m.Fit.Columns {
 		names = append(names, c.featureNames()...)

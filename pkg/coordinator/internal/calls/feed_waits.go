@@ -33,8 +33,8 @@ type liveFeed struct {
 
 	// blocked is when the workers began to wait for a durable checkpoint. It is zero if they have never waited.
 	blocked time.Time
-	// first is the step of the oldest buffered batch when the workers began to wait for a checkpoint. Once the oldest
-	// batch is a later one, a checkpoint has freed the buffer, and the wait is over.
+	// first is the step that the start of the batch buffer must pass to end the workers' wait for a checkpoint. Once
+	// the oldest buffered batch is later than this step, a checkpoint has freed the buffer.
 	first int64
 }
 
