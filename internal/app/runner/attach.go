@@ -38,8 +38,8 @@ func (t *Target) identifyCall(r *pb.SubmitRequest) {
 	}
 }
 
-// earlierScale asks the cluster how an earlier run of the same command expanded "machines: all". It implements
-// jobfile.File.EarlierScale.
+// earlierScale asks the cluster which concrete machine settings replaced "machines: all" when the same command was run
+// before. It implements jobfile.File.EarlierScale.
 func (t *Target) earlierScale(ctx context.Context, digest string) (id, override string, err error) {
 	if t.Attach == AttachNever || t.Attach == AttachFresh {
 		return "", "", nil
@@ -58,11 +58,12 @@ func (t *Target) earlierScale(ctx context.Context, digest string) (id, override 
 	return id, override, err
 }
 
-// Attaches reports whether a repetition of this command can attach to the jobs that are submitted through this
-// connection.
+// Attaches reports whether running this command again can take over (attach to) the jobs that are submitted through
+// this connection, instead of queuing new ones.
 func (c *Conn) Attaches() bool { return c.Local == nil && c.on.Attach != AttachNever }
 
-// SameCall returns the phrase that messages use for the command or Python call that would attach to this target's job.
+// SameCall returns the words with which messages refer to running the same command or Python call again, which would
+// take over this target's job.
 func (t *Target) SameCall() string {
 	if t.Attach == AttachFresh {
 		return "the same call without fresh=True"
@@ -70,9 +71,9 @@ func (t *Target) SameCall() string {
 	return "the same call"
 }
 
-// submitFresh submits a job repeatedly until the cluster creates a new one. Whenever the cluster attaches the request
-// to an earlier job instead, submitFresh ends that job. This way the leader decides which jobs belong to the same
-// command, and jobs whose clients are still connected are left alone.
+// submitFresh makes sure that a submission creates a new job. If the cluster answers with the job of an earlier,
+// identical command instead, submitFresh ends that job and submits again. This way the leader decides which jobs belong
+// to the same command, and jobs whose clients are still connected are left alone.
 func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	for {
 		// Submit a copy, so that each attempt gets its own request id.

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// coverageSlack is how far the measured coverage of prediction intervals may fall below their nominal level before
-	// the user is warned.
+	// coverageSlack is the tolerance for prediction intervals that contain too few of the true values. The user is
+	// warned if the measured fraction is below the intervals' nominal level by more than this.
 	coverageSlack = 0.1
 	// usefulAUC is the minimum ROC AUC at which a classifier with poor accuracy is still worth trying with a lower
 	// decision threshold.
@@ -39,7 +39,7 @@ func specOf(j *pb.Job) *job.Spec {
 }
 
 // HeldOutLines returns summary lines on how a successful job used its validation and test data, such as for calibration
-// or for choosing a threshold. The learned argument holds those results from the model file, and may be nil.
+// or for choosing a threshold. The second argument holds those results from the model file, and may be nil.
 func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	spec := specOf(j)
 	switch {
@@ -122,7 +122,7 @@ func thresholdLines(t *heldout.Threshold) []string {
 }
 
 // Shortfalls returns a warning for each baseline that a job's model does not beat on held-out data. It adds a warning
-// if the model's prediction intervals cover too few values. The learned argument holds the calibration results from the
+// if the model's prediction intervals cover too few values. The second argument holds the calibration results from the
 // model file, and may be nil.
 func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 	e := runs.Result(j)
@@ -150,8 +150,8 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 }
 
 // bestNaive chooses the naive baseline to compare a model with, and returns its description and score. For a
-// recommender, that is the most popular items. For a forecaster, it is the better of the naive and the seasonal naive
-// forecast, on the first metric that the model also reports.
+// recommender, the baseline recommends the most popular items. For a forecaster, it is either the naive or the seasonal
+// naive forecast, whichever is better on the first metric that the model also reports.
 func bestNaive(naive, measured map[string]float64) (string, map[string]float64) {
 	if ndcg, recommends := naive["ndcg_at_10"]; recommends {
 		return "the most popular items", map[string]float64{"ndcg_at_10": ndcg}

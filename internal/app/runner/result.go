@@ -36,7 +36,7 @@ type Result struct {
 	WeightsSHA256     string          `json:"weights_sha256"`
 	// BatchesSHA256 is the hex digest of all training batches. It is set only if a client streamed them to the job.
 	BatchesSHA256 string `json:"batches_sha256,omitempty"`
-	// Replaced is true if another client took over the job, so that this client only watched it.
+	// Replaced is true if another client took over the job from this one. This client then only watched the job.
 	Replaced bool `json:"replaced,omitempty"`
 	// RefitSteps is how many of the Steps were spent retraining the model on all records, including the held-out ones.
 	// All reported metrics were measured before that refit.
@@ -109,8 +109,8 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	}
 	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
 		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
-		// Scale the number of epochs down to those that were timed. That also corrects for very long jobs, whose
-		// history omits some epochs.
+		// Count only the fraction of the epochs whose duration was recorded. Using a fraction also corrects for very
+		// long jobs, whose history omits some epochs.
 		epochs *= float64(timed) / float64(r.Epochs)
 		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
 	}

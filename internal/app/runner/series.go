@@ -35,8 +35,8 @@ type seriesError struct {
 	Coverage  *jobjson.Number `json:"coverage,omitempty"`
 }
 
-// MeasureSeries evaluates a forecasting model on the records from the stream function, and returns its errors per
-// series. It returns nil if the model does not forecast numeric values.
+// MeasureSeries evaluates a forecasting model, and returns its errors for each time series. The given function opens
+// the records to evaluate on. MeasureSeries returns nil if the model does not forecast numeric values.
 func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.Stream, error)) (*SeriesReport, error) {
 	if !m.ForecastsNumbers() {
 		return nil, nil
@@ -61,9 +61,9 @@ func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.
 	return r, nil
 }
 
-// BeforeRefit replaces the errors in the report with those that were measured during training, if the model was
-// afterwards refitted on all records. A refitted model has seen the held-out records, so its errors on them would be
-// too optimistic. BeforeRefit does nothing for a nil report.
+// BeforeRefit corrects the report for a model that was refitted, that is, trained again on all records at the end of
+// its job. Such a model has seen the held-out records, so its errors on them would be too optimistic. BeforeRefit
+// replaces them with the errors that were measured before the refit. It does nothing for a nil report.
 func (r *SeriesReport) BeforeRefit(m *model.Model) {
 	if r == nil || !m.HeldOut().Refitted {
 		return

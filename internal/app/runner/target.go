@@ -51,7 +51,8 @@ type Target struct {
 	// before the cluster stops.
 	Started func(ctx context.Context) (stop func())
 
-	expansion jobfile.Expansion // expansion records how "machines: all" was replaced in the job that Read loaded.
+	// expansion records which concrete machine settings replaced "machines: all" in the job that Read loaded.
+	expansion jobfile.Expansion
 }
 
 // Read loads a job for this target, and returns it with the request that submits it. If the target is a running
@@ -178,7 +179,8 @@ func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error
 			defer release()
 
 			hold := func(id string) {
-				// Ignore the error: the result can still be downloaded if the client loses its hold on the job.
+				// Ignore the error. Hold only reserves the job's result for this client, and the result can still be
+				// downloaded without that reservation.
 				holders.Go(func() { _ = c.Hold(holding, id) })
 			}
 			return do(ctx, &Conn{Client: c, on: t, hold: hold})
@@ -240,8 +242,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	answer, err := c.submitAnnounced(ctx, spec, request)
 	c.reportAttached(answer)
 	if err == nil {
-		// Check only the first job of this connection for an outdated expansion of "machines: all". The later folds of
-		// a cross-validation are meant to share the expansion of the first.
+		// Warn about outdated settings for "machines: all" only for the first job of this connection. The later folds
+		// of a cross-validation are meant to reuse the first fold's settings.
 		c.firstJob.Do(func() { c.reportStalePlan(answer) })
 	}
 	if answer.GetFinished() {
@@ -250,8 +252,9 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	return answer, err
 }
 
-// reportStalePlan warns if a new job reuses the expansion of "machines: all" from an earlier job, which may no longer
-// fit the cluster. That can happen when data that exists only on the cluster has changed.
+// reportStalePlan warns if a new job with "machines: all" reuses the machine settings that were chosen for an earlier
+// job, because they may no longer fit the cluster. That can happen when data that exists only on the cluster has
+// changed.
 func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
 	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
 		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but planned for the machines of %s; "+

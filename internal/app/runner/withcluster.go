@@ -93,8 +93,8 @@ func Ready(ctx context.Context, cluster *localcluster.Cluster, workers int) erro
 	})
 }
 
-// guard prints a warning when a process stops unexpectedly. It calls giveUp if the remaining
-// processes cannot continue. It runs until ctx ends.
+// guard watches a local cluster until ctx ends, and prints a warning when one of its processes stops unexpectedly. If
+// the remaining processes cannot continue, it calls the given cancel function.
 func guard(ctx context.Context, cluster *localcluster.Cluster, config localcluster.Config, warn io.Writer, giveUp context.CancelCauseFunc) {
 	for {
 		select {

@@ -111,8 +111,8 @@ func workersPay(j *prepare.Job, workers, threads int, memory int64) bool {
 }
 
 // divideCores returns the number of workers with the shortest step time according to the cost model. It considers only
-// counts that the job allows and that the pays callback accepts. It ignores workers.min, because running on fewer
-// workers does not change the model.
+// counts that the job allows, and that the callback accepts as worthwhile. It ignores workers.min, because running on
+// fewer workers does not change the model.
 func divideCores(spec *job.Spec, c cost.Job, cores, threads int, pays func(workers, threads int) bool) int {
 	return placement.DivideCores(c, cores, threads, min(spec.Workers.Max, maxLocalWorkers), pays)
 }

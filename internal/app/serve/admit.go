@@ -15,8 +15,8 @@ import (
 
 // Limits bound the work that a server accepts. All must be positive.
 type Limits struct {
-	// Body is the maximum size of a request body in bytes. All buffered bodies together may take bodyMemory times as
-	// much.
+	// Body is the maximum size of a request body in bytes. The total size of all buffered bodies is limited to Body
+	// multiplied by the constant bodyMemory.
 	Body int64
 	// Records is the maximum number of records in a request.
 	Records int

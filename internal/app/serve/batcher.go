@@ -31,8 +31,8 @@ type batcher struct {
 	waiting []*submission
 }
 
-// submission holds some records of one request while they wait to be batched. Its results are valid once done is
-// closed.
+// submission holds records of one request while they wait to be merged into a batch with other requests' records. Its
+// predictions are valid once the done channel is closed.
 type submission struct {
 	records     []*dataset.Record
 	taken, done chan struct{}

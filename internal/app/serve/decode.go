@@ -17,8 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// maxValues limits how many JSON values of a request are decoded at once. Each record or column may add one more value
-// to this limit. A value of two bytes takes about fifty once it is decoded, so the values are counted before decoding.
+// maxValues limits how many JSON values of a request are decoded at once. The limit is raised by one for each record or
+// column. A value that takes two bytes in JSON takes about fifty bytes once it is decoded, so the values are counted
+// before decoding.
 const maxValues = 1 << 16
 
 // anyDepth is the maxDepth that makes countValues count the values at all nesting levels.
@@ -129,7 +130,8 @@ func isAmong(value []byte, others []string) bool {
 // fieldCheck collects warnings about the unsupported fields in a request.
 type fieldCheck struct{ warnings []string }
 
-// check recursively looks for fields in a JSON value that the Go type it was decoded into does not have.
+// check takes a JSON value and the Go type that it was decoded into. It looks recursively for JSON fields that the Go
+// type lacks.
 func (c *fieldCheck) check(path string, text []byte, t reflect.Type) error {
 	var elements []json.RawMessage
 	var members map[string]json.RawMessage

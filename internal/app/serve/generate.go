@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// minStreams is the number of texts that the server may generate concurrently, unless it has more threads than that. It
-// then generates one text per thread. The number is limited because each generation has its own KV cache.
+// minStreams sets how many texts the server may generate concurrently. The limit is minStreams or the number of
+// threads, whichever is larger. There is a limit because each generation has its own KV cache.
 const minStreams = 4
 
 func (s *Server) chatCompletions(c *call) error { return s.generate(&generation{call: c, chat: true}) }
@@ -231,7 +231,8 @@ func (g *generation) choice(text string, reason any) map[string]any {
 		choice["message"] = message
 	default:
 		choice["delta"] = message
-		// Clients concatenate the deltas, so only the first may include the role.
+		// Clients concatenate the chunks of a streamed response, so only the first chunk may include the message's
+		// role.
 		if g.status != 0 {
 			delete(message, "role")
 		}

@@ -136,8 +136,8 @@ func (r *generateRequest) stops() (stops []string, err error) {
 	return stops, nil
 }
 
-// conversation validates the request's messages and converts their content to plain text. It calls ignore for each
-// field that it drops.
+// conversation validates the request's messages and converts their content to plain text. It reports each field that it
+// drops to the callback.
 func (r *chatRequest) conversation(ignore func(path string)) (messages []model.Message, err error) {
 	if len(r.Messages) == 0 {
 		return nil, badField("messages", "is missing or empty")
@@ -160,7 +160,8 @@ func (r *chatRequest) conversation(ignore func(path string)) (messages []model.M
 	return messages, nil
 }
 
-// dropMisplaced clears the tool fields that are not valid for the message's role, and calls ignore for each.
+// dropMisplaced clears the tool-calling fields that are not valid for the message's role, and reports each of them to
+// the callback.
 func (m *message) dropMisplaced(ignore func(field string)) {
 	if m.ToolCalls != "" && m.Role != "assistant" {
 		m.ToolCalls = ""

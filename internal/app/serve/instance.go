@@ -19,9 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// minLarge is the number of large requests that may run concurrently, unless the server has more threads than that. It
-// then runs one per thread. A request is large if it has more than maxBatch records. The number is limited because even
-// a small body can produce predictions that need much memory.
+// minLarge sets how many large requests may run concurrently. The limit is minLarge or the number of threads, whichever
+// is larger. A request is large if it has more than maxBatch records. There is a limit because even a small body can
+// produce predictions that need much memory.
 const minLarge = 4
 
 // instance is one loaded model, with the state for serving it. A reload creates a new instance.
@@ -32,11 +32,12 @@ type instance struct {
 	loaded  time.Time
 	users   sync.WaitGroup // users counts the requests that are using this model.
 	batcher batcher
-	// encoders allows one request per thread to parse and encode its records, because that needs much memory.
+	// encoders limits the requests that are parsing and encoding their records to one per thread, because that work
+	// needs much memory.
 	encoders semaphore
 	large    semaphore // large limits the number of requests that hold more than maxBatch predictions.
 	images   *imagefile.Budget
-	values   sync.Pool // values is a pool of *dataset.Values, which encode records.
+	values   sync.Pool // values is a pool of record encoders, of type *dataset.Values.
 }
 
 func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images *imagefile.Budget) (*instance, error) {
@@ -62,7 +63,7 @@ func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images
 // a table.
 type input struct {
 	values []any
-	table  []byte // table is the table as CSV or JSON. It is nil if the records are in values.
+	table  []byte // table is the text of a table, in CSV or JSON. It is nil if the records are given as Go values instead.
 	keep   []string
 	data   *shard.Manifest // data, if not nil, overrides the model's own description of how to encode the values.
 }
@@ -72,7 +73,9 @@ type result struct {
 	predictions []model.Prediction
 	errors      []*dataset.Error // errors has one entry per record, which is nil if the record is valid.
 	tokens      int
-	large       bool // large is true if the request holds a slot of the instance.large semaphore.
+	// large is true if the request holds one of the limited slots for requests with more than maxBatch records (see
+	// instance.large).
+	large bool
 }
 
 // invalid returns an HTTP 422 error for the first invalid record, or nil if all records are valid.
@@ -103,8 +106,8 @@ func (r *result) warnings(field string) (messages []string) {
 	return messages
 }
 
-// apply calls parse to get a request's records, and returns their predictions. It encodes and predicts one batch at a
-// time.
+// apply runs the model on a request's records, which it gets from the given function, and returns their predictions. It
+// encodes and predicts one batch at a time.
 func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*result, error) {
 	if in.kind == task.Language {
 		return nil, badField("", "%s is a language model; use /v1/chat/completions or /v1/completions", in.conf.Name)

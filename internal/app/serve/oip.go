@@ -128,7 +128,8 @@ func infer(c *call) error {
 	var fields fieldCheck
 	var outputs []outputTensor
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
-		// Count only the values above the tensors' data here. Each tensor's data is counted separately later.
+		// Count the JSON values only down to this depth, which excludes the contents of the tensors' data arrays. Each
+		// tensor's data is counted separately later.
 		const dataDepth = 3
 		if err = checkValues("body", text, dataDepth, maxValues+8*len(c.model.columns)); err != nil {
 			return in, err
@@ -208,7 +209,7 @@ func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []mo
 	return c.send(http.StatusOK, "application/octet-stream", append(text, raw...))
 }
 
-// records converts the request's input tensors, one per column, to a list of records. The raw argument holds the
+// records converts the request's input tensors, one per column, to a list of records. The byte slice holds the
 // concatenated data of the tensors that are sent in binary form.
 func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, err error) {
 	given := map[string]bool{}

@@ -73,11 +73,12 @@ func (s *Server) predict(c *call) error {
 	return c.reply(status, out)
 }
 
-// maxKept is the maximum number of input columns that the keep parameter may copy into each prediction.
+// maxKept is the maximum number of input columns that a client can have copied into each prediction, with the query
+// parameter "keep".
 const maxKept = 32
 
-// predictOptions parses the query parameters keep and top, which have the same meaning as the flags of `lockstep
-// predict`.
+// predictOptions parses the query parameters "keep" and "top". They have the same meaning as the flags --keep and --top
+// of `lockstep predict`.
 func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	for name, values := range u.Query() {
 		switch last := values[len(values)-1]; {
@@ -100,8 +101,8 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	return keep, top, nil
 }
 
-// checkKept returns an error if the keep parameter lists a column that no record has. It checks only records that are
-// Go values, because the table reader makes the same check itself.
+// checkKept returns an error if the query parameter "keep" lists a column that no record has. It skips records that
+// arrive as the text of a table, because the table reader makes the same check itself.
 func (in *instance) checkKept(given input) error {
 	for _, name := range given.keep {
 		has := func(record any) bool {

@@ -41,7 +41,8 @@ func (s *Server) reload(ctx context.Context) {
 	s.conf.Log.Printf("reloaded %s, sha256 %s", s.conf.Name, in.SHA256())
 }
 
-// swap makes next the current model. The previous one is closed when its last request has ended.
+// swap makes the given model the one that serves new requests. The previous model is closed when its last request has
+// ended.
 func (s *Server) swap(next *instance) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -110,8 +110,8 @@ func (t *inputTensor) length() (int, error) {
 	return n, nil
 }
 
-// elements returns the values of an input tensor in row-major order. The raw argument is the tensor's binary data, or
-// nil if the data is in the JSON.
+// elements returns the values of an input tensor in row-major order. The argument is the tensor's binary data, or nil
+// if the data is in the JSON.
 func (t *inputTensor) elements(raw []byte) (values []any, err error) {
 	n, err := t.length()
 	switch size, read := elementReader(t.Datatype); {
@@ -186,8 +186,8 @@ func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 // isPunctuation reports whether a character separates the numbers of nested JSON arrays.
 func isPunctuation(r rune) bool { return r <= ' ' || r == ',' || r == '[' || r == ']' }
 
-// moveData converts an output tensor to binary form. It appends the tensor's data to raw, and leaves only the data's
-// size in the JSON.
+// moveData converts an output tensor to binary form. It appends the tensor's data to the given byte slice, and leaves
+// only the data's size in the JSON.
 func (t *tensor) moveData(raw []byte) []byte {
 	before := len(raw)
 	for _, v := range t.Data {

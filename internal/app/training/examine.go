@@ -12,7 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Up to this number of parameters and this data size, reloading a model and its data takes only a fraction of a second.
+// These are limits on a model's number of parameters and on the size of its data in bytes. Within them, reloading the
+// model and its data to analyze its predictions takes only a fraction of a second.
 const quickParameters, quickDataBytes = 4 << 20, 16 << 20
 
 // examinesLater reports whether to postpone the analysis of the model's predictions until the run is opened in the web

@@ -15,8 +15,8 @@ import (
 // awaitFunc watches a job until it ends, and returns its last state.
 type awaitFunc func(context.Context) (*pb.Job, error)
 
-// feeding wraps await so that t.Feeder uploads batches while the job is being watched. It returns await unchanged if
-// the job's batches are not streamed.
+// feeding wraps a function that watches a job, so that t.Feeder uploads batches for as long as the function runs. It
+// returns the function unchanged if the job's batches are not streamed from this client.
 func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awaitFunc) awaitFunc {
 	if spec.FeedSteps == 0 {
 		return await
@@ -34,9 +34,9 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 	}
 }
 
-// with calls await while it runs the serve function concurrently, for example to upload batches or to run callbacks. If
-// serve fails, the context of await is cancelled with the cause errCallback. If serve stops because another client has
-// taken over the job, await continues.
+// with watches the job, and concurrently runs a helper function that, for example, uploads batches or runs callbacks.
+// If the helper fails, the watch is cancelled with the cause errCallback. If the helper stops because another client
+// has taken over the job, the watch continues.
 func (await awaitFunc) with(ctx context.Context, name string, serve func(context.Context) error) (*pb.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	failure := make(chan error, 1)

@@ -19,14 +19,14 @@ import (
 // If the optimizer state cannot be downloaded, deliver only warns, and leaves the result uncollected so that a repeated
 // command can try again.
 //
-// Of the two contexts, interrupt is cancelled only by the caller, for example on Ctrl-C. The other is also cancelled if
-// the cluster fails.
+// The first context is cancelled only by the caller, for example on Ctrl-C. The second is also cancelled if the cluster
+// fails.
 func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb.Job) error {
 	if err := t.downloadOptimizer(ctx, c, j); err != nil {
 		if interrupt.Err() != nil {
 			return err
 		}
-		if j.GetReplaced() { // The client that took over the job may already have collected the state.
+		if j.GetReplaced() { // Another client has taken over the job, and may already have collected the optimizer state.
 			return nil
 		}
 		if c.Attaches() {

@@ -13,9 +13,9 @@ import (
 // errSeen is returned from a Watch callback to stop watching after the first update.
 var errSeen = errors.New("the job was seen")
 
-// planned fetches the resolved job from the cluster, and passes it to the Planned callback. This is needed for a job
-// with a scale section, which lets the cluster choose settings that the data loader must follow. Other jobs are
-// returned unchanged.
+// planned fetches the job from the cluster with all defaults filled in, and passes it to the Planned callback. This is
+// needed if the job has a scale section, because the cluster then chooses settings for the given machines, and the data
+// loader must follow them. A job without that section is returned unchanged.
 func (t *Training) planned(ctx context.Context, c *runner.Conn, id string, spec *job.Spec) (*job.Spec, error) {
 	if spec.Scale == nil || spec.FeedSteps == 0 && t.Planned == nil {
 		return spec, nil

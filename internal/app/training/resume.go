@@ -150,8 +150,9 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 	return err
 }
 
-// salvageAdvice returns advice with the commands that salvage an interrupted training which the current job cannot
-// resume. The jobFile argument is the path of that training's original job.
+// salvageAdvice returns advice for the user when the current job cannot resume an interrupted training. The advice
+// lists the commands that keep that training's progress. The first argument is the path of a file with the training's
+// original job.
 func (r *Resumption) salvageAdvice(jobFile string, next *resume.Successor) string {
 	command := "lockstep train " + remedy.ShellWord(jobFile) + " --data-root " + remedy.ShellWord(next.Root)
 	if r.Dir != "" {
@@ -226,8 +227,9 @@ func (r *Resumption) lacksLastStep(j *pb.Job) bool {
 	return r.kept != nil && !r.SaveLast && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !r.kept.HasSaved(last)
 }
 
-// close ends the command's use of its checkpoints. If the model was delivered, it deletes them. Otherwise it keeps the
-// newest checkpoint, and returns advice on how to resume from it, or "" if there is none.
+// close is called when the command no longer needs its checkpoints. If the user has received the model, it deletes
+// them. Otherwise it keeps the newest checkpoint, and returns advice on how to resume from it. The advice is "" if
+// there is no checkpoint.
 func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	if r.kept == nil {
 		return ""
@@ -256,11 +258,11 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	return fmt.Sprintf("step %d of %d is saved in %s\n  %s", r.kept.Step(), r.kept.Steps, r.kept.Dir(), next)
 }
 
-// drainOnInterrupt calls follow, which watches the job, and handles an interruption gracefully. If the interrupt
+// drainOnInterrupt runs the given function, which watches the job, and handles an interruption gracefully. If the first
 // context is cancelled or a client callback fails, the workers first finish their step and save a checkpoint. Only then
-// is the job cancelled, so that follow sees every step.
+// is the job cancelled, so that the watching function sees every step.
 //
-// The running context must be derived from interrupt, so that it is never cancelled by Ctrl-C before interrupt is.
+// The second context must be derived from the first, so that Ctrl-C never cancels it earlier than the first.
 func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *runner.Conn, id string, follow func(context.Context)) {
 	// Detach the watch from cancellation, so that it keeps receiving steps while the workers drain.
 	following, stop := context.WithCancel(context.WithoutCancel(running))

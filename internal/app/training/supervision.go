@@ -17,8 +17,8 @@ type Supervisor struct {
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
 
 	seen *pb.EpochResult // seen is the most recent result that was passed to Decide.
-	// sawStep is true if Decide was ever called in the middle of an epoch. skipped is the largest number of steps
-	// between two calls.
+	// sawStep is true if Decide was ever called in the middle of an epoch. The field "skipped" holds the largest number
+	// of steps between two calls of Decide.
 	sawStep bool
 	skipped int64
 }
@@ -27,8 +27,8 @@ type Supervisor struct {
 // cluster keeps the job, and a repeated command can attach to it.
 var errCallback = fmt.Errorf("the callback has failed: %w", runner.ErrDetached)
 
-// beside runs the supervisor's callbacks while await watches the job. If a callback fails, the context of await is
-// cancelled with the cause errCallback. A nil Supervisor just calls await.
+// beside runs the supervisor's callbacks while the given function watches the job. If a callback fails, that function's
+// context is cancelled with the cause errCallback. A nil Supervisor only watches the job.
 func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.SubmitResponse, await awaitFunc) (*pb.Job, error) {
 	if s == nil || queued.GetFinished() {
 		return await(ctx)

@@ -37,8 +37,8 @@ type Training struct {
 	File jobfile.File
 	On   runner.Target
 	Out  string // Out is the path of the model file. If it is empty, the path is File.ModelName plus ".safetensors".
-	// OutName is the name by which error messages refer to Out, and defaults to "--out". Others lists the caller's
-	// other output files, which are also checked against the inputs.
+	// OutName is what error messages call the model file's path, and defaults to "--out". The field Others lists the
+	// caller's other output files, which must not overwrite the job's inputs either.
 	OutName string
 	Others  []outfile.Output
 	// WithoutBase omits the frozen weights from the model file, and from its copy in the run history.
@@ -70,8 +70,8 @@ type Training struct {
 	OptimizerFile string
 	// Feeder uploads the batches of a job that sets the field feed. It may be nil for other jobs.
 	Feeder *feed.Feeder
-	// Follows identifies an earlier job whose training this job continues, if any. Linked, if not nil, receives the
-	// Link with which a later job can continue this one.
+	// Follows identifies an earlier job whose training this job continues, if any. The callback Linked, if not nil,
+	// receives this job's identity, which a later job can use as its Follows.
 	Follows Link
 	Linked  func(Link)
 
@@ -138,7 +138,8 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err := t.Resume.open(ctx, &t.File, t.Runs, spec, root, t.On.Log); err != nil {
 		return nil, err
 	}
-	// A training that another release began continues with the job as that release resolved it.
+	// If a different lockstep release began this training, continue with the job as that release filled in its
+	// defaults.
 	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
 		spec = kept.Inherited.Spec
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
@@ -263,8 +264,8 @@ func (t *Training) record(name string) *runlog.Log {
 	return t.Runs.Keep(name, path, t.File.Overrides, t.On.Log)
 }
 
-// follow submits the job and watches it until it ends. Of the two contexts, interrupt is cancelled only by the caller,
-// for example on Ctrl-C. The other is also cancelled if the cluster fails.
+// follow submits the job and watches it until it ends. The first context is cancelled only by the caller, for example
+// on Ctrl-C. The second is also cancelled if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, runLog *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
@@ -336,8 +337,8 @@ func rescueModel(runCopy string, cluster *localcluster.Cluster, digest string) (
 	return where
 }
 
-// needsBase returns an addition to the rescue hint if the model file at path lacks its frozen base weights. It returns
-// "" for a self-contained model.
+// needsBase returns extra text for the message that tells the user where a rescued model file is. The text applies if
+// that file lacks the frozen weights that training started from. It returns "" for a self-contained model.
 func needsBase(path string) string {
 	d, _ := delta.Peek(nil, path)
 	if d == nil {

@@ -83,8 +83,9 @@ func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 	got, err := t.File.Reader.Decode(t.File.Path, written.JobYaml, written.Overrides)
 	commits, unique := commitsOf(pinned)
 	if err != nil || !bytes.Equal(resolve.Text(got), resolve.Text(base)) || !unique {
-		// The user's text would decode to a different job, so keep the resolved job in the request. The trials are then
-		// based on the resolved job, and the best job file must be too.
+		// The text that the user wrote would decode to a different job, so the request keeps the job with its defaults
+		// already filled in. The trials are then based on that job, and so must be the job file that is written for the
+		// best trial.
 		t.job.Text, t.job.Overrides, t.File.Overrides = request.JobYaml, request.Overrides, request.Overrides
 		return
 	}
@@ -105,8 +106,8 @@ func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 // hubRef matches an hf:// reference to a Hugging Face model in YAML text.
 var hubRef = regexp.MustCompile(`hf://[^\s,"'\]}]+`)
 
-// commitsOf maps each Hugging Face repository that a job uses to its reference with the pinned commit. unique is false
-// if the job uses two different commits of the same repository.
+// commitsOf maps each Hugging Face repository that a job uses to its reference with the pinned commit. The second
+// result is false if the job uses two different commits of the same repository.
 func commitsOf(pinned *job.Spec) (commits map[string]string, unique bool) {
 	commits = map[string]string{}
 	for _, model := range pinned.Models() {
@@ -278,8 +279,8 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 	return nil, usererr.Hint(fmt.Errorf("search %s failed: %s", id, last.GetReason()), trials)
 }
 
-// adoptVersion makes the best job file use the same version of the defaults as the winning trial. An older leader may
-// have run the trials with a lower version than the job specifies.
+// adoptVersion makes the job file that is written for the best trial use the same version of the defaults as that trial
+// did. A leader of an older release may have run the trials with a lower version than the job specifies.
 func (t *Tuning) adoptVersion(v defaults.Version) {
 	t.job = *t.job.WithDefaults(v)
 	// Ignore the error: conclude decodes the job again and reports it.

@@ -83,8 +83,8 @@ func (t *Tuning) report(trial tune.Trial) {
 	}
 }
 
-// runAsBegun runs the search. If it resumes from a study file, it uses the version of the defaults with which that
-// search began.
+// runAsBegun runs the hyperparameter search. It may resume from a study file, which stores the finished trials of an
+// earlier run. In that case it uses the version of the job defaults with which the earlier run began.
 func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Report, err error) {
 	given, current := t.job, defaults.Of(t.job.Resolved).Version
 	versions := []defaults.Version{current}
@@ -92,7 +92,8 @@ func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Repo
 		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
 	}
 
-	// A study file may not record its version exactly, so try each candidate until the job matches the study.
+	// The file of finished trials may not record exactly which version of the defaults they used. Try each possible
+	// version until the job matches that file.
 	for _, v := range versions {
 		t.job = *given.WithDefaults(v)
 		if v != current {
@@ -195,7 +196,8 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 	return delivered, runner.Outcome(last)
 }
 
-// submitTrial submits the job for a trial, limited to the number of workers that the study assigns to it.
+// submitTrial submits the job for one trial of the search, limited to the number of workers that the trial has been
+// assigned.
 func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Trial) (*pb.SubmitResponse, error) {
 	root, err := t.File.Root()
 	if err != nil {

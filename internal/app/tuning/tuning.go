@@ -49,8 +49,8 @@ type Tuning struct {
 	Observe   runner.Observer // Observe, if not nil, receives the progress of the trials. It is called concurrently.
 	// Detach makes Run return as soon as a running cluster has accepted the search.
 	Detach bool
-	// Attended makes cancelling the context also cancel the search on a running cluster. Otherwise the search continues
-	// there.
+	// Attended is true if a search on a running cluster should be cancelled when the context is. Otherwise the search
+	// continues there.
 	Attended bool
 	// Finished, if not nil, is called with each trial when it finishes.
 	Finished func(tune.Trial)
@@ -133,9 +133,10 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 	return all
 }
 
-// checkOutputs checks the output files before the search starts. It returns an error if the best job file cannot be
-// written, or if that file or the study file would overwrite an input. The best job file may replace the original job
-// file, unless the original has a search section, which would be lost.
+// checkOutputs checks the search's two output files before the search starts: the job file for the best trial, and the
+// study file with the finished trials. It returns an error if the first cannot be written, or if either would overwrite
+// an input. The best trial's job file may replace the original job file, unless the original has a search section,
+// which would be lost.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
 	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
 	others := outputs

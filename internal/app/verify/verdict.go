@@ -20,8 +20,9 @@ var ErrUndecided = errors.New("undecided")
 // These are the values of Verdict.Compared, which states what was compared.
 const (
 	WholeFile = "file"
-	// Tensors means that only the tensors were compared. That is the case for models from before edition 9 (the version
-	// of the numerics), whose metadata cannot be reproduced.
+	// Tensors means that only the tensors of the two model files were compared, and not their metadata. That is the
+	// case for models from before edition 9, whose metadata cannot be reproduced. An edition is a version of the
+	// numerics.
 	Tensors = "tensors"
 )
 
@@ -38,9 +39,11 @@ type Verdict struct {
 	Differences []string          `json:"differences"`
 	Reasons     []string          `json:"reasons,omitempty"` // Reasons explains why the result is undecided.
 
-	changedField string // changedField is the job field of the first split whose records differ, if any.
-	continued    bool   // continued is true if an earlier release may have begun the model's training.
-	selfTest     error  // selfTest is the error from this build's self-test, if it failed.
+	// changedField is the job field, such as data.test, of the first dataset split whose records differ from those that
+	// the model recorded. It is empty if all splits match.
+	changedField string
+	continued    bool  // continued is true if an earlier release may have begun the model's training.
+	selfTest     error // selfTest is the error from this build's self-test, if it failed.
 }
 
 // compare records the differences between the original model file and the retrained one.
@@ -66,8 +69,8 @@ func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 	}
 }
 
-// decide sets Verified and Undecided, based on the recorded differences, their possible explanations, and the result of
-// this build's self-test.
+// decide sets the fields Verified and Undecided. It takes into account the differences between the original and the
+// retrained model, their possible explanations, and the result of this build's self-test.
 func (v *Verdict) decide(selfTest error) {
 	if selfTest != nil && len(v.Differences) > 0 {
 		v.selfTest = selfTest

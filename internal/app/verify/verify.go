@@ -103,7 +103,8 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	j, err := provenance.Locate(reading, spec, root, p)
 	end()
 	result := &Verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}}
-	// A table that can no longer be read is a verdict about the data, and not an error of the command.
+	// If the job can no longer read its table, report that as the result of the verification, and not as an error of
+	// the command.
 	if table, ok := errors.AsType[*provenance.Unreadable](err); ok {
 		fmt.Fprintf(v.On.Log, "%s: %s\n", table.Field, table.File)
 		result.Files[table.Field], result.Differences = table.File, table.Differences
@@ -149,7 +150,8 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 				result.compare(file, again, j)
 				return nil
 			}
-			// The retrained model's metadata lacks the absent columns, so add them back before comparing the files.
+			// The current table lacks some columns that the job ignores, so the retrained model's metadata lacks them
+			// too. Add them back before comparing the two model files.
 			path := again.Path + ".restored"
 			if err := restoreColumns(path, again, j, spec, p); err != nil {
 				return err

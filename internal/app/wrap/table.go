@@ -33,9 +33,9 @@ func Table(rows [][]string, width int) (lines []string) {
 	}
 }
 
-// fitting decides which columns go into one part of a table that is split to fit the given width. Each part has column
-// 0 and the columns in the range [from, to). The range has at least one column if any remain, even if that column is
-// too wide.
+// fitting decides which columns go into the next part of a table that is split to fit the given width. Each part
+// repeats column 0, and then has consecutive columns from the given index on. fitting returns the index after the last
+// of them. A part gets at least one column if any remain, even if that column is too wide.
 func fitting(widths []int, from, width int) (to int) {
 	if from >= len(widths) {
 		return from

@@ -68,8 +68,8 @@ func Committed(t *testing.T, file string) (n int) {
 	return n
 }
 
-// Repeated returns how many times a step was started again after the job's set of workers had changed. files are the
-// audit logs of all workers. Only entries whose job key starts with the prefix job are counted.
+// Repeated returns how many times a step was started again after the job's set of workers had changed. It takes the
+// paths of all workers' audit logs, and a prefix. It counts only the entries whose job key starts with that prefix.
 func Repeated(t *testing.T, files []string, job string) int {
 	t.Helper()
 	type start struct {
@@ -96,7 +96,8 @@ type step struct{ epoch, step int }
 // uses the last committed attempt at each step. This matters if the only worker that committed a step was lost, so that
 // the others repeated the step.
 //
-// Only entries whose job key starts with the prefix job are counted. Pass "" if there was only one job.
+// The string argument selects a job: only entries whose job key starts with it are counted. Pass "" if there was only
+// one job.
 func consumed(t *testing.T, files []string, job string) map[step]map[int][]int64 {
 	t.Helper()
 	lanes := map[attempt]map[int][]int64{}
@@ -134,7 +135,8 @@ func consumed(t *testing.T, files []string, job string) map[step]map[int][]int64
 // records) exactly once. It also checks that every step has all of its lanes (slices of the batch), and that every step
 // except an epoch's last has a full batch.
 //
-// Only entries whose job key starts with the prefix job are counted. Pass "" if there was only one job.
+// The string argument selects a job: only entries whose job key starts with it are counted. Pass "" if there was only
+// one job.
 func ExactlyOnce(t *testing.T, files []string, job string, epochs, records, batch, lanes int) {
 	t.Helper()
 	steps := consumed(t, files, job)

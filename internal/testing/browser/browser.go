@@ -31,10 +31,12 @@ type Page struct {
 	ctx     context.Context // ctx is the chromedp context of the tab.
 	release context.CancelFunc
 	console sync.WaitGroup
-	errors  []string // errors collects the console's errors. Wait for console before reading it.
+	// errors collects the errors from the browser's console. Read it only after the goroutine that reads the console
+	// has finished.
+	errors []string
 }
 
-// Open starts the Chromium executable at the path program, with an empty tab. Canceling ctx stops the browser and ends
+// Open starts the Chromium executable at the given path, with an empty tab. Canceling ctx stops the browser and ends
 // every wait. The caller must call Close.
 func Open(ctx context.Context, program string) (*Page, error) {
 	options := slices.Concat(chromedp.DefaultExecAllocatorOptions[:], []chromedp.ExecAllocatorOption{
@@ -130,7 +132,8 @@ func (p *Page) Wait(condition string) error {
 // Press types the given keys, which are characters or constants from chromedp's package kb.
 func (p *Page) Press(keys string) error { return chromedp.Do(p.ctx, chromedp.KeyEvent(keys)) }
 
-// Choose selects files or a folder in the file input element that matches the CSS selector input.
+// Choose selects files or a folder in an HTML file input element. The first argument is a CSS selector for that
+// element.
 func (p *Page) Choose(input string, paths ...string) error {
 	return chromedp.Do(p.ctx, chromedp.SetUploadFiles(input, paths))
 }

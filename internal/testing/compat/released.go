@@ -17,7 +17,8 @@ import (
 
 var record = flag.String("record", "", "write the baseline of the release with this commit")
 
-// Check fails the test for every line of a release's baseline that is missing from present.
+// Check takes the list of items, such as flags or fields, that exist today. It fails the test for every item that some
+// release had and that is missing from the list.
 func Check(t *testing.T, present []string) {
 	t.Helper()
 	dir := filepath.Join("testdata", "released")

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// These constants match the job in Text. GlobalBatch is the size of its largest batch.
+// These constants repeat settings of the test job, whose job file is the constant Text. GlobalBatch is the size of the
+// job's largest batch.
 const (
 	StepsPerEpoch = 40
 	Steps         = 3 * StepsPerEpoch

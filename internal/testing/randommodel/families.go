@@ -4,18 +4,23 @@ package randommodel
 // of tokenizer, added tokens, tokenizer settings and chat template.
 type Family struct {
 	Name string
-	// Type is the text model's model_type. config holds the JSON members that override the default configuration of
-	// Tiny. For a multimodal model, multimodal holds the JSON members of the outer configuration.
+	// Type is the text model's model_type. The other two fields hold members of a JSON object. Those in config override
+	// the default configuration that [Tiny] generates. Those in multimodal form the outer configuration, if the text
+	// model is part of a multimodal model.
 	Type, config, multimodal string
 
 	pipeline pipeline
-	// These are the tokenizer's added tokens, separated by spaces. special holds ordinary special tokens, stripping
-	// holds special tokens that strip the white space after them, and plain holds tokens that are not special.
+	// These fields list the tokenizer's added tokens, separated by spaces:
+	//
+	//   - special: ordinary special tokens
+	//   - stripping: special tokens that strip the white space after them
+	//   - plain: tokens that are not special
 	special, stripping, plain string
-	// spare is a special token that has no embedding. start is the token that the tokenizer prepends to every text.
+	// These fields each hold one token. The spare token is a special token that has no embedding. The start token is
+	// prepended to every text by the tokenizer.
 	spare, start string
-	// settings holds the JSON members of tokenizer_config.json. ends lists the end tokens for generation_config.json,
-	// which is omitted if ends is empty.
+	// settings holds the JSON members of tokenizer_config.json. The field "ends" lists the end tokens for
+	// generation_config.json. If it is empty, that file is not written.
 	settings, ends string
 	// template is the name of a chat template in testdata/templates.py. If ownFile is set, the template is written to
 	// chat_template.jinja instead of tokenizer_config.json.

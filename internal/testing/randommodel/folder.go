@@ -115,8 +115,8 @@ func replace(old, with string) object {
 	return object{"type": "Replace", "pattern": object{"String": old}, "content": with}
 }
 
-// byteLevel returns a byte-level BPE tokenizer that splits text with the regular expression words. If words is "", it
-// uses GPT-2's expression.
+// byteLevel returns a byte-level BPE tokenizer that splits text into words with the given regular expression. If the
+// expression is "", it uses GPT-2's.
 func byteLevel(words string, ignoreMerges bool) pipeline {
 	stage := object{"type": "ByteLevel", "add_prefix_space": false, "trim_offsets": false, "use_regex": words == ""}
 	p := pipeline{preTokenizer: stage, decoder: stage, ignoreMerges: ignoreMerges, merges: [][2]string{{"Ċ", "Ċ"}, {"Ġ", "t"}, {"e", "r"}, {"Ġ", "Ġ"}}}
@@ -132,7 +132,7 @@ func byteLevel(words string, ignoreMerges bool) pipeline {
 }
 
 // sentencePiece returns a SentencePiece-style tokenizer with a token for each byte and for each visible ASCII
-// character. prefixed means that the tokenizer prepends a space to each text, which the decoder must strip.
+// character. The last argument is true if the tokenizer prepends a space to each text, which the decoder must strip.
 func sentencePiece(normalizer, preTokenizer object, prefixed bool) pipeline {
 	p := pipeline{normalizer: normalizer, preTokenizer: preTokenizer, byteFallback: true, alphabet: []string{"▁"}, merges: [][2]string{{"▁", "t"}, {"e", "r"}, {"▁", "▁"}}}
 	decoders := []object{replace("▁", " "), {"type": "ByteFallback"}, {"type": "Fuse"}}

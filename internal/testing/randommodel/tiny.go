@@ -18,8 +18,8 @@ const tinyVocabulary = 896
 const Gemma4Layers = `"num_hidden_layers": 5, "layer_types": ["sliding_attention", "sliding_attention", "full_attention", "sliding_attention", "full_attention"], `
 
 // Tiny returns the configuration and random weights of a tiny decoder-only model of the given family. The weights
-// include some tensors that the family does not use. members holds JSON object members, without the braces, that
-// override the default configuration.
+// include some tensors that the family does not use. The second argument overrides parts of the default configuration.
+// It is the text of a JSON object without the braces.
 func Tiny(family, members string, random *rand.Rand) (config map[string]any, tensors []safetensors.Tensor, err error) {
 	config = map[string]any{"model_type": family, "vocab_size": tinyVocabulary, "hidden_size": 64, "intermediate_size": 96, "num_hidden_layers": 2, "head_dim": 32,
 		"num_attention_heads": 4, "num_key_value_heads": 2, "max_position_embeddings": 256, "rope_theta": 500, "tie_word_embeddings": true}
@@ -80,8 +80,8 @@ func tinyTensors(family string, shapes map[string][]int, random *rand.Rand) (ten
 	return tensors
 }
 
-// tinyShapes returns the tensor shapes of a model family. outer holds the tensors outside the transformer layers, and
-// inner holds the tensors of each layer.
+// tinyShapes returns the tensor shapes of a model family. The first result has the tensors outside the transformer
+// layers, and the second has the tensors of each layer.
 func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
 	if family == "gpt2" {
 		return map[string][]int{"wte": {tinyVocabulary, 64}, "wpe": {256, 64}, "ln_f": {64}},
@@ -93,7 +93,8 @@ func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
 	if family == "phi3" { // For this family, llama.cpp requires the attention heads to add up to the hidden size.
 		inner["self_attn.qkv_proj"], inner["self_attn.o_proj"], inner["mlp.gate_up_proj"] = []int{128, 64}, []int{64, 64}, []int{192, 64}
 	}
-	if family == "qwen2" || biased { // Here too, the attention heads must add up to the hidden size.
+	// For these models, as for Phi-3, the sizes of the attention heads must add up to the hidden size.
+	if family == "qwen2" || biased {
 		maps.Copy(inner, map[string][]int{"self_attn.q_proj": {64, 64}, "self_attn.k_proj": {32, 64}, "self_attn.v_proj": {32, 64}, "self_attn.o_proj": {64, 64}})
 	}
 	return map[string][]int{"embed_tokens": {tinyVocabulary, 64}, "norm": {64}}, inner

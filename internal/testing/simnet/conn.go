@@ -106,7 +106,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// takeLocked moves bytes of the first packet to b.
+// takeLocked moves bytes from the oldest unread packet into the given buffer, and returns their number.
 func (c *conn) takeLocked(b []byte) int {
 	p := &c.packets[0]
 	n := copy(b, p.data)

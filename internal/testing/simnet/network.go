@@ -29,7 +29,8 @@ type Network struct {
 	adapters  map[string]*adapter  // by host
 }
 
-// link carries the traffic from one machine to another. It counts its cuts, because they may overlap.
+// link carries the traffic from one machine to another. Tests can cut a link to block that traffic. The link counts how
+// many cuts are in effect, because they may overlap.
 type link struct {
 	cuts  int
 	since time.Time     // since is the time at which the link was cut.
@@ -189,7 +190,7 @@ func (p *Port) DialContext(ctx context.Context, _, to string) (net.Conn, error) 
 	}
 }
 
-// trip returns the round-trip time between the hosts a and b, and whether a can connect to b.
+// trip returns the round-trip time between two hosts, and whether the first can connect to the second.
 func (n *Network) trip(a, b string) (time.Duration, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -57,10 +57,12 @@ func From(t testing.TB, least Tier) {
 // Sampling reports whether tests with many cases should run only a sample of them. It is true in every tier except All.
 func Sampling() bool { return !reached(All) }
 
-// Pick returns whole in the tier All, and sample in the other tiers.
+// Pick returns its second argument if LOCKSTEP_TIER selects all tests, and otherwise its first, which is meant to be a
+// smaller sample.
 func Pick[T any](sample, whole T) T { return Below(All, sample, whole) }
 
-// Below returns sample if the selected tier is below the given one, and whole otherwise.
+// Below chooses between a sample of test cases and the whole set. It returns the sample if the tier that LOCKSTEP_TIER
+// selects is below the given tier.
 func Below[T any](least Tier, sample, whole T) T {
 	if reached(least) {
 		return whole
@@ -144,8 +146,8 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 }
 
-// WineLacks skips the test when it runs under Wine, which .ci/wine indicates by setting LOCKSTEP_TEST_WINE. gap
-// describes the Windows feature that Wine lacks.
+// WineLacks skips the test when it runs under Wine, which .ci/wine indicates by setting LOCKSTEP_TEST_WINE. The string
+// argument describes the Windows feature that Wine lacks.
 func WineLacks(t testing.TB, gap string) {
 	t.Helper()
 	if os.Getenv("LOCKSTEP_TEST_WINE") != "" {
@@ -165,8 +167,8 @@ func Symlink(t testing.TB, target, link string) {
 	}
 }
 
-// Program returns the path of a program in PATH, or calls [Missing] if it is not installed. source is a hint on where
-// to get the program.
+// Program returns the path of a program in PATH, or calls [Missing] if it is not installed. The last argument is a hint
+// on where to get the program.
 func Program(t testing.TB, name, source string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)

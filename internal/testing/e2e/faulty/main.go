@@ -25,7 +25,7 @@ func (l unreliable) Forward(p *nn.Pass) {
 
 func (unreliable) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }
 
-// unfit returns a layer type that calls fault, and then hangs, when the network is built.
+// unfit returns a broken layer type. When the network is built, the layer calls the given function and then hangs.
 func unfit(name string, fault func()) nn.LayerKind {
 	return nn.LayerKind{Entry: nn.Entry{Name: name, Class: "activation", Summary: "fails"}, Fit: func(*nn.Site) nn.Fitted {
 		fault()
