@@ -11,15 +11,15 @@ type collector struct {
 	next         batch
 	parsed       int64 // the number of numeric fields so far, including the current batch
 	notNumbers   strays
-	code         bool  // true if some number looks like a code (see isCode)
+	code         bool  // code is true if some number looks like a code rather than a quantity, as 007 does.
 	quantities   int64 // how many of the numbers have a unit, such as kg
 	amounts      cell.Amounts
 }
 
 // batch holds the fields of one column for a range of consecutive rows.
 type batch struct {
-	// fields has one element per row. It is either the row's number in packed form, or the index of the row's field in
-	// texts (see isPacked).
+	// fields has one element per row. An element is either the field's numeric value, packed into 64 bits, or the index
+	// of the field's text in b.texts. isPacked tells the two apart.
 	fields []cell.Decimal
 	texts  []entry
 }

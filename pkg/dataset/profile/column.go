@@ -24,17 +24,20 @@ const (
 	// patience is how far a column's invalid fields may outnumber its valid ones before the profiler stops parsing the
 	// column as numbers or as dates.
 	patience = 200
-	// briefValues replaces maxValues for the middle columns of a very wide table, to save memory. Each such column then
-	// takes 4 KB instead of 70 KB. It also replaces patience when those columns are parsed as dates.
+	// briefValues is the number of distinct values that are kept for the middle columns of a very wide table. It is
+	// lower than maxValues to save memory: each such column takes 4 KB instead of 70 KB. When those columns are parsed
+	// as dates, it also replaces the constant patience as the limit on invalid fields.
 	briefValues = 32
 )
 
 // column holds the statistics of a column.
 type column struct {
-	*collector // summarize must not use the collector, because Profiler.Add modifies it concurrently.
-	name       string
-	target     bool
-	capacity   int // the maximum length of values, a power of two
+	// The embedded collector gathers the column's next batch of fields. The method summarize must not use it, because
+	// Profiler.Add modifies it concurrently.
+	*collector
+	name     string
+	target   bool
+	capacity int // capacity is the maximum number of distinct values that the column keeps. It is a power of two.
 
 	batch batch
 
@@ -43,11 +46,11 @@ type column struct {
 	markers          int64 // how many of the present fields are markers that mean missing in a numeric column
 	values           []value
 	words            []word
-	// index is a hash table with open addressing that finds an element of values by its fingerprint. An entry is the
-	// element's index plus 1, or 0 for an empty slot.
+	// index is a hash table with open addressing that finds one of the column's distinct values by its fingerprint. An
+	// entry is the value's position in c.values plus 1, or 0 for an empty slot.
 	index []uint16
-	// indexed is a Bloom filter with one bit per fingerprint in index. It avoids the table lookup for most values that
-	// are not in the table.
+	// indexed is a Bloom filter with one bit for each fingerprint in the hash table c.index. It avoids the table lookup
+	// for most values that are not in the table.
 	indexed  []uint64
 	distinct stats.Distinct
 
@@ -120,8 +123,8 @@ func (s *strays) few(valid int64) bool {
 	return valid > 0 && (20*s.count <= all || len(s.examples) <= maxStrays && 3*s.count <= all)
 }
 
-// summarize adds the column's current batch to its statistics. row is the number of the batch's first row. It writes
-// only to its own column, so that all columns can be summarized in parallel.
+// summarize adds the column's current batch of fields to its statistics, given the number of the batch's first row. It
+// writes only to its own column, so that all columns can be summarized in parallel.
 func (c *column) summarize(row int64) {
 	runtime.KeepAlive(c.distinct.Load())
 	c.keepTop()
@@ -316,7 +319,7 @@ func (d *dates) order(assumed string) string {
 	return times.Order()
 }
 
-// span returns the earliest and the latest date. assumed is the order of day and month to use if the dates are
+// span returns the earliest and the latest date. The argument is the order of day and month to assume if the dates are
 // ambiguous.
 func (d *dates) span(assumed string) (first, last string) {
 	i := 0

@@ -17,8 +17,8 @@ import (
 var amountName = regexp.MustCompile(`(?i)price|preis|amount|betrag|cost|salary|wage|income|revenue|sales|duty|(^|[^a-z])(fee|rent|tax)s?($|[^a-z])`)
 
 // choose returns the type of the column and the reason for it. It guesses a type, and tests the guess against the whole
-// column. If the test rejects the guess, it takes the next type that fits. doubt is a warning if the type remains
-// ambiguous, and is empty otherwise.
+// column. If the test rejects the guess, it takes the next type that fits. The last result is a warning if the type
+// remains ambiguous, and is empty otherwise.
 func (c *column) choose(distinct int64) (kind string, reason finding.Finding, doubt string) {
 	guess, reason := c.infer(distinct, "")
 	verdict := c.check(guess, distinct)

@@ -96,8 +96,8 @@ func (c *column) texts() (all []string) {
 	return all
 }
 
-// frequent returns the most frequent of the column's kept values. Ties go to the value that occurred first.
-// Missing-value markers are included only if markers is true.
+// frequent returns the most frequent of the distinct values that the column has stored. Ties go to the value that
+// occurred first. The argument selects whether markers for missing values, such as "?", are included.
 func (c *column) frequent(markers bool) (examples []Count) {
 	var top []value
 	for _, v := range c.values {
@@ -145,8 +145,8 @@ func reasonOfKind(kind finding.Kind, reason string) finding.Finding {
 // plainReason returns a reason that is only displayed to the user. It has no Kind, so no code reacts to it.
 func plainReason(reason string) finding.Finding { return reasonOfKind("", reason) }
 
-// infer returns the first type that fits the column's fields, and the reason for it. If except is not empty, that type
-// is skipped, because an earlier guess of it was rejected or doubtful.
+// infer returns the first type that fits the column's fields, and the reason for it. The last argument, if not empty,
+// is a type to skip because an earlier guess of it was rejected or doubtful.
 func (c *column) infer(distinct int64, except string) (kind string, reason finding.Finding) {
 	switch {
 	case c.name == "":
@@ -299,8 +299,8 @@ func (c *column) separator() string {
 	return ""
 }
 
-// tags splits the column's kept values into tags, and returns the number of rows that have each tag. uses is the total
-// number of tags in those distinct values.
+// tags splits the distinct values that the column has stored into tags, and returns the number of rows that have each
+// tag. The second result is the total number of tags in those distinct values.
 func (c *column) tags() (tags []Count, uses int) {
 	counts, separator := map[string]int64{}, c.separator()
 	for _, v := range c.values {

@@ -27,11 +27,12 @@ const minAscending, minUnordered = 10, 40
 // numberLists collects evidence on whether values such as 4,27 are numbers with a decimal comma or lists of integers.
 // The int64 fields count rows.
 type numberLists struct {
-	singles    int64 // a single integer, such as 4
-	pairs      int64 // a pair that could be a decimal or a list, such as 4,27
-	quarters   int64 // the pairs that look like halves or quarters: 4,5 or 4,25 or 4,75
-	onlyLists  int64 // values that can only be lists: 1,3,25 or 4, 27 or 4;27
-	onlyNumber int64 // values that are not plausible as lists: 4,05 or 3,3 or 3;3 or -4 or 4.5
+	singles   int64 // singles counts the rows with a single integer, such as 4.
+	pairs     int64 // pairs counts the rows that could hold a decimal or a list, such as 4,27.
+	quarters  int64 // quarters counts the rows that look like halves or quarters: 4,5 or 4,25 or 4,75.
+	onlyLists int64 // onlyLists counts the rows that can only hold lists, such as "1,3,25", "4, 27" or "4;27".
+	// onlyNumber counts the rows that are not plausible as lists, such as "4,05", "3,3", "3;3", "-4" or "4.5".
+	onlyNumber int64
 
 	pairValues, listValues int
 	example                string // the first pair, for the warning
@@ -99,7 +100,7 @@ func (l *numberLists) plausible() bool {
 	return 10*l.onlyNumber <= l.onlyLists && 3*l.quarters <= 2*l.pairs && len(l.later) > 1 && mostlyIn(l.later, l.first) && l.pairValues >= 3 && l.pairs >= minAscending
 }
 
-// mostlyIn reports whether at least two thirds of the members of set are also in other.
+// mostlyIn reports whether at least two thirds of the members of the first set are also in the second.
 func mostlyIn(set, other map[int]bool) bool {
 	shared := 0
 	for n := range set {

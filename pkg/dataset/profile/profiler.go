@@ -85,7 +85,7 @@ func New(c Config) *Profiler {
 	return p
 }
 
-// Add adds one row. field returns the row's value in the given column, with surrounding white space removed.
+// Add adds one row. The callback returns the row's value in a given column, with surrounding white space removed.
 func (p *Profiler) Add(field func(column int) string) {
 	for at := range p.collectors {
 		c := &p.collectors[at]

@@ -115,7 +115,7 @@ func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 	return rows
 }
 
-// wordsAbove counts the column's fields before the given row that are neither numbers nor missing.
+// wordsAbove counts the column's fields that lie above the given row and are neither numbers nor missing.
 func (c *column) wordsAbove(row int64) (n int64) {
 	for _, f := range c.top[:row] {
 		if f.kind == otherEntry {

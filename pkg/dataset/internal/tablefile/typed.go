@@ -237,8 +237,8 @@ func (f *file) setHeader(header bool) {
 	f.Options = &o
 }
 
-// makeTypedColumns creates the Column readers for a format such as Parquet or JSON, in which numbers always use a
-// decimal point.
+// makeTypedColumns sets up the parsing of each column for a format with typed values, such as Parquet or JSON. In such
+// a format, numbers always use a decimal point.
 func (f *file) makeTypedColumns(wanted []shard.Column) {
 	f.rename(wanted)
 	byName := firstByName(wanted)

@@ -22,7 +22,9 @@ type Unnest struct {
 type repetitions struct {
 	texts     []string
 	positives int // how many of the leading texts are positives
-	at, label int // indexes of the columns that receive the text and its label; label is -1 if there is no label column
+	// at is the index of the column that receives each text from the lists. The field label is the index of the column
+	// that marks the text as positive or negative, or -1 if there is no such column.
+	at, label int
 }
 
 // Next advances to the next row of the split, and returns io.EOF after the last one.

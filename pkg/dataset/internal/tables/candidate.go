@@ -56,7 +56,7 @@ func (c *candidate) add(rows *tablefile.Rows) {
 	c.values = append(c.values, strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxReviewedBytes)], "")))
 }
 
-// mostly reports whether holds returns true for more than the given fraction of the non-missing values.
+// mostly reports whether the predicate is true for more than the given fraction of the column's non-missing values.
 func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 	var yes, all float64
 	for _, v := range c.values {
@@ -118,8 +118,8 @@ func followsRows(numbers []float64) bool {
 	return 4*min(up, down) <= max(up, down)
 }
 
-// tokens holds the features that were extracted from a candidate column. rows[i] lists the tokens of row i as indexes
-// into names.
+// tokens holds the features, such as words, that were extracted from a column that looks like an identifier. rows[i]
+// lists the features of row i, as indexes into the field names.
 type tokens struct {
 	names []string
 	rows  [][]int32
@@ -244,9 +244,9 @@ func (c *candidate) mayPredict() bool {
 	})
 }
 
-// explains tests how well the reading's tokens predict the residuals of each target, which are what the other inputs
-// leave unexplained. It returns the largest fraction of variance that the tokens explain, and a phrase that describes
-// this finding for a warning.
+// explains tests how well the features extracted from an identifier-like column predict each target's residuals, which
+// are what the other inputs leave unexplained. It returns the largest fraction of variance that the features explain,
+// and a phrase that describes this finding for a warning.
 func (r reading) explains(targets [][][]float64) (fraction float64, finding string) {
 	for _, residuals := range targets {
 		if f, best := stats.Explained(residuals, r.rows, len(r.names)); f > fraction {
@@ -257,8 +257,10 @@ func (r reading) explains(targets [][][]float64) (fraction float64, finding stri
 }
 
 // judge tests whether the column predicts the residuals of the targets. It reports whether the column should become a
-// text input, which requires usable to be true, and returns a warning or "". Only phrases become inputs automatically,
-// because a code that predicts the target may well have been derived from the target.
+// text input, and returns a warning or "". The boolean argument says whether the column may become an input at all.
+//
+// Only phrases become inputs automatically, because a code that predicts the target may well have been derived from the
+// target.
 func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warning string) {
 	var readings []reading
 	if c.looksLikePhrases() {

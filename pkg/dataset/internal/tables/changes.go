@@ -37,14 +37,14 @@ type newValues struct {
 	rows, missing int64
 	first         string
 	counts        map[string]int64
-	// later counts the dates after the last date in the training set. nextYear counts only those that are at most a
-	// year later than that date.
+	// The field later counts the dates after the last date in the training set. nextYear counts only those that are at
+	// most a year after that date.
 	later, nextYear int64
 }
 
-// change describes how one input column of the records to predict has drifted from the training set. If the field value
-// is not "", the change affects only the rows that contain that value. If Later is set, it affects only the dates that
-// lie between the end of the training set and the time until.
+// change describes how one input column of the records to predict has drifted from the training set. If the field
+// "value" is not empty, the drift affects only the rows that contain that value. If Later is set, it affects only the
+// dates between the end of the training set and the time in the field "until".
 type change struct {
 	drift.Change
 	input      int
@@ -126,8 +126,9 @@ func (n *newValues) add(field string) {
 	}
 }
 
-// change decides from the counts whether the column has changed. rows is the total number of rows, and high is the
-// largest value in the training set. The result's Rows is 0 if the column has not changed.
+// change decides from the counts of new and missing values whether the column has drifted from the training set. The
+// arguments are the total number of rows and the largest value in the training set. The result's Rows is 0 if the
+// column has not drifted.
 func (n *newValues) change(rows int64, high float64) change {
 	for value, count := range n.counts {
 		if 2*count > rows { // At most one value can fill more than half of the rows, so the map order does not matter.
@@ -164,7 +165,7 @@ func (c *RowEncoder) rowChanges() drift.Changes {
 	return drift.New(shared, reported)
 }
 
-// shares reports whether the given column change affects the row that was just encoded.
+// shares reports whether the given drift of a column affects the row that was just encoded.
 func (c *RowEncoder) shares(change *change) bool {
 	col := &c.Inputs[change.input]
 	missing := isMissing(c.Rows, col.At, col.Type)

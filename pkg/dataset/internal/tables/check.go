@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// SetOutputs stores a job's outputs in o. It calls bad for each output that does not match the table's target columns,
-// and for each target that the outputs cannot predict.
+// SetOutputs stores a job's outputs in the table options o. It reports an error to the given Reporter for each output
+// that does not match the table's target columns, and for each target that the outputs cannot predict.
 func SetOutputs(o *CSV, outputs []Output, bad core.Reporter) {
 	targets := TargetNames(o)
 	o.Outputs = slices.Clone(outputs)

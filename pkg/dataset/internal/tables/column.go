@@ -20,12 +20,16 @@ import (
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	At        int           // index of the column's field in a row
-	Numbers   int           // how many numbers the encoded value consists of
-	plane     int           // index of the output buffer in RowEncoder.Planes that receives the encoded value
-	slot      []byte        // the column's bytes within that buffer; nil if the encoded length varies
-	mask      int           // for a target, the index of the field that holds its loss mask; -1 if there is none
-	queued    int           // index in quantileQueue.columns, or -1 if the column is encoded immediately
+	At      int // index of the column's field in a row
+	Numbers int // how many numbers the encoded value consists of
+	plane   int // index of the output buffer in RowEncoder.Planes that receives the encoded value
+	// slot is the part of the output buffer that receives this column's encoded value. It is nil if the encoded length
+	// varies.
+	slot []byte
+	mask int // for a target, the index of the field that holds its loss mask; -1 if there is none
+	// queued is the column's index in the queue that quantile-encodes numbers in parallel, or -1 if the column is
+	// encoded immediately.
+	queued    int
 	similar   *cell.Similar // finds categories regardless of case and spacing; built on first use
 	isUnknown bool          // The current row's category is not in the training set.
 	latest    float64       // the last date that was encoded, in Unix seconds, or the most extreme element of the last vector

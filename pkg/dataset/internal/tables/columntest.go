@@ -29,9 +29,9 @@ const (
 	KeepRepeatedPhrases
 )
 
-// ReviewColumns tests the columns of t against its targets in one pass over the training rows, and updates the types
-// and warnings in t. It looks for identifiers that predict a target, inputs that leak a target, and inputs that a
-// network would only memorize. Call IgnorePaths and WarnOfImageIDs first.
+// ReviewColumns tests a table's columns against its targets in one pass over the training rows, and updates the types
+// and warnings in the table's profile t. It looks for identifiers that predict a target, inputs that leak a target, and
+// inputs that a network would only memorize. Call IgnorePaths and WarnOfImageIDs first.
 func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, texts TextPolicy) error {
 	if !hasTarget(t) {
 		return nil

@@ -134,7 +134,7 @@ type CSV struct {
 	usualMissing bool // Numeric columns accept common markers such as "N/A" in addition to MissingWords.
 
 	inputOf map[string]string // maps each column to the named input that lists it; nil until WithDefaults is called
-	others  []string          // if not nil, the sorted names of the only columns that OtherColumns may receive
+	others  []string          // if not nil, the sorted names of the only columns that the input OtherColumns receives
 	fitted  *shard.Manifest   // the training set's manifest; nil while the encoders are still being fitted
 }
 
@@ -220,8 +220,8 @@ func extendTableFields(fields []nn.Field) {
 	}
 }
 
-// Fields returns the job fields that all table-based data formats share. types lists the column types that the format
-// allows. The caller must fill in the summary of the "columns" field.
+// Fields returns the job fields that all table-based data formats share. Its arguments are the column types that the
+// format allows. The caller must fill in the summary of the "columns" field.
 func Fields(types ...string) []nn.Field {
 	normal := []string{"standard", "minmax", "none"}
 	return []nn.Field{
@@ -249,7 +249,7 @@ func Fields(types ...string) []nn.Field {
 	}
 }
 
-// Decode converts the values of the job's data fields into options, and calls bad for each invalid value.
+// Decode converts the values of the job's data fields into options, and reports each invalid value.
 func Decode(a nn.Args, bad core.Reporter) *CSV {
 	o := &CSV{
 		Target:           a.Text("target"),

@@ -28,7 +28,8 @@ func (w *warner) warnDominant(col *csvColumn, trained bool) {
 		v, count = col.Min, col.MinCount
 	}
 	n := float64(col.Present)
-	own := float64(math.Pow(v-col.Mean, 2)*n) / (n - 1) // how much the sum of squared deviations, M2, would shrink without v
+	// own is the amount by which the column's sum of squared deviations would shrink without the outlier v.
+	own := float64(math.Pow(v-col.Mean, 2)*n) / (n - 1)
 	if count > 1 || float64(own*n) < float64(minDeviations*minDeviations*(col.M2-own)) {
 		return
 	}

@@ -34,9 +34,10 @@ type RowEncoder struct {
 	targets     []csvColumn
 	weight      *csvColumn
 	required    []*csvColumn // A row is dropped if it has no value in one of these columns.
-	// samples training rows to detect target leakage; nil if no summary of the training set is being collected
+	// leaks samples training rows to detect target leakage. It is nil unless the training set is being summarized.
 	leaks *leakTest
-	// reads the image files that rows refer to; nil if the table is not a local file and may not refer to any
+	// images reads the image files that rows refer to. It is nil if the table is not a local file, because it may then
+	// not refer to any files.
 	images    *imageReader
 	queue     *rowQueue      // decodes images and tokenizes texts in parallel; nil if they are encoded immediately
 	quantiles *quantileQueue // encodes quantile columns in parallel batches; nil if numbers are encoded immediately
@@ -68,8 +69,8 @@ type RowEncoder struct {
 	droppedClasses map[string]int64 // number of dropped rows for each class that the training set lacks
 }
 
-// emitAll encodes the remaining rows and emits them in order through c.queue. kept selects the fields that are copied
-// unchanged into Record.Kept.
+// emitAll encodes the remaining rows and emits them in order through c.queue. The argument selects the fields that are
+// copied unchanged into Record.Kept.
 func (c *RowEncoder) emitAll(kept keptColumns) error {
 	defer c.queue.Close()
 	r, rows := new(core.Record), c.Rows
@@ -345,7 +346,8 @@ func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
-	// A time series encodes its target twice, as an input and in plane 1. Check only the input, to warn only once.
+	// A time series encodes its target twice, as an input and as a target (plane 1). Check only the input, to warn only
+	// once.
 	if !c.training && (!c.Opts.isSeries || col.plane != 1) {
 		c.checkNumber(col, v)
 	}

@@ -55,8 +55,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	return nil, s.learn(ctx, m, nil)
 }
 
-// learn reads a split, fits an encoder to each column, and stores the result in m. If the stratifier draws is not nil,
-// learn also adds every record to it, including held-out records.
+// learn reads a split, fits an encoder to each column, and stores the result in the manifest m. If it is given a
+// Stratifier, it also adds every record to that, including held-out records.
 func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partition.Stratifier) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "fitting")

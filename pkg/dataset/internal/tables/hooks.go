@@ -60,7 +60,8 @@ func (o *CSV) given(m *shard.Manifest, columns []string) error {
 }
 
 func (o *CSV) maxVocabulary() int {
-	if len(o.Inputs) > 0 { // The embedding tables of named inputs only grow if the job sets start.grow.
+	// A model with named inputs keeps the size of its embedding tables, unless the job sets start.grow.
+	if len(o.Inputs) > 0 {
 		return 0
 	}
 	return WithDefaults(o).Text.Vocabulary

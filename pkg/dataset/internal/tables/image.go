@@ -78,7 +78,8 @@ type imageReader struct {
 	dir    datafile.Dir
 	folder string
 	table  string // the table's file name, without extensions
-	// for each column whose files are not directly in folder, the subfolders that may contain them
+	// subfolders maps a column to the subfolders that may contain its images. It has entries only for columns whose
+	// images are not directly in the table's folder.
 	subfolders map[string][]string
 }
 
@@ -96,7 +97,7 @@ func newImageReader(e *core.Env, s core.Split) *imageReader {
 	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder), table: table}
 }
 
-// resolve returns the full path of the image file that name refers to in the given column.
+// resolve returns the full path of an image file, given the column and the file name that is written in it.
 func (r *imageReader) resolve(column, name string) string {
 	if folders := r.subfolders[column]; len(folders) == 1 {
 		return r.resolveIn(folders[0], name)

@@ -36,8 +36,8 @@ func imageColumns(o *CSV) []string {
 }
 
 // locateImages returns an image reader that has searched for the subfolder with each column's images. It returns nil if
-// the table may not refer to local files. wanted lists the columns that the table must have. Errors in the table are
-// ignored here, because the next pass reports them.
+// the table may not refer to local files. The last argument lists the columns that the table must have. Errors in the
+// table are ignored here, because the next pass reports them.
 func (s csvSource) locateImages(ctx context.Context, columns []string, wanted []shard.Column) *imageReader {
 	r := newImageReader(s.env, s.Split)
 	if r == nil {
@@ -197,7 +197,8 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 	return s.retype(ctx, t, found, "names of image files in a subfolder")
 }
 
-// notRead returns a warning that a column is not read as images because the file called name was not found.
+// notRead returns a warning that a column is not read as images, because the image file with the given name was not
+// found.
 func (r *imageReader) notRead(column, name string) profile.Warning {
 	return profile.Warning{Column: column, Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(name), r.notFound(column))}
 }

@@ -112,8 +112,8 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 	return features, nil
 }
 
-// inputPlanes describes the inputs of a fitted table in two ways. planes has the byte column that shards store for each
-// input, and in has the shapes that the model sees.
+// inputPlanes describes the inputs of a fitted table in two ways. The first result has the byte column that shards
+// store for each input. The second has the shapes that the model sees.
 func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
 	features, err := tableFeatures(o, fit)
 	for _, f := range features {
@@ -184,7 +184,7 @@ func TargetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
 	return planes
 }
 
-// ColWidth returns the number of values in a column's encoding. A text column is encoded as length tokens.
+// ColWidth returns the number of values in a column's encoding. For a text column, that is the given length in tokens.
 func ColWidth(c shard.Column, length int) int {
 	if c.Type == core.ColText {
 		return length
@@ -192,8 +192,8 @@ func ColWidth(c shard.Column, length int) int {
 	return c.Width()
 }
 
-// RowWidth returns the total number of values in the encodings of the columns. Each text column counts as length
-// tokens.
+// RowWidth returns the total number of values in the encodings of the columns. Each text column contributes the given
+// length in tokens.
 func RowWidth(columns []shard.Column, length int) int {
 	n := 0
 	for _, c := range columns {

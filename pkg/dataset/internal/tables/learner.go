@@ -151,8 +151,8 @@ func seeGaps(learners []*learner, rows *tablefile.Rows) {
 	}
 }
 
-// fitColumns finishes the fit of every learner, and returns one column and one error for each. Results that the columns
-// share, such as the vocabulary, are stored in fit.
+// fitColumns finishes fitting every column, and returns the fitted columns with one error value for each. Results that
+// the columns share, such as the vocabulary, are stored in the given shard.Fit.
 func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]shard.Column, []error) {
 	fitPending(learners)()
 	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))

@@ -19,8 +19,8 @@ func (o *CSV) noNumber(field string) bool {
 	return o.usualMissing && tablefile.NoNumber(field, o.rules())
 }
 
-// isMissing reports whether the field at index at of the current row is missing. kind is the column's type. An empty
-// list counts as a value, except in a vector column.
+// isMissing reports whether the current row has no value in the column with the given index and type. An empty list
+// counts as a value, except in a vector column.
 func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	if kind == core.ColNumber && rows.HasNumber(at) {
 		return false
@@ -33,7 +33,7 @@ func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 }
 
 // targetWeight returns the loss weight of a named target in the current row. The weight is 0 if the target is missing.
-// Otherwise it is the value of the field at index mask, or 1 if mask is -1.
+// Otherwise it is read from the mask column, whose index is the last argument. If that index is -1, the weight is 1.
 func targetWeight(rows *tablefile.Rows, at int, kind string, mask int) (float64, error) {
 	if isMissing(rows, at, kind) {
 		return 0, nil

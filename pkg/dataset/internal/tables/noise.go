@@ -44,8 +44,8 @@ type suspect struct {
 	index map[string]int32
 }
 
-// suspectsOf returns the inferred columns that a network could memorize: categories with many rare values and, unless
-// keepTexts is set, texts. It returns nil if the table cannot be tested.
+// suspectsOf returns the inferred columns that a network could memorize. These are categories with many rare values,
+// and also texts unless the last argument is true. It returns nil if the table cannot be tested.
 func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 	spare := spareCells(t)
 	for at, c := range t.Columns {
@@ -119,8 +119,9 @@ func (n *noiseTest) add(rows *tablefile.Rows) {
 	}
 }
 
-// report marks the useless columns as ignored in t, unless that would leave no input at all. If keepsPhrases is set, it
-// spares the category columns whose values are phrases, and returns them in a map from column name to the type text.
+// report marks the useless columns as ignored in the table's profile t, unless that would leave no input at all. If
+// keepsPhrases is set, it spares the category columns whose values are phrases. It returns those columns as a map from
+// the column's name to its new type, "text".
 func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases bool) (texts map[string]string) {
 	// Spare the columns that the identifier test has meanwhile turned into text, because their words predict the
 	// target.
@@ -199,8 +200,8 @@ func grouped(warnings []profile.Warning) []profile.Warning {
 	return warnings[:1]
 }
 
-// useless returns the suspect columns that do not help to predict any target, either alone or in interaction with
-// another column.
+// useless examines the columns that a network could memorize. It returns those that do not help to predict any target,
+// either alone or in interaction with another column.
 func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	if n.rows == 0 {
 		return nil
@@ -280,10 +281,10 @@ func (s *suspect) requiredFraction() float64 {
 	return minUsed * rare / max(all, 1)
 }
 
-// helpsAlone reports whether column s by itself explains enough of the residuals to be kept.
+// helpsAlone reports whether the column s by itself explains enough of the residuals to be kept.
 //
-// byOthers is the fraction of the target's variance that the other columns explain. That is the most that a model can
-// lose by memorizing s, so a column that explains more than byOthers is always kept.
+// The last argument is the fraction of the target's variance that the other columns explain. A model cannot lose more
+// than that by memorizing this column, so the column is always kept if it explains a larger fraction.
 func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
 	fraction := s.explained(residuals)
 	if s.Type != core.ColText {

@@ -14,8 +14,9 @@ import (
 // The two expensive steps that cannot fail, fitting and quantile encoding, run on all cores. Each column still receives
 // its numbers in row order, so the results do not depend on the number of cores.
 
-// fitPending passes the numbers that the learners have collected to their fitters, in the background. The learners can
-// keep collecting in the meantime. Call finish before calling fitPending again, and before using the fitters.
+// fitPending passes the numbers that have been collected for each column to the column's fitter, in the background.
+// More numbers can be collected in the meantime. Call the returned function before calling fitPending again, and before
+// using the fitters.
 func fitPending(learners []*learner) (finish func()) {
 	for _, l := range learners {
 		l.fitting, l.pending = l.pending, l.fitting[:0]

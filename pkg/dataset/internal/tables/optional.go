@@ -68,8 +68,8 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 			accepted[name] = ""
 		case hadGaps:
 			accepted[name] = warning
-		// The record has a parent key of this member. The caller decides, because only it can see whether the parent
-		// holds an object.
+		// The absent column is a nested member, and the record has one of its parent keys. Leave the decision to the
+		// caller, because only the caller can see whether that parent holds an object.
 		case hasParent(keys, name):
 		case unrecorded && hint == "" && len(keys) > 0:
 			accepted[name] = warning
@@ -87,8 +87,8 @@ func misspelling(column string, keys []string) string {
 	return ""
 }
 
-// hasParent reports whether one of the keys is an ancestor of member, which is a dotted path. For example, "a" is an
-// ancestor of "a.b".
+// hasParent reports whether one of the keys is an ancestor of the given dotted path. For example, "a" is an ancestor of
+// "a.b".
 func hasParent(keys []string, member string) bool {
 	for parent := range textfile.Parents(member) {
 		if slices.Contains(keys, parent) {

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// Profile reads a table and infers its column types, header and separator. namesFiles reports whether it checked for
-// the existence of files that the table refers to, in which case the result depends on more than the table itself.
+// Profile reads a table and infers its column types, header and separator. The boolean result is true if it checked for
+// the existence of files that the table refers to. The profile then depends on more than the table itself.
 func Profile(ctx context.Context, given CSV, series bool, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
 	given = Sniffing(given)
 	s := csvSource{WithDefaults(&given), e, from}
@@ -137,7 +137,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 
 // diagnose improves the error message after a field of the training table has failed to parse. It profiles the table
 // and returns an error that lists the problems of all columns, along with the job options that solve them. If it finds
-// no other problem, it returns the original error, first.
+// no other problem, it returns the error that it was given.
 func (s csvSource) diagnose(ctx context.Context, first error) error {
 	t, _, err := s.profile(ctx, false)
 	if err != nil {

@@ -37,8 +37,8 @@ func (c *RowEncoder) tokenizers() (all offload.Encoder) {
 	return all
 }
 
-// schedule arranges for an image or text of the current row to be encoded, and for put to receive the result. If c has
-// a queue, the work is deferred until the row is queued. Otherwise it is done immediately.
+// schedule arranges for an image or text of the current row to be encoded, and for the callback to receive the result.
+// If the encoder has a queue, the work is deferred until the row is queued. Otherwise it is done immediately.
 func (c *RowEncoder) schedule(item offload.Item, put putResult) error {
 	if q := c.queue; q != nil {
 		q.items, q.puts = append(q.items, item), append(q.puts, put)
@@ -70,8 +70,9 @@ func (q *rowQueue) add(r *core.Record) error {
 	return q.Add(func(results []offload.Result) error { return q.complete(&row, puts, results) }, items...)
 }
 
-// complete stores the decoded images and tokenized texts in a queued record, and emits the record. It first copies the
-// record back into the RowEncoder's output buffers, because that is where the put functions write.
+// complete fills a queued record with its decoded images and tokenized texts, and emits the record. The callbacks that
+// store those results write to the RowEncoder's output buffers, so complete first copies the record back into those
+// buffers.
 func (q *rowQueue) complete(row *core.Record, puts []putResult, results []offload.Result) (err error) {
 	planes := q.encoder.Planes
 	for i, plane := range core.DataOf(row).Planes {

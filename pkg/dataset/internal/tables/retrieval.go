@@ -142,8 +142,8 @@ func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 		"The positives and negatives of a job without a target may be lists of strings, written as in JSON", l.name, remedy.Set("data.format", "tagged"))
 }
 
-// withItems returns the input f. If f holds lists of hard negatives, it is followed by one more input for each
-// additional list position.
+// withItems returns a list that begins with the model input f. If f holds lists of hard negatives, the result has one
+// more input for each further position in those lists.
 func withItems(f shard.Feature, fit shard.Fit) []shard.Feature {
 	all := []shard.Feature{f}
 	i := slices.IndexFunc(fit.Columns, func(c shard.Column) bool {
@@ -173,9 +173,9 @@ func (c *RowEncoder) numberItems() {
 	}
 }
 
-// textOf returns col's text in the current row. For a list of hard negatives, it returns the text at col's position, or
-// "" if the list is too short. The positions must be requested in order, because the list is parsed when the first one
-// is requested.
+// textOf returns the column's text in the current row. If the field is a list of hard negatives, it returns the list
+// item that this column reads (col.item), or "" if the list is too short. The items must be requested in order, because
+// the list is parsed when the first one is requested.
 func (c *RowEncoder) textOf(col *csvColumn) string {
 	switch field := c.Rows.Text(col.At); col.item {
 	case 0:
@@ -192,8 +192,8 @@ func (c *RowEncoder) textOf(col *csvColumn) string {
 	return c.negatives[col.item-1]
 }
 
-// encodeNegative encodes the text at col's position in a list of hard negatives. If the column has a pretrained
-// tokenizer, it only counts and validates the text, and encodePretrained does the encoding.
+// encodeNegative encodes one text from a list of hard negatives, namely the item that the given column reads. If the
+// column has a pretrained tokenizer, it only counts and validates the text, and encodePretrained does the encoding.
 func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 	text := strings.TrimSpace(c.textOf(col))
 	if col.item == 1 && text == "" {

@@ -50,8 +50,9 @@ func Typed(o CSV, t *profile.Table) *CSV {
 	return &o
 }
 
-// Review tests the columns of t whose values rarely repeat, and which therefore look like identifiers. If such a column
-// predicts a target, Review changes its type to text or adds a warning. Call WarnOfImageIDs first.
+// Review tests the columns whose values rarely repeat, and which therefore look like identifiers. If such a column
+// predicts a target, Review changes its type to text in the table's profile t, or adds a warning there. Call
+// WarnOfImageIDs first.
 func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
 	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
@@ -69,11 +70,12 @@ func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *pr
 // identifierTest tests whether identifier-like columns predict a target better than the other inputs alone. It holds
 // those columns, the inputs and the targets for a sample of the training rows.
 type identifierTest struct {
-	candidates      []*candidate
-	inputs          []*heldColumn
-	targets         []*sampledTarget
-	dates           string
-	wanted, labeled uint64 // the desired sample size, and the number of labeled rows that it is drawn from
+	candidates []*candidate
+	inputs     []*heldColumn
+	targets    []*sampledTarget
+	dates      string
+	// wanted is the desired sample size. The field labeled is the number of labeled rows that the sample is drawn from.
+	wanted, labeled uint64
 	keepsPhrases    bool
 }
 
@@ -100,8 +102,8 @@ func (test *identifierTest) add(rows *tablefile.Rows) {
 	}
 }
 
-// report runs the test on the sampled rows and updates t. A column that predicts a target either becomes a text input
-// or gets a warning.
+// report runs the test on the sampled rows and updates the table's profile t. An identifier-like column that predicts a
+// target either becomes a text input or gets a warning.
 func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, t *profile.Table) error {
 	targets := residualsOf(test.targets, test.inputs)
 	texts := map[string]string{}

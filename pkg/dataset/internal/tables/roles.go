@@ -122,8 +122,8 @@ func (o *CSV) isOther(name string) bool {
 
 func (o *CSV) otherType() string { return cmp.Or(o.OtherType, core.ColNumber) }
 
-// WithOthers returns a copy of o whose catch-all input, OtherColumns, receives only the columns in fit. Any additional
-// columns in a file are then ignored.
+// WithOthers returns a copy of o whose catch-all input, OtherColumns, receives only the columns that were fitted in
+// training. Any additional columns in a file are then ignored.
 func WithOthers(o CSV, fit shard.Fit) *CSV {
 	o.others = nil
 	for _, c := range fit.Columns {

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// screenedClasses limits the test of whether a column is informative to this many of a target's most frequent classes.
+// screenedClasses is the number of target classes against which a column is tested for being informative. The most
+// frequent classes are used.
 const screenedClasses = 16
 
 // heldColumn holds one column of the training rows in memory. A numeric or date column is stored in the field numbers,
@@ -114,9 +115,9 @@ func (h *heldTable) column(name string) *heldColumn {
 	return nil
 }
 
-// residuals fits an additive model of the inputs to each numeric vector that represents a target (see responses). The
-// columns listed in without are left out of the model. For each vector, it yields the residuals and the fraction of the
-// variance that the model explains.
+// residuals fits an additive model of the inputs to each numeric vector that represents a target, such as the 0/1
+// indicator of a class. The given columns are left out of the model. For each vector, it yields the residuals and the
+// fraction of the variance that the model explains.
 func (h *heldTable) residuals(without []string) iter.Seq2[[]float64, float64] {
 	var factors []stats.Factor
 	for _, c := range h.inputs {

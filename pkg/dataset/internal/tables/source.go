@@ -26,8 +26,8 @@ type csvSource struct {
 	core.Split
 }
 
-// rows opens the split and reads its header. wanted lists the columns that the table is required to have, which guide
-// the detection of its header and dialect. doing labels the pass in progress reports.
+// rows opens the split and reads its header. The string argument labels the pass in progress reports. The last argument
+// lists the columns that the table must have, which guide the detection of its header and CSV dialect.
 func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	if s.Derived != nil {
 		return s.Derived.Open(ctx, doing, s.Part), nil
@@ -41,7 +41,8 @@ func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column
 	return tablefile.Open(ctx, s.env.Dir, file, o, wanted)
 }
 
-// OpenRows opens a split for reading row by row. doing labels the pass in progress reports, for example "fitting".
+// OpenRows opens a split for reading row by row. The string argument labels the pass in progress reports, for example
+// "fitting".
 func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	return csvSource{o, e, s}.rows(ctx, doing, wanted)
 }

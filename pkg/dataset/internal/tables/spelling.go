@@ -131,8 +131,8 @@ func (c *RowEncoder) findDateOrder(col *csvColumn, expected string) (order strin
 	return order
 }
 
-// dateOrderOfValues determines the order of day and month in the named column when the records are Go values. It
-// returns expected if the dates do not reveal the order.
+// dateOrderOfValues determines the order of day and month in the named column when the records are Go values. If the
+// dates do not reveal the order, it returns the expected order that it was given.
 func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
 	var order cell.DateOrder
 	for record := range c.records {
@@ -152,7 +152,7 @@ func typeName(kind, unit string) string {
 	return kind
 }
 
-// canonicalField returns the field at index at of the current row. If the field holds a JSON object and is not a
+// canonicalField returns the current row's field in the given column. If the field holds a JSON object and is not a
 // target, the object is normalized, for example by sorting its keys, so that equal objects have equal text.
 func canonicalField(rows *tablefile.Rows, at int) string {
 	field := rows.Field(at)

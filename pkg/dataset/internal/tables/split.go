@@ -47,8 +47,8 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 	return s, err
 }
 
-// addName returns a callback that adds the current row to plan, using the field at index at as the row's class or
-// group.
+// addName returns a callback that adds the current row to the plan that assigns rows to splits. The row's value in the
+// given column is used as its class or group.
 func addName(plan *partition.Plan) func(rows *tablefile.Rows, at int) error {
 	return func(rows *tablefile.Rows, at int) error {
 		plan.Expect(rows.Expected())
@@ -85,8 +85,8 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 	return pass(func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
 }
 
-// eachKey calls f for each row that takes part in the split, passing the index of the given column. field is the job
-// field that refers to the column, for error messages.
+// eachKey calls f for each row that takes part in the split, and passes it the index of the given column. Error
+// messages mention the given job field, which is the one that refers to the column.
 func (s csvSource) eachKey(ctx context.Context, field, column string, f func(rows *tablefile.Rows, at int) error) error {
 	var at []int
 	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {

@@ -20,7 +20,8 @@ import (
 // from distinct ones.
 const maxNameColumns = 32
 
-// Observe makes c collect the statistics that Describe later writes to p. If p is nil, nothing extra is collected.
+// Observe makes the encoder collect the statistics that Describe later writes to the split's summary p. If p is nil,
+// nothing extra is collected.
 func (c *RowEncoder) Observe(p *core.Part) {
 	c.Seen = p
 	if p == nil || c.Opts.unlabelled {

@@ -48,8 +48,8 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}, nil
 }
 
-// Restarting wraps encode in a ValueEncoder that resets c at the start of each stream of records. Units and number
-// formats that were detected in one stream then do not affect the next.
+// Restarting wraps an encoding function in a ValueEncoder that resets the RowEncoder at the start of each stream of
+// records. Units and number formats that were detected in one stream then do not affect the next.
 func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 	initial := slices.Clone(c.Rows.Columns)
 	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
@@ -120,8 +120,8 @@ func (c *RowEncoder) findAbsent(row map[string]any) error {
 	return nil
 }
 
-// parentOf looks up the closest ancestor of member, a dotted path such as "a.b", in a flattened row. blank reports that
-// the ancestor's value is null or empty, and object reports that it is a JSON object.
+// parentOf takes a dotted path such as "a.b", and looks up its closest ancestor in a flattened row. The first result is
+// true if the ancestor's value is null or empty, and the second if that value is a JSON object.
 func parentOf(row map[string]any, member string) (blank, object bool) {
 	for path := range textfile.Parents(member) {
 		if v, given := row[path]; given {
@@ -133,7 +133,7 @@ func parentOf(row map[string]any, member string) (blank, object bool) {
 	return false, false
 }
 
-// SetFields makes record the current row. record must be a map from column name to value.
+// SetFields makes the given record the current row. The record must be a map from column name to value.
 func (c *RowEncoder) SetFields(record any) error {
 	row, ok := record.(map[string]any)
 	if !ok {
@@ -300,7 +300,8 @@ func formatFloats[F float32 | float64](list []F, bits int) string {
 	return "[" + strings.Join(items, ",") + "]"
 }
 
-// KeepValues copies the columns listed in keep from record, which is a Go value, into r.Kept.
+// KeepValues copies the listed columns from a record that is given as a Go value into r.Kept, so that they can be shown
+// beside a prediction.
 func KeepValues(r *core.Record, record any, keep []string) {
 	var rows []map[string]any
 	switch v := record.(type) {

@@ -96,7 +96,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	return w.out
 }
 
-// warnColumn adds the warnings about one column's values. leaking lists the columns that already have a leak warning.
+// warnColumn adds the warnings about one column's values. The second argument lists the columns that already have a
+// warning about target leakage.
 func (w *warner) warnColumn(col *csvColumn, leaking []string) {
 	written := &w.Rows.Columns[col.At]
 	if written.Assumed != "" && w.Rows.Reader.Format().Separator != ',' {

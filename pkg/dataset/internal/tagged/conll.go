@@ -168,9 +168,9 @@ func isNumbered(lines []conllLine) bool {
 	return n > 0
 }
 
-// find returns the index of the column that the job field data.words or data.target selects. The field's value, passed
-// as name, is either a key of the map names or a 1-based column number. If it is empty or one of usualNames, find
-// returns the default column, which is passed as usual.
+// find returns the index of the column that the job field data.words or data.target selects. The field's value is the
+// first argument. It is either a column name from the given map or a 1-based column number. If it is empty or one of
+// usualNames, find returns the given default column.
 func (l conllLayout) find(name, field string, usual int, names map[string]int, usualNames []string) (int, error) {
 	name = unicode15.ToLower(name)
 	if at, ok := names[strings.TrimSuffix(name, "_tags")]; ok {
@@ -185,8 +185,8 @@ func (l conllLayout) find(name, field string, usual int, names map[string]int, u
 	return 0, fmt.Errorf(`has no column %q; set data.%s to a number from "1" to "%d"`, name, field, l.columns)
 }
 
-// looksLikeCoNLL reports whether a file that begins with head appears to be CoNLL. Its lines must have several columns,
-// the last of which holds entity tags such as B-PER.
+// looksLikeCoNLL reports whether a file appears to be CoNLL, given its first bytes. Its lines must have several
+// columns, the last of which holds entity tags such as B-PER.
 func looksLikeCoNLL(head []byte) bool {
 	text := string(head)
 	text = text[:strings.LastIndexAny(text, "\r\n")+1] // Drop the last line, which may be cut off.

@@ -134,8 +134,8 @@ func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(
 	return o.readCoNLL(src, text, !s.Unlabelled, f)
 }
 
-// isHeader reports whether the first line of head is a table header that contains a word column. If orText is true, a
-// "text" column counts too.
+// isHeader reports whether a file, given its first bytes, begins with a table header that has a column for the words.
+// If orText is true, a "text" column counts too.
 func (o *Tagged) isHeader(head []byte, orText bool) bool {
 	line, _, _ := strings.Cut(string(head), "\n")
 	names := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(",;\t\r\"", r) })

@@ -31,7 +31,7 @@ type Tagged struct {
 	Tokenizers []core.Tokenizer
 }
 
-// The names of the format, of its input and of its target.
+// These are the names of this data format, and of the model input and the target that it produces.
 const (
 	Name   = "tagged"
 	Input  = "words"

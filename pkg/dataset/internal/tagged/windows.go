@@ -12,12 +12,12 @@ type word struct {
 	tokens []int32
 }
 
-// windows splits a tokenized sentence into windows of at most length tokens. ids and origins are the results of the
-// tokenizer's EncodeWords.
+// windows splits a tokenized sentence into windows with at most the given number of tokens. The first two arguments are
+// the results of the tokenizer's EncodeWords. The callback reports whether a word continues the entity of the previous
+// word.
 //
 // Consecutive windows overlap by up to a quarter, so that words have context on both sides. Each word is predicted in
-// only one window. The handover lies near the middle of the overlap and, if possible, not inside an entity. continues
-// reports whether a word continues the entity of the previous word.
+// only one window. The next window takes over near the middle of the overlap and, if possible, not inside an entity.
 func windows(ids []int32, origins []int, length int, continues func(word int) bool) (all []core.Window) {
 	first := slices.IndexFunc(origins, func(w int) bool { return w >= 0 })
 	if first < 0 {
@@ -55,8 +55,8 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	return all
 }
 
-// groupTokens groups tokens by the word that they belong to. A word with more than capacity tokens keeps only its first
-// capacity tokens.
+// groupTokens groups tokens by the word that they belong to. If a word has more tokens than the given capacity of a
+// window, the excess tokens at its end are dropped.
 func groupTokens(ids []int32, origins []int, capacity int) (words []word) {
 	for i := 0; i < len(ids); {
 		end := i + 1
@@ -68,9 +68,11 @@ func groupTokens(ids []int32, origins []int, capacity int) (words []word) {
 	return words
 }
 
-// handOver chooses where the next window begins. The current window ends before words[end], and predicts the words
-// starting at words[from]. start is the next window's first word, and first is the first word that it predicts. The
-// next window is guaranteed to fit words[end].
+// handOver chooses where the next window of a long sentence begins. The current window ends before words[end], and
+// predicts the words starting at words[from].
+//
+// It returns the index of the next window's first word, and the index of the first word that the next window predicts.
+// That window is guaranteed to fit words[end].
 func handOver(words []word, from, end, capacity int, continues func(word int) bool) (start, first int) {
 	start = end
 	for left := min(capacity/4, capacity-len(words[end].tokens)); start > from+1 && len(words[start-1].tokens) <= left; start-- {

@@ -190,8 +190,8 @@ func (c *Coder) Beginning() int32 {
 	return FirstText
 }
 
-// Text returns the string that a generated token adds to the text so far, whose end is passed as before. The string
-// starts with a space if one is needed between words.
+// Text returns the string that a generated token adds to the output. The first argument is the end of the output so
+// far. The result starts with a space if one is needed between words.
 func (c *Coder) Text(before string, token int32) string {
 	return c.vocabulary.Decode(before, token)
 }

@@ -6,7 +6,9 @@ type windows struct {
 	put                   func(planes ...[]byte) error
 
 	pending []byte
-	next    int // next is the offset in pending at which the next record begins. It may lie beyond the end of pending.
+	// next is the offset in the buffered tokens at which the next record begins. It may lie beyond the end of that
+	// buffer.
+	next int
 }
 
 // write appends tokens to the stream, and calls put for each record that is now complete.

@@ -49,8 +49,8 @@ func (c Clock) months() int {
 	return int(n)
 }
 
-// interval returns Step, rounded to whole days, minutes or seconds if it is very close to them. Step is a mean of
-// observed intervals, so imprecise timestamps can make it slightly off.
+// interval returns the time between rows (c.Step), rounded to whole days, minutes or seconds if it is very close to
+// them. Step is a mean of observed intervals, so imprecise timestamps can make it slightly off.
 func (c Clock) interval() float64 {
 	for _, unit := range []float64{day, 60, 1} {
 		if whole := float64(math.Round(c.Step/unit) * unit); c.Dates && math.Abs(c.Step-whole) < unit/100 && whole > 0 {
@@ -60,7 +60,7 @@ func (c Clock) interval() float64 {
 	return c.Step
 }
 
-// After returns the time of the row that comes steps rows after t, or before t if steps is negative.
+// After returns the time that lies the given number of rows after t. A negative number counts backward.
 func (c Clock) After(t Instant, steps int) Instant {
 	switch n, parts := c.months(), cell.EqualParts(c.Part); {
 	case c.Step == 0 || math.IsNaN(t.At):

@@ -70,8 +70,8 @@ type Order struct {
 	Same   []Point     // Same holds the first two rows of a series that have the same time, in file order, or is nil.
 	Gaps   int         // Gaps is the number of places where consecutive rows are more than one time step apart.
 	Gap    *Point      // Gap is the row that follows the first gap, or nil.
-	// Advised lets the caller store the result of Advice before it splits the rows, because splitting would change that
-	// result.
+	// Advised holds the warning from Order.Advice that the rows look like a log of events. The caller stores it here
+	// before it splits the rows, because splitting would change the result of Advice.
 	Advised string
 
 	lookalike cell.Lookalike // lookalike inspects the first time column for values that could be misinterpreted.
@@ -131,7 +131,7 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 	return t.checkYears(o, rows)
 }
 
-// addSeries returns the index of the series with the given key, and creates the series if it is new. The map known
+// addSeries returns the index of the series with the given key, and creates the series if it is new. The map argument
 // caches the index for each spelling of a key, and does not contain this spelling yet. addSeries adds both this
 // spelling and the normalized name to the map.
 func (t *Order) addSeries(known map[string]int32, key []string, o Options) int32 {

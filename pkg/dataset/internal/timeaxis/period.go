@@ -54,7 +54,7 @@ func (p Period) origin() float64 {
 	return 0
 }
 
-// Index returns the index of the period that contains the time at.
+// Index returns the index of the period that contains the given time.
 func (p Period) Index(at float64) int64 {
 	if n := p.months(); n > 0 {
 		t := time.Unix(int64(math.Floor(at)), 0).UTC()

@@ -30,8 +30,8 @@ type Resampling struct {
 	// Combine returns the aggregation function of a column, such as Sum, or "" if the column is not read.
 	Combine func(column string) string
 	// Zeros creates rows for empty periods, up to the table's last period. In such a row, sums and counts are 0, and
-	// other values are missing. Unconfirmed adds a warning about these rows, for a job that did not ask for them
-	// explicitly.
+	// other values are missing. If Unconfirmed is true, the job did not ask for these rows explicitly, and gets a
+	// warning about them.
 	Zeros, Unconfirmed bool
 	// CommonStart makes every series begin at the table's first period, instead of at the series' own first row.
 	CommonStart bool
@@ -205,8 +205,8 @@ func (r *resampler) read(rows *tablefile.Rows) error {
 	return nil
 }
 
-// add accumulates one cell of the current row. at is the cell's column index, how is the aggregation function, such as
-// Sum, and time is the row's time.
+// add accumulates one cell of the current row. Its arguments are the aggregation function, such as Sum, the row reader,
+// the cell's column index and the row's time.
 func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (err error) {
 	field := rows.Field(at)
 	if rows.Missing(at, field) {
@@ -268,9 +268,9 @@ func (r *resampler) trim() {
 	}
 }
 
-// zerosAround returns the range [first, end) of periods that are output together with bucket i. The range covers the
-// bucket, and the empty periods before it that are filled with zeros. For the last bucket of a series, it also covers
-// the empty periods after it.
+// zerosAround returns the range [first, end) of periods that are output together with r.buckets[i], which holds a
+// series' rows in one period. The range covers that period, and the empty periods before it that are filled with zeros.
+// For the last bucket of a series, it also covers the empty periods after it.
 func (r *resampler) zerosAround(i int) (first, end int64) {
 	b := r.buckets[i]
 	first, end = b.index, b.index+1

@@ -84,11 +84,11 @@ func (h History) movingAverage(season int) History {
 	return level
 }
 
-// seasonalEffects returns the mean effect of each position in the season. rest holds each row's deviation from the
-// level.
+// seasonalEffects returns the mean effect of each position in the season, given each row's deviation from the level of
+// the series.
 //
-// The means discount older seasons, and are shrunk toward zero. seasonalEffects tries several amounts of both, and
-// averages the results according to how well each predicts a season from the seasons before it.
+// The means discount older seasons, and are shrunk toward zero. seasonalEffects tries several amounts of discounting
+// and shrinkage, and averages the results according to how well each predicts a season from the seasons before it.
 func seasonalEffects(rest []float64, season int) []float64 {
 	var candidates [][]float64
 	var errors []float64

@@ -42,7 +42,9 @@ func (h History) Smooth(season, n int) []Smoothed {
 	}
 	filters := adjusted.runFilters()
 	simple, all := likelihoods(filters[:len(levelRates)], len(h)), likelihoods(filters, len(h))
-	var level, lag float64 // level is the result of simple exponential smoothing, which trails a linear trend by lag rows.
+	// level is the result of simple exponential smoothing. It trails behind a linear trend, and lag is that delay in
+	// rows.
+	var level, lag float64
 	for i, w := range simple {
 		level += float64(w * filters[i].level)
 		lag += float64(w * min(1/filters[i].alpha-1, float64(len(h))/2))
@@ -128,7 +130,7 @@ const (
 )
 
 // effectiveRows returns the effective sample size of n rows, which is the sum of their weights. The newest row has the
-// weight 1, and each older row is discounted by the factor memory.
+// weight 1, and each step back in time multiplies the weight by the constant "memory".
 func effectiveRows(n int) float64 {
 	return (1 - detmath.Exp(float64(float64(n)*detmath.Log(memory)))) / (1 - memory)
 }

@@ -62,9 +62,11 @@ func (t *Order) MarkFuture(drop bool) {
 }
 
 // Split reduces each series to one part of a train/validation/test split. It cuts tails[0] off the end of the series,
-// and then tails[1] off the remainder. It keeps tails[which], or the remaining training rows if which is -1. When it
-// keeps a tail, it also keeps some preceding rows as input for the first windows, and marks them as Context. The last
-// parameter is the maximum number of those rows.
+// and then tails[1] off the remainder. The second argument is the index of the tail to keep, or -1 to keep the
+// remaining training rows.
+//
+// When it keeps a tail, it also keeps some preceding rows as input for the first windows, and marks them as Context.
+// The last argument is the maximum number of those rows.
 func (t *Order) Split(tails [2]Tail, which, context int) error {
 	var from [2]float64
 	for i, tail := range tails {
@@ -118,11 +120,11 @@ func (t *Order) start(tail Tail) (float64, error) {
 		tail.From, t.Times.Write(t.Points[len(t.Points)-1].At))}
 }
 
-// Precede reduces the rows of an earlier file to the history that windows in a later file need. starts maps each series
-// to the time at which its later rows begin.
+// Precede reduces the rows of an earlier file to the history that windows in a later file need. The map argument holds,
+// for each series, the time at which its rows in the later file begin.
 //
-// If a series ends immediately before that time, Precede keeps its last n points as Context, and moves its entry in
-// starts back to the first of them. It drops all other series.
+// If a series ends immediately before that time, Precede keeps its last n points and marks them as Context. It also
+// moves the series' time in the map back to the first of those points. It drops all other series.
 func (t *Order) Precede(starts map[string]float64, n int) {
 	t.keep(func(run []Point) []Point {
 		last := run[len(run)-1]

@@ -15,8 +15,8 @@ import (
 )
 
 // Settle resolves ambiguities in the times that were read, such as whether the day or the month comes first. It returns
-// an error if the dates remain ambiguous. fitted describes the times of the training set, and is nil while that set is
-// being read.
+// an error if the dates remain ambiguous. The last argument describes the times of the training set, and is nil while
+// that set is being read.
 func (t *Order) Settle(o Options, src *datafile.File, fitted *shard.Time) error {
 	expected := ""
 	if fitted != nil {
@@ -35,8 +35,8 @@ func (t *Order) Notation() shard.Time {
 	return shard.Time{Order: t.Times.Order(), Part: t.Times.Part, Numbers: t.Times.Unix && !t.Times.Dates()}
 }
 
-// Sort sorts each series by time, and finds its gaps. fitted describes the times of the training set. If it is nil,
-// Sort infers the interval between rows, unless o.Irregular is set.
+// Sort sorts each series by time, and finds its gaps. The second argument describes the times of the training set. If
+// it is nil, Sort infers the interval between rows, unless o.Irregular is set.
 func (t *Order) Sort(o Options, fitted *shard.Time) {
 	for i := range t.Points {
 		p := &t.Points[i]
