@@ -41,8 +41,9 @@ func Open(path string) (*File, error) {
 	return JoinAt(f, nil, path)
 }
 
-// JoinAt is like [Join], but locates the base files of the delta at path with [Search]. If a missing base file is
-// itself a trained model, JoinAt also accepts other files that contain the same tensors.
+// JoinAt is like [Join], but uses [Search] to locate the base files, which hold the delta's frozen weights. The path
+// argument is the location of the delta. If a missing base file is itself a trained model, JoinAt also accepts other
+// files that contain the same tensors.
 func JoinAt(f *os.File, scope *pathscope.Scope, path string) (*File, error) {
 	return join(f, func(d *Delta) ([]*os.File, error) { return d.openBase(Search(scope, path), standIns(scope, path)) })
 }
@@ -175,7 +176,8 @@ func (t shared) reader(f io.ReaderAt) io.ReaderAt {
 	return r
 }
 
-// segment supplies the byte range [begin, end) of a concatenation.
+// segment is one piece of a file that is assembled from several readers. It supplies the bytes [begin, end) of that
+// file.
 type segment struct {
 	io.ReaderAt
 	begin, end int64

@@ -75,7 +75,7 @@ type shared struct {
 	safetensors.Entry
 	Index int `json:"index"` // Index is the tensor's position among all tensors of the model.
 	File  int `json:"file"`  // File is the index of the tensor's file in manifest.Base.
-	// Widened is true if the base stores 16-bit elements and the model has them as F32.
+	// Widened is true if the base file stores the tensor as 16-bit floats, while the full model stores it as F32.
 	Widened bool `json:"widened,omitempty"`
 	// Key and SHA256 are used to find the tensor in a substitute for a missing base file. Key is a CRC of the tensor's
 	// first bytes, and SHA256 is the hash of all its bytes. Both refer to the bytes as the model stores them. They are
@@ -142,8 +142,8 @@ func (m *manifest) merge(own []safetensors.Entry, metadata map[string]string) (*
 	return d, nil
 }
 
-// inModel returns the tensor's entry with the type and size that it has in the model. The offset still refers to the
-// source file.
+// inModel returns the tensor's safetensors entry with the type and size that it has in the full model. The offset still
+// refers to the file that stores the tensor.
 func (t shared) inModel() safetensors.Entry {
 	if t.Widened {
 		t.DType, t.Size = safetensors.F32, 2*t.Size

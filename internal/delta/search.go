@@ -52,7 +52,7 @@ func Search(scope *pathscope.Scope, delta string) Finder {
 	}
 }
 
-// listBase adds the names of all base files to an ErrNoBase, if the base consists of several files.
+// listBase extends an ErrNoBase error with the names of all base files, if the delta has more than one.
 func (d *Delta) listBase(err error) error {
 	if len(d.Base) == 1 || !errors.Is(err, ErrNoBase) {
 		return err
@@ -143,8 +143,8 @@ func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {
 
 func describe(f io.ReaderAt, size int64) (blobstore.File, error) { return describeIn(nil, "", f, size) }
 
-// describeIn returns the SHA-256 and size of an open file. It does not read the file if the scope already knows the
-// hash for path.
+// describeIn returns the SHA-256 and size of an open file. It does not read the file if the path scope already has a
+// hash for the file's path.
 func describeIn(scope *pathscope.Scope, path string, f io.ReaderAt, size int64) (found blobstore.File, err error) {
 	if sum := scope.KnownHash(path); sum != "" {
 		return blobstore.File{SHA256: sum, Size: size}, nil

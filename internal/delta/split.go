@@ -40,7 +40,7 @@ type Sources struct {
 	InPlace bool
 }
 
-// Find implements [Finder] by searching the source files.
+// Find implements [Finder]. It looks for the requested base file among the files in Sources.Files.
 func (from Sources) Find(b Base) (*os.File, error) {
 	for _, s := range from.Files {
 		if f, err := b.Open(from.Scope, s.Path); err == nil {

@@ -74,9 +74,9 @@ func glob(scope *pathscope.Scope, dir, pattern string) []string {
 	return names
 }
 
-// supply searches a substitute for a missing base file for the given tensors, by checksum. It points each tensor that
-// it finds to its location in the substitute, and returns the tensors that are still missing. The number parameter is
-// the index that the substitute gets among the base files.
+// supply looks up tensors by checksum in this file, which stands in for a missing base file. It updates each tensor
+// that it finds with its location in this file, and returns the tensors that are still missing. The number parameter is
+// the index that this file gets among the base files.
 func (s source) supply(tensors []*shared, number int) []*shared {
 	info, err := s.Stat()
 	if err != nil {
