@@ -31,9 +31,10 @@ import (
 const MaxBytes = 4 << 30
 
 const (
-	// subfieldID tags the gzip extra fields that hold the attachment. A two-byte length follows the tag (RFC 1952).
+	// subfieldID tags the gzip extra fields that hold the attachment, which is gzipped JSON stored beside the snapshot.
+	// A two-byte length follows the tag (RFC 1952).
 	subfieldID    = "LS"
-	textsID       = "LT" // textsID tags the gzip extra fields that hold the Texts.
+	textsID       = "LT" // textsID tags the gzip extra fields that hold the large job files and manifests (see Texts).
 	subfieldBytes = 60_000
 	// unwritableTime is a timestamp that Go can decode but not encode. It keeps older releases from restoring a backup
 	// incorrectly.
@@ -53,8 +54,8 @@ type State struct {
 	// the jobs and searches for which some of these texts are missing.
 	Texts      Texts    `json:"-"`
 	Incomplete []string `json:"incomplete,omitempty"`
-	// TextsCRC is the checksum of the Texts, which Pack sets. It is needed because gzip's checksum does not cover extra
-	// fields.
+	// TextsCRC is the checksum of the job files and manifests in Texts. Pack sets it. They need their own checksum
+	// because they are stored in gzip extra fields, which gzip's checksum does not cover.
 	TextsCRC uint32 `json:"texts_crc,omitempty"`
 }
 
@@ -82,7 +83,8 @@ type Revocation struct {
 // must also have every job file that the old snapshot has.
 func (x Index) Continues(old Index) bool {
 	known := map[string]bool{}
-	for _, key := range x.Deleted { // Deleted also includes the keys that rollbacks have replaced.
+	// Besides the keys of deleted jobs, Deleted includes the old keys of jobs that got a new key in a rollback.
+	for _, key := range x.Deleted {
 		known[key] = true
 	}
 	for _, j := range x.Jobs {

@@ -41,8 +41,9 @@ const (
 	maxRecordBytes = 1 << 30
 	maxLayoutBytes = 1 << 20
 
-	countsBytes   = 12
-	fixedBytes    = countsBytes + sha256.Size // fixedBytes is the size of the part of a header that precedes the layout.
+	countsBytes = 12
+	// fixedBytes is the size of the fixed-length start of a batch header: its three counts and its digest.
+	fixedBytes    = countsBytes + sha256.Size
 	checksumBytes = 4
 	packedFlag    = 1 << 31
 )
@@ -123,7 +124,8 @@ func appendCounts(b []byte, records, recordBytes int, layoutBytes uint32) []byte
 	return b
 }
 
-// appendHeader encodes a batch header into b, which must be empty. spans is nil unless the batch is packed.
+// appendHeader encodes a batch header into b, which must be empty. The spans argument holds the encoded lookup tables
+// that compress the batch, and is nil for an uncompressed batch.
 func appendHeader(b []byte, records, recordBytes int, digest Digest, layout, spans []byte) []byte {
 	layoutBytes := uint32(len(layout))
 	if spans != nil {

@@ -55,7 +55,8 @@ func CopyLanes(to io.Writer, shard io.ReaderAt, index int, lanes Lanes) error {
 	return nil
 }
 
-// copier copies records, and optionally expands their packed values.
+// copier copies the records of a batch. It can decompress them on the way, by replacing one-byte indices with the
+// values from the batch's lookup tables.
 type copier struct {
 	to            io.Writer
 	spans         []span

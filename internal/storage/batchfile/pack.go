@@ -67,7 +67,8 @@ func (s *span) unpack(to, stored []byte) []byte {
 	return to
 }
 
-// column holds the stored bytes of one span, or of a part of a span, for all records of a batch.
+// column holds the same byte range of every record in a batch, in stored form. The range is one span of the record, or
+// part of a span.
 type column struct {
 	span
 	data   []byte

@@ -40,7 +40,8 @@ func (r *Reader) ReadHeader(from io.Reader) (err error) {
 	}
 
 	r.storedBytes, r.spans = r.recordBytes, r.spans[:0]
-	// The four bytes after the layout are the checksum or, in a packed batch, the size of the lookup tables' section.
+	// Read the JSON layout of the arrays and the four bytes after it. They hold the header's checksum or, in a
+	// compressed batch, the size of the section with the lookup tables.
 	if r.header, err = appendRead(r.header, from, r.layoutBytes+4); err != nil {
 		return err
 	}

@@ -21,7 +21,8 @@ func (s *Store) Admit(id string) {
 	s.admit(id, files, time.Now())
 }
 
-// Dismiss releases the disk space that [Store.Admit] reserved for the upload with the given list id.
+// Dismiss releases the disk space that [Store.Admit] reserved for an upload. The upload is identified by the id of its
+// file list.
 func (s *Store) Dismiss(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,8 +43,8 @@ func (s *Store) Admitted(l *List) (ofList, all int64) {
 	return s.admittedBytes(files)
 }
 
-// withList returns the files in the list with the given id, followed by the file that stores the list itself. It
-// returns nil if the store does not have the list.
+// withList returns all files that a file list refers to, followed by the file that stores the list itself. It returns
+// nil if the store has no list with the given id.
 func (s *Store) withList(id string) []File {
 	files, err := s.Files(id)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 // A store computes the SHA-256 of a file while the file arrives. For a large file it also records a CRC in the digest
 // index. The CRC detects later damage many times faster than SHA-256 does.
 
-// minChecksummed is the smallest file size, in bytes, for which the store keeps a running hash from one chunk to the
-// next.
+// minChecksummed is the smallest file size, in bytes, for which the store hashes a file incrementally as its chunks
+// arrive.
 const minChecksummed = 16 << 10
 
 // checksums holds the running hashes of the files that are being received.

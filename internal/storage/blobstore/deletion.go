@@ -21,9 +21,9 @@ func (s *Store) Deletions() int {
 	return s.deletions
 }
 
-// Inspect detects external deletions and returns the same counter as [Store.Deletions]. It covers all complete files,
-// including pinned ones, but not the hard links of open trees. It is quick because it only reads the names in one
-// directory.
+// Inspect detects files that other programs have deleted from the store, and returns the same counter as
+// [Store.Deletions]. It covers all complete files, including pinned ones, but not the hard links through which jobs
+// read them (see [Tree]). It is quick because it only reads the names in one directory.
 func (s *Store) Inspect() int {
 	var names []string
 	if dir, err := os.Open(s.path("files", "")); err == nil {
@@ -57,8 +57,8 @@ func (s *Store) repair(missing []File) {
 	}
 }
 
-// restoreFoldersLocked recreates any deleted directories of the store, along with the pin files. It reports whether a
-// directory had been deleted.
+// restoreFoldersLocked recreates any deleted directories of the store, along with the marker files that pin checkpoints
+// and models. It reports whether a directory had been deleted.
 func (s *Store) restoreFoldersLocked() bool {
 	made, _ := s.makeFolders() // Ignore the error: the next write will fail and report it.
 	if made {

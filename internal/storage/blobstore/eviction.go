@@ -172,7 +172,7 @@ func (s *Store) partsLocked() ([]storedFile, error) {
 }
 
 // unpinnedLocked lists the complete files that are not pinned. If a file has disappeared from the disk, it removes the
-// file from the ledger and counts the deletion.
+// file from the store's in-memory record of disk usage, and counts the deletion.
 func (s *Store) unpinnedLocked() (files []storedFile) {
 	for hash := range s.sizes {
 		if s.pins[hash] {
@@ -256,8 +256,8 @@ func (s *Store) deleteEmptyPartsLocked(files []File) (err error) {
 	return err
 }
 
-// release drops the space reservations of files whose transfer has ended. Missing files of an admitted upload stay
-// reserved.
+// release drops the space reservations of files whose transfer has ended. A file that is still missing stays reserved
+// if it belongs to an upload in progress (see [Store.Admit]).
 func (s *Store) release(files []File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,16 +267,17 @@ func (s *Store) release(files []File) {
 	s.await(files)
 }
 
-// keep returns the hashes of the files that must not be evicted because they are in use or belong to an admitted
-// upload. Callers must check for pinned files separately.
+// keep returns the hashes of the files that must not be evicted because they are in use or belong to an upload in
+// progress. Callers must check for pinned files separately.
 func (s *Store) keep() map[string]bool {
 	keep := s.needed()
 	s.addAdmitted(keep)
 	return keep
 }
 
-// needed returns the hashes of the files that are in use. These are the files protected by Hold, the file lists that
-// open trees and the store's owner use, and the files in those lists.
+// needed returns the hashes of the files that are in use. These are the files protected by Hold, and the file lists in
+// use together with their files. A list is in use if it is open as a [Tree], or if the store's inUse callback returns
+// its id.
 func (s *Store) needed() map[string]bool {
 	ids := make([]string, 0, len(s.open))
 	for t := range s.open {

@@ -105,7 +105,7 @@ func (s *Store) FetchFiles(ctx context.Context, files []File, from []Source) err
 	return (&fetcher{store: s, from: from}).all(ctx, files)
 }
 
-// fetcher gets files from several machines in turn.
+// fetcher downloads files into a store, asking several machines in turn.
 type fetcher struct {
 	store *Store
 	// upstream lists the machines that forward large files to this one as they receive them, nearest first.
@@ -197,7 +197,7 @@ func (f *fetcher) fetchRoundRobin(ctx context.Context, missing []File) (err erro
 	return nil
 }
 
-// batch returns how many of the leading files to request from a machine at once.
+// batch returns how many files, counted from the start of the slice, to request from a machine in one RPC.
 func batch(files []File) int {
 	n, size := 1, files[0].Size
 	for n < len(files) && n < batchFiles && size+files[n].Size <= batchBytes {
@@ -221,7 +221,8 @@ func (f *fetcher) absent() error {
 	return fmt.Errorf("%w (%w)", ErrAbsent, f.last)
 }
 
-// resend adds advice to submit the job again if err reports that no machine has the uploaded files.
+// resend extends an error with the advice to submit the job again, if the error means that no machine has the uploaded
+// files.
 func resend(err error) error {
 	if errors.Is(err, ErrAbsent) {
 		return fmt.Errorf("%w; submit the job again to send them", err)

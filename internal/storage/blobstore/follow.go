@@ -136,7 +136,8 @@ func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 		if have < before || ahead >= file.Size || !still && time.Now().Before(next) {
 			continue
 		}
-		// Give the current source twice as much time as the rival, and compare how many bytes each delivers.
+		// Compare how many bytes each machine delivers. The current source gets twice as much time as the alternative
+		// source.
 		ends := time.Now().Add(2 * raceTime)
 		sent := rival.sample(ctx, file, ahead)
 		if err := ctxtime.Sleep(ctx, time.Until(ends)); err != nil {

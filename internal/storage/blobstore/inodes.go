@@ -12,8 +12,8 @@ import (
 const maxInodeReserve = 1 << 14
 
 // CheckInodes returns ErrFull if, even after eviction, the file system would not have enough inodes for the files in a
-// list and for the uploads already admitted. If hasSender is set, each file needs a second inode for the record of who
-// sent it.
+// list and for the uploads already in progress. If hasSender is set, each file needs a second inode for the record of
+// who sent it.
 func (s *Store) CheckInodes(l *List, hasSender bool) error {
 	files := l.files()
 	s.mu.Lock()
@@ -41,7 +41,7 @@ func (s *Store) freeInodesLocked(files, missing []File) error {
 	free, total := s.inodes(s.dir)
 	// Each file may need a second inode for the record of who sent it.
 	short := 2*int64(len(missing)) + inodeReserve(total) - free
-	// Pinned files, which are checkpoints and models, may use the reserved inodes.
+	// Pinned files, which are checkpoints and models, may use the inodes that the store otherwise leaves free.
 	if total <= 0 || short <= 0 || s.pins[missing[0].SHA256] {
 		return nil
 	}

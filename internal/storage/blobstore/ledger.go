@@ -34,7 +34,7 @@ type ledger struct {
 	// reserved maps the hash of each file being received to its full size. Counting the full size ensures that
 	// concurrent transfers fit together.
 	reserved map[string]int64
-	// awaited maps a file's hash to its size, for each file that an admitted upload still lacks and that is not being
+	// awaited maps hashes to sizes for the files that an upload in progress still lacks, but that are not being
 	// transferred right now.
 	awaited map[string]int64
 	uploads map[string]*admission // uploads holds the admitted uploads, keyed by the id of their file list.
@@ -107,8 +107,8 @@ func (l *ledger) renewUpload(upload string, now time.Time) bool {
 	return a != nil
 }
 
-// await reserves space for the given files while they wait to be transferred. It skips files that the ledger already
-// counts, and files that belong to no admitted upload.
+// await reserves space for the given files while they wait to be transferred. It skips files whose size is already
+// counted, and files that belong to no upload in progress.
 func (l *ledger) await(files []File) {
 	for _, f := range files {
 		if l.sizes[f.SHA256]+l.reserved[f.SHA256]+l.awaited[f.SHA256] == 0 && l.isAdmitted(f.SHA256) {
@@ -197,8 +197,8 @@ func (l *ledger) usage(parts []storedFile, keep map[string]bool) (used, spare, p
 	return used, spare, pending
 }
 
-// admittedBytes returns how many bytes the admitted uploads occupy or reserve. The first result counts only the given
-// files, and the second counts all files.
+// admittedBytes returns how many bytes the uploads in progress occupy or have reserved. The first result counts only
+// the given files, and the second counts all files.
 func (l *ledger) admittedBytes(files []File) (ofFiles, all int64) {
 	size := func(hash string) int64 { return max(l.sizes[hash], l.reserved[hash], l.awaited[hash]) }
 	admitted := map[string]bool{}
@@ -216,7 +216,8 @@ func (l *ledger) admittedBytes(files []File) (ofFiles, all int64) {
 	return ofFiles, all
 }
 
-// unstored returns how many files have yet to be created on disk for the admitted uploads and for the given files.
+// unstored returns how many files have yet to be created on disk, counting both the given files and the files of all
+// uploads in progress.
 func (l *ledger) unstored(files []File) int {
 	n := len(l.awaited)
 	for _, f := range files {

@@ -84,7 +84,8 @@ func (s *Store) Join(named, sent string) (id string, err error) {
 	return s.putList(context.Background(), l)
 }
 
-// Place resolves a file name from a job against the root of the list with the given id, and returns the absolute path.
+// Place returns the absolute path of a file that a job refers to. A relative name is resolved against the root
+// directory of the file list with the given id.
 func (s *Store) Place(id, name string) (string, error) {
 	l, err := s.list(id)
 	if err != nil {
@@ -142,7 +143,7 @@ func Lost(ref string, err error) error {
 
 type lost struct {
 	message string
-	certain bool // certain is true if every machine answered that it lacks the files.
+	certain bool // certain is true if the files are definitely lost, because every machine answered that it lacks them.
 }
 
 func (e lost) Error() string { return e.message }

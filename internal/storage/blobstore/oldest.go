@@ -18,8 +18,8 @@ func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[stri
 	slices.SortFunc(s.oldest, func(a, b storedFile) int { return a.used.Compare(b.used) })
 	_, err = s.evictListedLocked(short, keep, func(storedFile) bool { return false })
 
-	// Cache only the older half of the order. Files that were skipped because they are in use may soon become
-	// evictable, and should then be evicted before the newest files.
+	// Keep only the older half of the eviction candidates for later calls. Files that were skipped because they are in
+	// use may soon become evictable, and should then be evicted before the newest files.
 	s.oldest = s.oldest[:len(s.oldest)/2]
 	if len(s.oldest) < MaxAnnounced {
 		s.oldest = nil

@@ -18,7 +18,7 @@ func (s *Store) Pin(f File) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.HasFile(f) { // Update the ledger, in case an operator copied the file into the store manually.
+	if s.HasFile(f) { // Update the recorded disk usage, in case an operator copied the file into the store manually.
 		s.set(f.SHA256, f.Size)
 	}
 	if s.pins[f.SHA256] {

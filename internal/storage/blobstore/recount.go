@@ -6,8 +6,8 @@ import (
 	"os"
 )
 
-// recount lists the complete files on disk, and corrects the sizes recorded in the ledger. It does not hold the store's
-// lock while it reads the directory.
+// recount lists the complete files on disk, and corrects the sizes that the store has recorded for them in memory. It
+// does not hold the store's lock while it reads the directory.
 func (s *Store) recount() ([]storedFile, error) {
 	files, err := s.stored("files")
 	if err != nil {
@@ -36,7 +36,7 @@ func (s *Store) recount() ([]storedFile, error) {
 	return files, nil
 }
 
-// measureLocked updates the ledger with a file's current size on disk.
+// measureLocked updates the store's record of disk usage with a file's current size on disk.
 func (s *Store) measureLocked(hash string) {
 	if info, err := os.Stat(s.path("files", hash)); err == nil {
 		s.set(hash, info.Size())
@@ -52,8 +52,8 @@ func (s *Store) Count() int {
 	return len(s.sizes)
 }
 
-// deleteLocked deletes a file from a subdirectory of the store, and updates the ledger. A file that does not exist is
-// not an error.
+// deleteLocked deletes a file from a subdirectory of the store, and updates the recorded disk usage. A file that does
+// not exist is not an error.
 func (s *Store) deleteLocked(sub, name string) error {
 	if err := os.Remove(s.path(sub, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -53,8 +53,8 @@ func (p *Upload) RoomRequest(ctx context.Context) *pb.SubmitRequest {
 	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(), PackedImages: r.GetPackedImages()}
 }
 
-// TableBytes returns the estimated size of the job's table shards, using the function given to [WithJob]. It returns 0
-// if the context has no job.
+// TableBytes estimates the size of the shards that a job's tabular data will be converted to, using the function given
+// to [WithJob]. It returns 0 if the context has no job.
 func TableBytes(ctx context.Context) int64 {
 	if j, ok := ctx.Value(jobKey{}).(uploadJob); ok {
 		return j.tableBytes()

@@ -29,8 +29,9 @@ type Upload struct {
 	// Files is the number of files, and Bytes is their total size.
 	Files int
 	Bytes int64
-	// AtOnce makes Send reserve space for all files in a single request. A leader of release 0.8 checks the space for
-	// each request separately, so it would evict the files of earlier requests.
+	// AtOnce makes Send reserve space for all files in a single request, instead of one request per group of files. A
+	// leader of release 0.8 needs this: it checks the space for each request separately, so it would evict the files of
+	// earlier requests.
 	AtOnce bool
 
 	// content opens the encoded file list. For an upload created by [Output], it opens the checkpoint or model instead.

@@ -124,8 +124,8 @@ func (s *Store) sentBy(user string, f File) bool {
 	return strings.Contains(string(list), senderLine(user))
 }
 
-// NotSentBy returns the files that a user is not entitled to use. A user is entitled to the files that they have sent
-// to this store, and to the files in the lists with the given ids.
+// NotSentBy returns the files that a user is not entitled to use. A user may use the files that they have sent to this
+// store. They may also use the files in the file lists whose ids the caller passes.
 func (s *Store) NotSentBy(user string, files []File, lists []string) (others []File) {
 	foreign := map[File]bool{}
 	for _, f := range files {

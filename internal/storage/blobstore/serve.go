@@ -181,8 +181,8 @@ func storeTime(c *pb.FileChunk) time.Duration {
 // log needs the space.
 func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error), received func(string, File)) (err error) {
 	var whole []File
-	// large is the most recent file of at least minChecksummed bytes. It ensures that the cleanup of a file's running
-	// hash is deferred only once.
+	// large is the most recently seen file that is big enough to be hashed incrementally. Remembering it ensures that
+	// the cleanup of its hash state is deferred once per file, not once per chunk.
 	var large File
 	small, healthy := errgroup.WithContext(ctx)
 	small.SetLimit(maxPending)

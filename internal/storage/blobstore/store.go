@@ -63,8 +63,8 @@ type Store struct {
 	// store.
 	BeforeGrowth func(size int64)
 	Faults       machine.Faults
-	// Disposable means that other programs may delete even the files of jobs that are in use. If it is set, Deletions
-	// also checks the hard links of open trees.
+	// Disposable means that other programs may delete the store's files at any time, even while a job is using them. If
+	// it is set, [Store.Deletions] also checks the hard links through which jobs read their files (see [Tree]).
 	Disposable bool
 	// Cache is the machine's data cache, and defaults to the store's own directory. It holds the cached file checksums
 	// (see package digest). It also records where other local processes keep files that the store may copy instead of

@@ -83,8 +83,9 @@ func (r *received) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Read streams a file from the remote machine, and passes a reader of it to use. It returns ErrAbsent if the machine
-// does not have the file. If the content does not match the hash, the reader fails with ErrDiffers.
+// Read streams a file from the remote machine, and calls the callback with a reader of the file's content. It returns
+// ErrAbsent if the machine does not have the file. If the content does not match the hash, the reader fails with
+// ErrDiffers.
 func (s Source) Read(ctx context.Context, f File, use func(io.Reader) error) error {
 	return s.fetch(ctx, []*pb.FilePart{f.Part()}, func(next func() (*pb.FileChunk, error)) error {
 		first, err := next()

@@ -18,10 +18,12 @@ import (
 
 // Tree is a temporary directory of hard links, in which a job can read its uploaded files under their original paths.
 type Tree struct {
-	// Root is the job's data root, as a path to be resolved through Scope.
+	// Root is the directory against which the job's relative paths are resolved. It is not a local path: Scope maps it
+	// to one.
 	Root  string
 	Scope *pathscope.Scope
-	// List is the local path of the stored file list. Another process passes it to [TreeScope].
+	// List is the local path of the JSON file that lists the tree's files. Another process passes it to [TreeScope] to
+	// read them.
 	List string
 
 	store *Store
@@ -125,8 +127,8 @@ func (l *List) sumsBelow(dir string) map[string]digest.Sum {
 // Dir returns the local directory that holds the tree's hard links.
 func (t *Tree) Dir() string { return t.dir }
 
-// Local removes the tree's directory from the paths in a message, so that they appear as on the machine that sent the
-// files.
+// Local strips the prefix of the tree's temporary directory from the paths in a message. The user then sees the paths
+// that the files had on the machine that sent them.
 func (t *Tree) Local(message string) string { return strings.ReplaceAll(message, t.dir, "") }
 
 // Close deletes the tree's hard links, and allows its files to be evicted again. It must be called exactly once.

@@ -42,8 +42,8 @@ func (s *Store) PutUnnamed(ctx context.Context, size int64, crc uint32, r io.Rea
 	return f, release, errors.Join(s.promote(s.path("parts", part.SHA256), sum), s.syncNames())
 }
 
-// fill copies a whole file from the reader into an empty partial file. It passes the bytes through the checker, and
-// returns their checksums.
+// fill copies a whole file from the reader into an empty partial file in the store. It hashes the bytes with the given
+// checker on the way, and returns their checksums.
 func (s *Store) fill(part File, r io.Reader, c *checker) (digest.Sum, error) {
 	buffer := make([]byte, min(part.Size, chunkBytes))
 	for have := int64(0); have < part.Size; have = c.hasher.Size() {

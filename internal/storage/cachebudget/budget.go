@@ -47,7 +47,8 @@ type File struct {
 	Size  int64
 	Used  time.Time
 	Class Class
-	// OtherDisk means that the file is not on the disk of Budget.Dir.
+	// OtherDisk is true if the file is on a different disk than Budget.Dir, the directory whose free space the budget
+	// watches.
 	OtherDisk bool
 	// Evict deletes the file, unless it has been used since it was listed. It reports whether the file is gone.
 	Evict func() bool
@@ -102,8 +103,8 @@ func (b *Budget) room() int64 {
 	return free - min(total/20, maxReserve)
 }
 
-// limits returns two size limits: one for all cached files, and one for the files on the budget's own disk. local is
-// the current size of the files on that disk.
+// limits returns two size limits: one for all cached files, and one for the files on the disk that holds Budget.Dir.
+// The argument is the current size of the cached files on that disk.
 func (b *Budget) limits(local int64) (all, onDisk int64) {
 	if b.Limit > 0 {
 		return b.Limit, b.Limit
@@ -153,7 +154,7 @@ func (b *Budget) evictLocked(need int64) {
 	b.credit = max(min(all-used, onDisk-local)-need, margin)
 }
 
-// sizes returns the total size of the files, and the size of the ones on the budget's own disk.
+// sizes returns the total size of the files, and the size of the files that are on the same disk as Budget.Dir.
 func sizes(files []File) (all, local int64) {
 	for _, f := range files {
 		all += f.Size

@@ -144,9 +144,9 @@ func (d Dir) Trim(limit int64, now time.Time, keep []string) error {
 	return errors.Join(append(errs, d.evict(others, limit))...)
 }
 
-// list returns the cache's files in two groups: the shards named in keep, and all others. It also deletes stale
-// temporary files, which killed processes leave behind. If such a file's writer is still alive, the only harm is one
-// lost cache entry.
+// list returns the cache's files in two groups: the shards that the caller wants to keep, and all others. It also
+// deletes stale temporary files, which killed processes leave behind. If such a file's writer is still alive, the only
+// harm is one lost cache entry.
 func (d Dir) list(keep []string, now time.Time) (kept, others []os.FileInfo) {
 	keep = slices.Sorted(slices.Values(keep))
 	entries, _ := os.ReadDir(string(d)) // Ignore the error: files that cannot be listed are simply not evicted.

@@ -17,7 +17,8 @@ func (d Dir) Offer(o Offer) {
 	_ = d.Put(Key("offer", o.SHA256), o)
 }
 
-// Offered returns the offer of a local file with the given hex SHA-256, if there is one.
+// Offered looks up whether a process on this machine has advertised a local file with the given hex SHA-256 (see
+// [Dir.Offer]).
 func (d Dir) Offered(sha256 string) (o Offer, ok bool) {
 	ok = d.Get(Key("offer", sha256), &o)
 	return o, ok

@@ -13,16 +13,23 @@ import (
 // File is the digest of one version of a file, or of the concatenation of several files.
 type File struct {
 	Sum
-	stamp   stamp
-	trusted bool // trusted is true if unchanged file metadata (the stamp) prove that the content is unchanged.
+	stamp stamp
+	// trusted is true if any write to the file would change its metadata. Unchanged metadata then prove that the
+	// content is unchanged.
+	trusted bool
 }
 
 // operation is the digest cache that a context carries for the duration of an operation, such as one command.
 type operation struct {
-	index  Index
-	opened *os.File  // opened is the index file, which Each keeps open for its lookups. It is nil otherwise.
-	seen   *sync.Map // seen caches the digests found during this operation. It maps a stamp to a File.
-	reread bool      // reread disables lookups in the index. New digests are still written to it.
+	index Index
+	// opened is the file of the persistent digest cache. [Each] keeps it open to speed up lookups, and it is nil at
+	// other times.
+	opened *os.File
+	// seen caches the digests found during this operation. It maps a file's metadata (a stamp) to its digest (a File).
+	seen *sync.Map
+	// reread makes files be hashed again instead of looked up in the persistent digest cache. New digests are still
+	// written to that cache.
+	reread bool
 }
 
 type operationKey struct{}
@@ -147,7 +154,7 @@ func (d File) Unchanged(ctx context.Context, f *os.File) bool {
 // An Opener opens a file for reading, as os.Open does.
 type Opener func(path string) (*os.File, error)
 
-// with opens the files at the given paths, passes them to use, and then closes them.
+// with opens the files at the given paths, calls the callback with them, and then closes them.
 func (open Opener) with(paths []string, use func([]*os.File)) error {
 	var files []*os.File
 	for _, path := range paths {
@@ -162,9 +169,9 @@ func (open Opener) with(paths []string, use func([]*os.File)) error {
 	return nil
 }
 
-// Reading returns a Hasher for a caller that is about to read the given files in order. If the index already has their
-// digest, the Hasher only checks the much cheaper CRC. Otherwise it computes the SHA-256 and adds the result to the
-// index.
+// Reading returns a Hasher for a caller that is about to read the given files in order. If their digest is already
+// cached in this index, the Hasher only checks the much cheaper CRC. Otherwise it computes the SHA-256 and caches the
+// result.
 func (x Index) Reading(open Opener, paths ...string) *Hasher {
 	var before stamp
 	var trusted bool
@@ -184,7 +191,8 @@ func (x Index) Reading(open Opener, paths ...string) *Hasher {
 
 	h := New()
 	h.done = func(sum Sum) {
-		_ = open.with(paths, func(files []*os.File) { // Ignore the error: a file that has disappeared needs no index record.
+		// Ignore the error: if a file has disappeared, there is no need to cache its digest.
+		_ = open.with(paths, func(files []*os.File) {
 			if trusted && stampOf(files) == before && sum.Size == before.size {
 				x.put(before.files, before.version, sum)
 			}

@@ -100,15 +100,16 @@ func (x Index) put(subject, version string, sum Sum) {
 	_, _ = f.WriteAt(encode(subject, version, sum), offset)
 }
 
-// forget invalidates the index record for a file's stamp, if there is one.
+// forget removes the cached digest, if there is one, of the file version that the given metadata identify.
 func (x Index) forget(s stamp) {
 	if sum, ok := x.get(s.files, s.version); ok {
 		x.put(s.files, "forgotten", sum)
 	}
 }
 
-// find returns the index record for a subject, and its offset in the file. If the subject has no record, find returns
-// the record that a new one should overwrite.
+// find returns the index record for a lookup key (the subject), which identifies either a file or a SHA-256. It also
+// returns the record's offset in the index file. If the key has no record, find returns the record that a new one
+// should overwrite.
 func find(f *os.File, subject string) (offset int64, record []byte) {
 	id := idOf(subject)
 	bucket := make([]byte, bucketRecords*recordBytes)

@@ -10,16 +10,17 @@ import (
 // A write soon after an earlier one may leave a file's timestamps unchanged. These constants are the times since the
 // last change after which the next write is certain to update them.
 const (
-	// tick is the time for a file that nobody has open for writing. The clocks of the supported file systems advance at
-	// least every 10 ms.
+	// tick is how long after a file's last change its timestamps can be trusted, if nobody has the file open for
+	// writing. The clocks of the supported file systems advance at least every 10 ms.
 	tick = 50 * time.Millisecond
-	// writeback is the time for a file that may be memory-mapped for writing. Only the first write to a clean page
-	// updates the timestamps, so the kernel must have written all pages back.
+	// writeback is how long after a file's last change its timestamps can be trusted, if the file may be memory-mapped
+	// for writing. Only the first write to a clean page updates the timestamps, so the kernel must have written all
+	// pages back.
 	writeback = 5 * time.Minute
 )
 
-// rulesRevision is part of every stamp. Raise it when isTrusted becomes stricter, so that the records which
-// earlier releases have left in the index no longer match.
+// rulesRevision is part of the file metadata under which digests are cached (the stamp). Raise it when isTrusted
+// becomes stricter, so that the digests that earlier releases have cached no longer match.
 const rulesRevision = 2
 
 // stamp is the file metadata that identify one version of a file, or of several files that are hashed together.
@@ -47,7 +48,8 @@ func (s *stamp) add(path string, info fs.FileInfo) {
 	s.size += info.Size()
 }
 
-// stampOf returns the combined stamp of open files. It returns the zero stamp if any of them is not a regular file.
+// stampOf returns the metadata that identify the current version of the open files. It returns the zero value if any of
+// them is not a regular file.
 func stampOf(files []*os.File) (s stamp) {
 	for _, f := range files {
 		info, err := f.Stat()
@@ -69,7 +71,8 @@ func areTrusted(files []*os.File, now time.Time) bool {
 	return true
 }
 
-// isTrusted reports whether every write to f after the time now is certain to change its stamp.
+// isTrusted reports whether the file's metadata can be trusted to reveal changes: every write after the given time must
+// be certain to alter them.
 func isTrusted(f *os.File, now time.Time) bool {
 	info, err := f.Stat()
 	if err != nil {

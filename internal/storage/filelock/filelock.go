@@ -67,8 +67,8 @@ func unsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.ENOLCK) || errors.Is(err, enotsupp)
 }
 
-// SetHolder writes a description of this process into the lock file at path, including a role such as "worker w1". It
-// has no effect on Windows or on a full disk.
+// SetHolder writes a description of this process into the lock file at path. The description includes the process's
+// role, such as "worker w1". SetHolder has no effect on Windows or on a full disk.
 func SetHolder(path, role string) {
 	host, _ := os.Hostname()
 	_ = os.WriteFile(path, fmt.Appendf(nil, "%s, process %d on %s\n", role, os.Getpid(), cmp.Or(host, "a machine without a name")), 0o644)

@@ -81,9 +81,9 @@ func TryLease(path string) (*Lease, error) {
 	return l, nil
 }
 
-// acquire takes a lease, whose directory is dir. It writes the description of this process to a file in a temporary
-// directory, at the path own, and then renames that directory to dir. If a dead process holds the lease, acquire
-// removes that lease first.
+// acquire takes the lease that is represented by the directory dir. It writes the description of this process to a file
+// in a temporary directory, and then renames that directory to dir. The parameter own is the path of that file. If a
+// dead process holds the lease, acquire removes that lease first.
 func acquire(dir, own string, record []byte) error {
 	if err := os.WriteFile(own, record, 0o644); err != nil {
 		return err
@@ -124,7 +124,8 @@ type claim struct {
 	file   string
 	holder process
 	text   string
-	// refreshed is the file's modification time. It is the only heartbeat of holders that run release 0.5.
+	// refreshed is the modification time of the lease's file. For a holder that runs release 0.5, this time is the only
+	// heartbeat.
 	refreshed time.Time
 }
 

@@ -23,7 +23,8 @@ import (
 // The user gets a notice whenever a hint is relied on. A hint left by an earlier process is used only if the hub cannot
 // be reached.
 
-// hints records what the downloads of one Snapshot have found out about missing files and about the hub.
+// hints records what the downloads of one model commit have found out: which files are probably missing, and how the
+// Hugging Face server behaves.
 type hints struct {
 	notice sync.Once
 

@@ -59,8 +59,8 @@ func (r repoCache) setCommit(revision, commit string) error {
 	return replaceFile(r.ref(revision), []byte(commit))
 }
 
-// lock acquires the download lock of a blob. If another process holds the lock, it calls waiting once and blocks until
-// the lock is free.
+// lock acquires the lock for downloading the file with the given checksum. If another process holds the lock, it calls
+// the callback once to report the wait, and blocks until the lock is free.
 func (r repoCache) lock(ctx context.Context, checksum string, waiting func()) (io.Closer, error) {
 	if err := os.MkdirAll(r.locks, 0o777); err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ type Client struct {
 	symlink  func(target, name string) error
 	sleep    func(context.Context, time.Duration) error
 
-	rejection sync.Once // rejection ensures that the user is notified only once that the hub rejects the token.
+	rejection sync.Once // rejection ensures that the notice about a rejected access token is shown only once.
 }
 
 // New returns a client. It touches neither the network nor the disk.
@@ -49,7 +49,7 @@ func New(cfg Config) (*Client, error) {
 	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink, sleep: ctxtime.Sleep}, nil
 }
 
-// Snapshot is a model at one commit. Client.Resolve returns it.
+// Snapshot gives access to the files of a Hugging Face model at one commit. [Client.Resolve] returns it.
 type Snapshot struct {
 	Repo   string // "owner/name"
 	Commit string // 40 or 64 hex digits

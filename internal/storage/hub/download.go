@@ -178,7 +178,8 @@ func verify(f io.ReaderAt, size int64, checksum string) error {
 // maxLinks limits how many symbolic links are followed, to break cycles. Linux has the same limit.
 const maxLinks = 40
 
-// blobName returns the name of the blob that a file of a snapshot links to, or "" if it links to none.
+// blobName follows the symbolic links from a model's file to its content in the Hugging Face cache (the blob), and
+// returns the blob's name. It returns "" if the file links to no blob.
 //
 // It must not follow the links to their end. The blob may itself be a link into the shared store of huggingface_hub,
 // where a file is named by its Xet hash. That looks like a SHA-256, but is a different function of the content.
@@ -202,8 +203,9 @@ func blobName(path string) string {
 	return ""
 }
 
-// checkBlob verifies a cached file against the name of its blob, if that name is a SHA-256, as it is for weights. It
-// does not check small files, because people sometimes edit those in the cache on purpose.
+// checkBlob verifies a cached file against the checksum under which the Hugging Face cache stores it. It does so only
+// if that checksum is a SHA-256, as it is for weights. It does not check small files, because people sometimes edit
+// those in the cache on purpose.
 func checkBlob(ctx context.Context, path string) error {
 	checksum := blobName(path)
 	if len(checksum) != 2*sha256.Size || !hashPattern.MatchString(checksum) {

@@ -40,8 +40,8 @@ func Locate(scope *pathscope.Scope, root, model string) Folder {
 	return Folder{newRepoCache(cache, ref.Repo).snapshot(ref.Revision), scope}
 }
 
-// Open implements fs.FS. It follows symbolic links that stay within the scope, because a cached snapshot consists of
-// such links.
+// Open implements fs.FS. It follows symbolic links as long as they lead to files that the job may read, because a
+// model's directory in the Hugging Face cache consists of such links.
 func (f Folder) Open(name string) (fs.File, error) {
 	if !localName(name) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrInvalid}

@@ -125,8 +125,9 @@ func (c *Client) send(ctx context.Context, method, target string, offset int64, 
 	return resp, err
 }
 
-// checkRedirect removes the token from redirects that leave the hub. By default, net/http would pass it on to
-// subdomains and other ports. checkRedirect also stops a HEAD request at the redirect that carries the file's metadata.
+// checkRedirect removes the access token from redirects that leave the hub. By default, net/http would pass the token
+// on to subdomains and other ports. checkRedirect also stops a HEAD request at the redirect that carries the file's
+// metadata.
 func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 	onHub, header := req.URL.Scheme == c.endpoint.Scheme && req.URL.Host == c.endpoint.Host, req.Response.Header
 	switch {

@@ -23,7 +23,8 @@ type rateLimit struct {
 
 func (r rateLimit) Unwrap() error { return r.error }
 
-// exhausted matches a RateLimit header that allows no more requests for some seconds.
+// exhausted matches a RateLimit header whose request quota is used up (r=0). It captures the number of seconds to wait
+// (t).
 var exhausted = regexp.MustCompile(`;\s*r\s*=\s*0\s*;\s*t\s*=\s*(\d+)`)
 
 // withRateLimit wraps an error in a rateLimit if the response's headers ask the client to wait.

@@ -27,7 +27,8 @@ const (
 
 func newChecksum() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// verified records the directory and checksum of a cache entry that has already been verified in this session.
+// verified records the directory and checksum of a cache entry that has already passed its checksum test while the
+// current dataset was being prepared.
 type verified struct {
 	dir datacache.Dir
 	sum uint32
@@ -44,8 +45,8 @@ type Writer struct {
 	size int64
 }
 
-// Create starts a new cache entry. It returns nil if no directory can hold the entry, or if the same entry did not fit
-// earlier in this session.
+// Create starts a new cache entry for the result of parsing the file. It returns nil if no cache directory is usable,
+// or if an earlier attempt of this [Session] found that the entry does not fit on disk.
 func (f *File) Create(key string) *Writer {
 	if f.session.isRefused(key) {
 		return nil
@@ -74,8 +75,8 @@ func (w *Writer) Add(block []byte) {
 	w.size += sizeBytes + int64(len(block))
 }
 
-// refuse discards an entry that does not fit on disk, and keeps later passes over the file from trying to write it
-// again.
+// refuse discards a cache entry that does not fit on disk. It remembers the entry's key, so that later passes over the
+// source file do not try to write the entry again.
 func (w *Writer) refuse() {
 	w.Discard()
 	w.file.session.setRefused(w.key)

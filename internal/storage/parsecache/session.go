@@ -70,8 +70,9 @@ type File struct {
 	digest  digest.File // digest is the file's content hash. It is zero if there is no cache directory.
 }
 
-// Of returns a handle to the parse results that dir caches for an open file. The file must have been opened through
-// scope. Of returns nil if ctx has no session, or if the file is not worth caching.
+// Of returns a handle to the cached parse results of an open file. The file must have been opened through the given
+// path scope, and dir is the cache directory. Of returns nil if ctx carries no [Session], or if the file is not worth
+// caching.
 func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.File) *File {
 	s, _ := ctx.Value(sessionKey{}).(*Session)
 	if s == nil {

@@ -156,8 +156,8 @@ func (s *Scope) hasher(paths []string) *digest.Hasher {
 	if sum, ok := s.uploaded(paths...); ok {
 		return s.index.Check(sum.SHA256, sum.Size)
 	}
-	// Skip the index for uploads. Each job creates new hard links to the files, which changes their ctime and would
-	// invalidate the cached digests.
+	// Do not use the persistent digest cache for uploaded files. Each job creates new hard links to the files, which
+	// changes their ctime and would invalidate the cached digests.
 	if s == nil || s.Sent() {
 		return digest.New()
 	}

@@ -108,8 +108,8 @@ type guardedFS struct {
 	files  fs.FS
 	scope  *Scope
 	prefix string
-	// public caches the subdirectories that have passed the full check, so that each further regular file in them costs
-	// only one Lstat.
+	// public caches the subdirectories that are known not to be private, so that checking each further regular file in
+	// them costs only one Lstat.
 	public sync.Map
 }
 

@@ -29,7 +29,7 @@ var ErrOutside = errors.New("jobs may not read this on this machine")
 // Scope defines which files a job may read, and maps the job's paths to local ones. A nil *Scope allows every file on
 // this machine. A Scope is immutable.
 type Scope struct {
-	anywhere bool     // anywhere allows files in any directory, regardless of dirs.
+	anywhere bool     // anywhere is true if files may be read in any directory, not only below the directories listed in dirs.
 	dirs     []string // dirs lists the directories below which files may be read.
 	top      string   // top is the local directory that stands in for the root directory of an upload. It is empty for local files.
 	private  *private // private holds the files that may never be read, or is nil if there are none.
@@ -56,7 +56,8 @@ func Within(dirs []string) (*Scope, error) {
 // None returns a scope that allows no file.
 func None() *Scope { return &Scope{} }
 
-// Below returns a scope for uploaded files, in which the local directory top stands in for the root directory.
+// Below returns a scope for uploaded files. The given local directory stands in for the root directory of the machine
+// that sent them.
 func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
 // Open opens a file or directory, given a path returned by [Scope.Path]. It first verifies the checksum of an uploaded
@@ -107,8 +108,8 @@ func (s *Scope) Stat(path string) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// Folder returns a file system for a directory, given a path returned by [Scope.Path]. The files can be read until done
-// is called. As with OpenUnverified, uploaded files are not verified.
+// Folder returns a file system for a directory, given a path returned by [Scope.Path]. The files can be read until the
+// caller calls the returned done function. As with OpenUnverified, uploaded files are not verified.
 func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) {
 	if err := s.checkPrivate(path); err != nil {
 		return nil, nil, err

@@ -31,7 +31,8 @@ type bucket struct {
 	endpoint *url.URL
 	keys     *credentials.Credentials
 	region   string
-	client   *minio.Client // client is configured for the current value of region.
+	// client is the S3 client. It is configured for the AWS region that the region field currently holds.
+	client *minio.Client
 }
 
 // errKeysInURL is the error for a URL with embedded credentials, such as s3://KEY:SECRET@BUCKET.
@@ -92,8 +93,8 @@ func (b *bucket) locate(ctx context.Context) (region string, err error) {
 	return region, err
 }
 
-// inRegion calls do, which uses b.client. If the bucket turns out to be in another region, inRegion
-// switches to that region and calls do again.
+// inRegion runs a callback that sends S3 requests through b.client. If the bucket turns out to be in another AWS region
+// than the client's, inRegion switches the client to that region and runs the callback again.
 func (b *bucket) inRegion(ctx context.Context, do func() error) error {
 	err := do()
 	answer := minio.ToErrorResponse(err)

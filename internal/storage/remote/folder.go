@@ -28,13 +28,15 @@ func (f Folder) Check() error {
 	return nil
 }
 
-// Put uploads the whole content of a file to a series, under the given name.
+// Put uploads the whole content of a local file into one of the folder's subdirectories (a series), under the given
+// name.
 func (f Folder) Put(ctx context.Context, series, name string, from *os.File) error {
 	return Put(ctx, Join(string(f), series+"/"+name), from)
 }
 
-// Newest downloads the newest file of a series into the local directory dir, and returns its path. After an error, the
-// next call resumes the download. If the series is empty, the error is ErrAbsent.
+// Newest downloads the newest file of one of the folder's subdirectories (a series) into the local directory dir, and
+// returns its path. After an error, the next call resumes the download. If the subdirectory is empty, the error is
+// ErrAbsent.
 func (f Folder) Newest(ctx context.Context, series, dir string) (path string, err error) {
 	all, err := f.list(ctx, series)
 	if err != nil {
@@ -43,7 +45,8 @@ func (f Folder) Newest(ctx context.Context, series, dir string) (path string, er
 	return (&Copies{Dir: dir}).Get(ctx, all[len(all)-1])
 }
 
-// Prune deletes the oldest files of a series, so that at most keep files remain.
+// Prune deletes the oldest files in one of the folder's subdirectories (a series). The keep parameter is the maximum
+// number of files that remain.
 func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 	all, err := f.list(ctx, series)
 	if errors.Is(err, ErrAbsent) {
@@ -64,7 +67,8 @@ func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 	return nil
 }
 
-// list returns the sorted URLs of the files in a series, or ErrAbsent if there are none.
+// list returns the sorted URLs of the files in one of the folder's subdirectories (a series), or ErrAbsent if there are
+// none.
 func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()

@@ -29,8 +29,9 @@ func awsKeys(ctx context.Context, s3 *url.URL, region string) (*credentials.Cred
 		return keys, err
 	}
 
-	// The provider renews the keys before they expire, and reads the file each time, since Kubernetes rotates the token.
-	// It is not part of the chain, which would hide its errors and send anonymous requests instead.
+	// This credential provider renews the keys before they expire. It rereads the token file each time, since
+	// Kubernetes rotates the token. It is kept out of the chain of other providers, which would hide its errors and
+	// send anonymous requests instead.
 	role := &credentials.STSWebIdentity{Client: request.Client, STSEndpoint: sts, RoleARN: os.Getenv("AWS_ROLE_ARN")}
 	credentials.WithWebIdentityTokenFile(tokenFile)(role)
 	keys = credentials.New(role)

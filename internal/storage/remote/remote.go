@@ -74,8 +74,8 @@ type object struct {
 type server interface {
 	// find returns the file at a URL or, if the URL is a directory, all files below it.
 	find(ctx context.Context, address string) ([]object, error)
-	// open returns a file's content starting at the offset from, or starting at 0 if the download cannot be resumed.
-	// begin is the actual starting offset.
+	// open returns a reader of a file's content. The reader starts at the requested offset, or at 0 if the download
+	// cannot be resumed. The result begin is the actual starting offset.
 	open(ctx context.Context, o object, from int64) (r io.ReadCloser, begin int64, err error)
 }
 

@@ -67,8 +67,8 @@ type Config struct {
 	// Rebuild prepares the dataset again from its original files, and writes the shards to one of the Local
 	// directories.
 	Rebuild func(context.Context) error
-	// Warn, if not nil, is called once if the cache is too small for the open shards plus those to be prefetched. It
-	// must not call the Source.
+	// Warn, if not nil, is called once if the cache cannot hold both the open shards and the shards that are to be
+	// prefetched. It must not call any method of the Source.
 	Warn func(advice string)
 }
 
@@ -289,8 +289,8 @@ func (s *Source) download(ctx context.Context, shard blobstore.File) (datacache.
 	return memoryFile{bytes.NewReader(content)}, err
 }
 
-// share runs do in the background and waits for the result. If an operation with the same key is already running, share
-// waits for that one instead. If ctx ends, share returns early and the operation continues.
+// share runs the callback in the background and waits for the result. If an operation with the same key is already
+// running, share waits for that one instead. If ctx ends, share returns early and the operation continues.
 func (s *Source) share(ctx context.Context, key string, do func(context.Context) error) error {
 	s.mu.Lock()
 	f := s.flights[key]
