@@ -44,8 +44,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task holds the hooks for one kind of job, from choosing its defaults to formatting its predictions. Only the hook Is
-// is required. For any field that is empty, the task behaves like plain classification or regression.
+// Task holds the hooks for one kind of job, from choosing its defaults to formatting its predictions. Every field
+// except [Task.Is] is optional. Where a field is empty, the task behaves like plain classification or regression.
 type Task struct {
 	// Is reports whether a job belongs to this task.
 	Is func(*job.Spec) bool
@@ -66,18 +66,18 @@ type Task struct {
 	Warnings func(*job.Spec, *shard.Fit) []dataset.Warning
 
 	// Study returns the analysis to run after training, such as choosing a decision threshold. If the hook or its
-	// result is nil, heldout.Numbers is used.
+	// result is nil, the default analysis is used (heldout.Numbers).
 	Study func(*heldout.Job) heldout.Study
 	// Report formats the result of Study as lines of text for the user.
 	Report func(heldout.Result) []string
 
 	// Describe adds task-specific details to the generic description of a model's output.
 	Describe func(*answer.Output, nn.ModelOutput)
-	// Decoder returns the function that turns a model's outputs into predictions. If the hook or its result is nil,
-	// Network.Fill is used.
+	// Decoder returns the function that turns a model's outputs into predictions. If the hook or its result is nil, the
+	// outputs are decoded as ordinary classification or regression (Network.Fill).
 	Decoder func(Model) (Decode, error)
-	// Layout returns the fields in which predictions are shown. It must include the common fields that Request.Frame
-	// adds.
+	// Layout returns the output fields of the task's predictions. It must include the fields that all tasks share,
+	// which Request.Frame adds.
 	Layout func(Model, answer.Request) answer.Layout
 
 	// Reads is the kind of record that the task's models read. Place is the column that identifies a record in a table
@@ -91,8 +91,8 @@ type Task struct {
 	Optional func(*job.Spec) []string
 	// WithColumn returns a copy of the job that reads its text from the given column.
 	WithColumn func(spec *job.Spec, column string) *job.Spec
-	// Unexplained gives the reason why this task's predictions cannot be explained. In the error message, it follows
-	// the model's name.
+	// Unexplained is the reason why this task does not support explanations of its predictions. The error message
+	// consists of the model's name followed by this text.
 	Unexplained string
 	// ONNX is called before a model is exported to ONNX. It returns a warning for the user, or an error if the model
 	// cannot be exported.
@@ -105,7 +105,7 @@ type Input string
 // The kinds of records.
 const (
 	Table    Input = "table"
-	Series   Input = "series" // rows in the order of time, of which the newest are held out
+	Series   Input = "series" // rows in chronological order; the newest rows are held out for evaluation
 	Image    Input = "image"
 	Language Input = "language"
 	Arrays   Input = "arrays"
@@ -127,8 +127,8 @@ type Decode func(context.Context, Network, *Batch) error
 
 // Batch holds records that are waiting for their predictions.
 type Batch struct {
-	// Data holds the records that were read without an error, and Rows is their number. The network can compute at most
-	// Limit rows at once.
+	// Data holds the records that were read without an error, and Rows is the number of those records. Limit is the
+	// largest number of rows that the network can compute at once.
 	Data        *nn.Batch
 	Rows, Limit int
 	Answers     []Pending
@@ -150,7 +150,7 @@ type Pending struct {
 
 // Network gives a [Decode] function access to the trained network.
 type Network interface {
-	// Run calls f with an executor that can compute the given number of rows.
+	// Run calls f with an executor that can run the network on a batch with the given number of rows.
 	Run(rows int, f func(*nn.Executor) error) error
 	// Fill computes ordinary classification or regression predictions for all outputs.
 	Fill(*Batch) error

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// object and list are the mappings and lists of a job file.
+// object and list are short names for the Go types that represent YAML mappings and lists in a job file.
 type (
 	object = map[string]any
 	list   = []any

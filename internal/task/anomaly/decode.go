@@ -66,8 +66,8 @@ func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell)
 			continue
 		}
 		for _, c := range a.Shared {
-			// Drop the warning about a new value. A warning about a missing value stays, because it explains why the
-			// value could not be read.
+			// Drop the record's own warning about an unseen value, because one warning for the whole column replaces
+			// it. A warning about a missing value stays, because it explains why the value could not be read.
 			if c.Example != "" {
 				a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == columnField+c.Column })
 			}

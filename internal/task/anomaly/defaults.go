@@ -59,8 +59,9 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	return nil
 }
 
-// chooseScored decides which columns are scored. It ignores columns that an autoencoder cannot reconstruct, and keeps
-// constant columns, in which any change is unusual. It returns the number of scored columns that are not constant.
+// chooseScored decides which columns contribute to the anomaly score. It ignores columns that an autoencoder cannot
+// reconstruct, and keeps constant columns, in which any change is unusual. It returns the number of contributing
+// columns that are not constant.
 func chooseScored(a *draft.AutoJob) (columns int) {
 	given := a.Data.Options.(*dataset.CSV)
 	for i := range a.Table.Columns {

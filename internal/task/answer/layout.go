@@ -51,7 +51,8 @@ type Row struct {
 	*Prediction
 	// Err is the reason why the record could not be predicted, or nil.
 	Err error
-	// Part is an element of the result of Layout.Parts, or nil if the row is the whole prediction.
+	// Part is the piece of the prediction that this row shows, such as one forecast step, as returned by Layout.Parts.
+	// It is nil if the row shows the whole prediction.
 	Part any
 }
 
@@ -64,8 +65,8 @@ type Layout struct {
 	// each part also gets its own JSON object and its own line of text.
 	Parts    func(*Prediction) []any
 	Separate bool
-	// MaxTop is the largest allowed value of Request.Top, or 0 if that option does not apply. Noun describes the model
-	// in the error for a larger value, as in "a recommender".
+	// MaxTop is the largest number of classes or items that a user may request (Request.Top), or 0 if that option does
+	// not apply. Noun describes the model in the error for a larger number, as in "a recommender".
 	MaxTop int
 	Noun   string
 	// Rank, if not nil, scores a prediction. Request.Top then selects the records with the highest scores.
@@ -74,7 +75,8 @@ type Layout struct {
 	Array *Array
 }
 
-// Array describes how predictions are written as a numeric array. Shape is the shape of one record's part.
+// Array describes how predictions are written as a numeric array. Shape is the shape of one record's prediction within
+// that array.
 type Array struct {
 	Shape []int
 	// Classes is true if the values are class indexes.
@@ -138,7 +140,8 @@ func (f *Field) value(r Row) any {
 	return f.Value(r)
 }
 
-// Elements appends the field's value for a row to all. A list is appended element by element.
+// Elements appends the field's value for a row to the given slice, and returns the extended slice. A list is appended
+// element by element.
 func (f *Field) Elements(all []any, r Row) []any {
 	switch v := f.value(r).(type) {
 	case nil:

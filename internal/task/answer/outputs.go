@@ -13,7 +13,7 @@ import (
 
 // Output describes one output of a model.
 type Output struct {
-	// Name is the name of the layer that produces the output. It is empty if the job has no field outputs.
+	// Name is the name of the layer that produces the output. It is empty if the job file has no "outputs" section.
 	Name string
 	// Columns holds the names of the table columns that the output predicts, if the model file records them. If a list
 	// of labels was trained as a regression, it holds the names of the labels.
@@ -71,7 +71,8 @@ func (q Request) Outputs(outputs []Output) Layout {
 	return l
 }
 
-// of adapts a function of this output's prediction for use as a Field.Value.
+// of turns a function that reads this model output's prediction into a function that reads a whole output row, as
+// Field.Value requires.
 func (o *Output) of(value func(OutputPrediction) any) func(Row) any {
 	return func(r Row) any {
 		p, _ := r.Output(o.Name)
@@ -204,8 +205,8 @@ func (o *Output) valueColumns() (values, targets []string) {
 	return o.columns("value", o.Size), []string{"target"}
 }
 
-// columns returns the column names for n values. Each name ends with the name of a target column if there are n of
-// those, and otherwise with a number.
+// columns returns the table column names for n predicted values. If the output has exactly n target columns, each name
+// ends with the name of its target column. Otherwise each name ends with a number.
 func (o *Output) columns(name string, n int) (names []string) {
 	switch n {
 	case 1:

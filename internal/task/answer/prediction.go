@@ -82,8 +82,8 @@ type Prediction struct {
 	TargetClass  string
 	TargetValues []float64
 
-	// Outputs holds a prediction for each of the job's outputs, in order. The fields above repeat the first of them.
-	// Outputs is nil if the job has no field outputs.
+	// Outputs holds a prediction for each output of a model with named outputs, in the job's order. The other fields of
+	// Prediction repeat the first output. Outputs is nil if the job file has no "outputs" section.
 	Outputs []OutputPrediction
 }
 
@@ -97,7 +97,8 @@ type OutputPrediction struct {
 	Values      []float64
 	Labels      []Class
 	Quantiles   []float64
-	// TargetClass and TargetValues are also empty if the target is missing or masked.
+	// TargetClass or TargetValues holds the true answer, if the record includes it. Both are empty if the target is
+	// missing or masked.
 	TargetClass  string
 	TargetValues []float64
 	Means        []float64
@@ -159,7 +160,8 @@ type Span struct {
 	Target string `json:"target,omitempty"`
 }
 
-// Spans returns the entities or, if the tags mark none, the words.
+// Spans returns the named entities that a token classifier has found. If the model's tags do not mark entities, it
+// returns the tagged words instead.
 func (p *Prediction) Spans() []Span {
 	if p.Entities != nil {
 		return p.Entities

@@ -33,7 +33,8 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 		l.Array.Shape, l.Array.Classes = o.Positions, true
 		l.Fields = append(l.Fields, answer.Field{Name: "probabilities", In: answer.JSON | answer.Tensor, Type: parquetfile.Float, Width: o.Size,
 			Value: func(r answer.Row) any { return r.Probabilities }})
-	// The output also contains the means of a quantile loss, which are not part of Values.
+	// With a quantile loss, the network's output can also contain predicted means, which are not part of
+	// Prediction.Values.
 	case shapes.Size(l.Array.Shape) != o.Size:
 		l.Array.Shape = []int{o.Size}
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task returns the hooks for jobs whose data have the format arrays.
+// Task returns the hooks for jobs whose data format is "arrays".
 func Task() task.Task {
 	return task.Task{Is: is, Claim: check, Describe: describe, Decoder: decoder, Layout: layout, Reads: task.Arrays, Columns: columns,
 		Unexplained: "reads arrays, whose predictions cannot be explained"}
 }
 
-// columns returns the inputs with their shapes.
+// columns describes each of the model's input arrays as a column with a name and a shape.
 func columns(m task.Model) (all []shard.Column) {
 	for _, f := range m.Data().Input.Features {
 		c := shard.Column{Name: f.Name, Type: "number", Shape: f.Shape}
@@ -34,7 +34,8 @@ func columns(m task.Model) (all []shard.Column) {
 
 func is(s *job.Spec) bool { return s.Data.Format == "arrays" }
 
-// check rejects settings that do not work with the format arrays. Other jobs are returned unchanged.
+// check rejects settings that do not work with the data format "arrays". Jobs with other formats are returned
+// unchanged.
 func check(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
 	if !is(spec) {
 		return spec, nil

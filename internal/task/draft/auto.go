@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// AutoJob is the draft of a job with "model: auto".
+// AutoJob is a job with "model: auto" whose model and default settings are still being chosen.
 type AutoJob struct {
 	Draft
 	// Root is the directory that the job's relative paths start from.
@@ -53,8 +53,8 @@ func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err er
 
 // measuredClasses returns the target columns that must be treated as classes although they hold repeated quantities
 // with units, such as "407 kg". Releases up to 0.3 treated them as classes, and the held-out split depends on that, so
-// a job file must keep this meaning. The result is empty for a job without a job file (the one-line command), and for a
-// job with a regression loss.
+// a job file must keep this meaning. The result is empty for a job that was started from the command line without a job
+// file, and for a job with a regression loss.
 func (a *AutoJob) measuredClasses() []string {
 	if a.Auto.OneLine || IsNumericLoss(a.Net.Loss) {
 		return nil
@@ -99,12 +99,12 @@ func asClasses(c *profile.Column, rows int64) string {
 	return fmt.Sprintf("; if its values are classes, use %s", remedy.Column(c.Name, "category"))
 }
 
-// MayUseNewFields reports whether defaults may add fields that old workers do not support. They may not if the job
-// explicitly asks for the first edition.
+// MayUseNewFields reports whether defaults may add job fields that old workers do not support. They may not if the job
+// explicitly asks for the first edition (version) of the job format.
 func (a *AutoJob) MayUseNewFields() bool { return !a.Has("edition") || a.Edition != edition.First }
 
 // SetZones sets data.zones, which records for each date column whether its values include a time zone. It skips a job
-// with start weights, which must read times in the same way as the model that it continues.
+// that starts from another model's weights, because that job must read times in the same way as that model.
 func (a *AutoJob) SetZones() {
 	zones := object{}
 	for _, c := range a.Table.Columns {
@@ -159,7 +159,8 @@ func (a *AutoJob) mayStratifyValidation() bool {
 		return false
 	}
 
-	// Stratify only if the start model did too. A different split would hold out rows on which that model was trained.
+	// When training continues from an earlier model, stratify only if that model's job did too. A different split would
+	// hold out rows on which that model was trained.
 	old, _ := startmodel.Read(a.Spec, a.Root) // Ignore the error: it is reported later, when the weights are loaded.
 	return old.Job == nil || old.Imported() || old.Training != nil && old.Training.Data.Validation.Stratify
 }
@@ -185,8 +186,8 @@ func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
 	a.Because(path+".stratify", "keeps the proportions of the classes")
 }
 
-// Review tests whether doubtful input columns of a table help to predict the target, and updates their types in the
-// profile t. It uses only the rows on which the job will train.
+// Review tests whether the input columns of doubtful value, such as those that look like identifiers, help to predict a
+// table's target. It updates their types in the table profile t. It uses only the rows on which the job will train.
 func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) error {
 	o, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || o.Target == "" {
@@ -312,8 +313,8 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 }
 
-// SetRefit turns on data.refit for the one-line command. The final model is then retrained on all rows, including the
-// newest ones, which were held out.
+// SetRefit turns on data.refit for a job that was started from the command line without a job file. The final model is
+// then retrained on all rows, including the newest ones, which were held out.
 func (a *AutoJob) SetRefit() {
 	if a.Auto.OneLine && CanRefit(a.Net) {
 		a.Set("data.refit", true)

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// object and list are the mappings and lists of a job file.
+// object and list are short names for the Go types that represent YAML mappings and lists in a job file.
 type (
 	object = map[string]any
 	list   = []any
@@ -50,7 +50,8 @@ func (d *Draft) Apply() (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Keep the options of "model: auto", because the one-line command sets some that are not in the job's text.
+	// Carry over the options of "model: auto". A job that was started without a job file can have options that are not
+	// in its YAML text.
 	if spec.Auto != nil && d.Auto != nil {
 		spec.Auto = d.Auto
 	}

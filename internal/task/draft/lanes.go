@@ -40,7 +40,8 @@ const (
 // Size is the batch size and the number of lanes (slices of the batch) that were chosen for a job.
 type Size struct {
 	Batch, Lanes int
-	// Usual is the batch size that the job would have if it did not ask for more lanes than the default.
+	// Usual is the batch size that the job would have with the default number of lanes (slices of the batch). A job
+	// that asks for more lanes can get a larger batch.
 	Usual int
 	// RateFactor multiplies the default learning rates.
 	RateFactor float64
@@ -59,8 +60,8 @@ func (s Size) RateReason(usual float64) string {
 
 func (s Size) stepsPerEpoch(records int) int { return (records + s.Batch - 1) / s.Batch }
 
-// stretch returns the factor by which the job must train on more records, because its batch was enlarged to fill
-// additional lanes.
+// stretch returns the factor by which to increase the number of records that the job trains on. It compensates for a
+// batch that was enlarged because the job asked for more lanes (slices of the batch) than the default.
 func (s Size) stretch() float64 { return math.Sqrt(float64(s.Batch) / float64(s.Usual)) }
 
 // RateFactor returns the factor by which to scale the learning rate when the batch size is multiplied by growth. It is
@@ -95,7 +96,8 @@ func (d *Draft) laneLimit(s Sizing) int {
 	// such as one conversation each, get more.
 	case d.Net.LocalSteps != nil:
 		return max(2*minLanes, 32/s.Lane)
-	// Every lane's gradient is quantized separately, which takes time. The limit is the same as in earlier releases.
+	// The gradient of every lane (slice of the batch) is quantized separately, which takes time. The limit on the
+	// number of lanes is the same as in earlier releases.
 	case d.Net.GradientBits == 8:
 		return max(2*minLanes, 16/s.Lane)
 	}
@@ -113,7 +115,8 @@ func widen(batch, lanes, usualLanes, records int) int {
 	return max(lanes*max(min(lane, records/8/lanes), 1), batch)
 }
 
-// RoundBatch rounds down to 1, 2, 3, 4, 6, 8, 12, 16, 24, …
+// RoundBatch rounds a batch size down to a power of two or to three times a power of two: 1, 2, 3, 4, 6, 8, 12, 16, 24,
+// …
 func RoundBatch(n int) int {
 	drop := max(bits.Len(uint(n))-2, 0)
 	return n >> drop << drop

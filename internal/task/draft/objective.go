@@ -45,8 +45,8 @@ func IsNumericLoss(loss nn.Node) bool {
 }
 
 // MinimizesLogLoss reports whether a classifier uses plain cross-entropy, which is the default loss. Only then is
-// calibration a suitable default, because a user who chooses another loss, such as label smoothing, asks for other
-// probabilities. It returns false for a job with the field outputs.
+// calibration a suitable default: a user who chooses another loss, such as label smoothing, deliberately changes the
+// predicted probabilities. It returns false for a job with an "outputs" section.
 func (d *Draft) MinimizesLogLoss() bool {
 	return !d.Has("outputs") && (!d.Has("loss") || d.Net.Loss.Kind == Classes.Objective().Loss && len(d.Net.Loss.Fields) == 0)
 }

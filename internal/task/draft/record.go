@@ -12,17 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Defaults returns the defaults of the job's version.
+// Defaults returns the table of default settings that applies to the job. Defaults are versioned, and the job
+// determines which version it gets.
 func (d *Draft) Defaults() defaults.Table { return defaults.Of(d.Spec).Version.Table() }
 
-// Because records the reason for the settings that the draft makes at or below a path. The reason is shown by `lockstep
-// validate --explain`. Settings without one get the general reason of the current stage of resolving.
+// Because records why the draft chose the settings at or below a path in the job file. `lockstep validate --explain`
+// shows this reason. Settings without a reason of their own get the general reason of the current stage of resolving
+// the job.
 func (d *Draft) Because(path, format string, args ...any) {
 	d.Attribute(path, "", fmt.Sprintf(format, args...))
 }
 
 // Attribute is like Because, but also records where the value came from. It is used for values that are only passed on
-// from the user or from the start model.
+// from the user, or from the model that the job continues.
 func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 	record := defaults.Of(d.Spec)
 	reasons := map[string]defaults.Setting{}
@@ -34,7 +36,7 @@ func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 }
 
 // Note adds a message for the user about a side effect of a setting that the job specifies. The message must begin with
-// that cause, followed by a comma. Only the first message for each cause is kept.
+// the setting that causes the effect, followed by a comma. Only the first message for each cause is kept.
 func (d *Draft) Note(line string) {
 	record := defaults.Of(d.Spec)
 	cause, _, _ := strings.Cut(line, ",")
@@ -51,8 +53,9 @@ func (d *Draft) SetWhole(path string, fields object) {
 	d.Set(path, fields)
 }
 
-// NoteReplaced adds a note if the job specifies its own value at a path, and thereby loses some fields of the default
-// value (usual). For an optimizer, schedule or loss, it does so only if both values are of the same kind.
+// NoteReplaced notifies the user if the job specifies its own value at a path, and thereby loses some fields of the
+// default value. The parameter usual is that default. For an optimizer, schedule or loss, the user is notified only if
+// both values are of the same kind.
 func (d *Draft) NoteReplaced(path string, usual any) {
 	fields, _ := usual.(object)
 	own, _ := d.Value(path).(object)
@@ -91,10 +94,10 @@ func (d *Draft) NoteReplaced(path string, usual any) {
 	}
 }
 
-// WithRecord returns a copy of the job with a new defaults.Record, which holds the version and the origins of its
-// settings.
+// WithRecord returns a copy of the job with a new defaults.Record, which holds the version of the job's defaults and
+// the origin of each setting.
 func WithRecord(spec *job.Spec, r defaults.Record) *job.Spec {
-	// This cannot fail, because the record is not a field and is not validated.
+	// This cannot fail, because the defaults.Record is not an ordinary job field and is not validated.
 	recorded, _ := spec.With(job.Setting{Path: defaults.Key, Value: r})
 	return recorded
 }

@@ -12,14 +12,13 @@ func (d *Draft) LeavesRulesOfChatsOpen() bool {
 	return !d.Has("data.rules") && !defaults.Of(d.Spec).EndsDefaults() && int(d.Defaults().DataRules) > int(rules.NewestOfTables)
 }
 
-// LeavesReadingOpen reports whether resolving may add fields that change how the job's labels or images are read. It
-// may not for a job that continues a model, because that job inherits those fields. It also may not if the job asks for
-// the first edition (the oldest version of the numerics), or if another release has already resolved it (see
-// defaults.Mark.EndsDefaults).
+// LeavesReadingOpen reports whether default fields that change how labels or images are read may be added to the job.
+// It returns false for a job that continues a model, because that job inherits those fields. It also returns false if
+// the job asks for the first edition (the oldest version of the numerics), or if another release has already filled in
+// its defaults (see defaults.Mark.EndsDefaults).
 func (d *Draft) LeavesReadingOpen() bool {
 	return d.Start.Weights == "" && !(d.Has("edition") && d.Edition == edition.First) && !defaults.Of(d.Spec).EndsDefaults()
 }
 
-// IsOneLine reports whether the job comes from the one-line command (a training without a job file), and still has
-// "model: auto".
+// IsOneLine reports whether the job was started from the command line without a job file, and still has "model: auto".
 func (d *Draft) IsOneLine() bool { return d.Auto != nil && d.Auto.OneLine }

@@ -22,8 +22,8 @@ type sizer struct {
 	table    defaults.Table
 }
 
-// named holds the user's settings that affect the choice of batch size and lanes. A field is 0 if the job does not
-// specify it.
+// named holds the settings that the user has specified explicitly, and that affect the choice of the batch size and the
+// number of lanes (slices of the batch). A field is 0 if the job does not specify it.
 type named struct {
 	batch, lanes, epochs int
 	workers              job.Workers
@@ -65,8 +65,8 @@ func (d *Draft) setSize(s sizer) Size {
 	return size
 }
 
-// noteLimits tells the user how workers.min or workers.records has changed the default lanes and batch size. unlimited
-// is the size that the job would have without those limits.
+// noteLimits tells the user how workers.min or workers.records has changed the default batch size and number of lanes
+// (slices of the batch). The second argument is the size that the job would have without those limits.
 func (d *Draft) noteLimits(s, unlimited Size) {
 	cause := "workers.records"
 	if s.Lanes == d.Workers.Min {
@@ -86,8 +86,9 @@ func (d *Draft) noteLimits(s, unlimited Size) {
 	d.Note(note)
 }
 
-// choose returns the batch size and lanes for a job. A setting that the user specified is treated as unspecified if it
-// equals the default that the job would get anyway. Restating a default therefore changes nothing else.
+// choose returns the batch size and the number of lanes (slices of the batch) for a job. A setting that the user
+// specified is treated as unspecified if it equals the default that the job would get anyway. Restating a default
+// therefore changes nothing else.
 func (s sizer) choose(n named) Size {
 	if !s.table.SizesAsIfUnnamed {
 		return s.size(n)
@@ -106,8 +107,8 @@ func (s sizer) choose(n named) Size {
 	return s.size(n)
 }
 
-// size computes the batch size, the lanes and the learning rate factor from the Sizing parameters and the user's
-// settings.
+// size computes the batch size, the number of lanes (slices of the batch) and the learning rate factor. It combines the
+// rules for this kind of job (Sizing) with the user's settings.
 func (s sizer) size(n named) Size {
 	epochs := cmp.Or(float64(n.epochs), s.epochs)
 	batch := max(min(RoundBatch(int(epochs*float64(s.records))/s.EnoughSteps), s.MaxBatch), s.Batch)

@@ -18,15 +18,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// object is a mapping of a job file.
+// object is a short name for the Go type that represents a YAML mapping in a job file.
 type object = map[string]any
 
 // Rules holds the functions that choose the unspecified settings of a job with pretrained models.
 type Rules struct {
 	// Options sets the Output, Mode and Pooling of a pretrained model, where the job has not specified them.
 	Options func(ctx context.Context, p *Pinner, e *Entry)
-	// Data sets the fields of the data section that produce the model's input. It connects the model to that input
-	// through the model's field from.
+	// Data sets the fields of the job's data section that produce the pretrained model's input. It connects the model
+	// to that input by setting the model's "from" field.
 	Data func(p *Pinner, e *Entry) error
 	// Objective returns the loss and the metrics.
 	Objective func(spec *job.Spec, train *shard.Manifest) draft.Objective
@@ -46,8 +46,8 @@ func ByKind(kind pretrained.Kind) Rules {
 	return Rules{Options: TextOptions, Data: textData, Objective: objectiveOf, Training: TextTraining}
 }
 
-// frozenSteps is the number of steps that a new head on a frozen model should keep when its default batch size grows
-// (see draft.Sizing.EnoughSteps).
+// frozenSteps limits how far the default batch size grows when a new head is trained on a frozen model. The job should
+// still run for at least this many steps (see draft.Sizing.EnoughSteps).
 const frozenSteps = 5000
 
 // Pinner collects changes to a job while its pretrained models are pinned, that is, while their exact versions, options

@@ -16,8 +16,9 @@ func objectiveOf(spec *job.Spec, train *shard.Manifest) draft.Objective {
 	return goalOf(spec, train).Objective()
 }
 
-// goalOf returns the kind of prediction that a job with pretrained models makes. It follows from the target. If the
-// target is ambiguous, the job's loss or the model's published head decides.
+// goalOf returns the kind of prediction that a job with pretrained models makes, such as classification or regression.
+// The kind normally follows from the target. If the target is ambiguous, the job's loss decides, or the classification
+// head with which the model was published.
 func goalOf(spec *job.Spec, train *shard.Manifest) draft.Goal {
 	head, keepsHead := publishedHead(spec)
 	binary := nn.BaseLoss(spec.Net.Loss) == draft.BinaryLoss
@@ -43,7 +44,8 @@ func areProbabilities(columns []shard.Column) bool {
 type head struct {
 	model  string
 	labels []string // name of each output
-	// declared is the kind of target that the configuration declares in problem_type, or 0.
+	// declared is the kind of target that the model's Hugging Face configuration declares in problem_type. It is 0 if
+	// the configuration declares none.
 	declared draft.Goal
 }
 

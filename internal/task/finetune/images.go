@@ -72,7 +72,8 @@ func imageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft
 		t.LR = 5e-5
 	case p.Mode == pretrained.Full && p.Network.Family == "dinov2":
 		t.LR = 1e-5
-	case p.Mode == pretrained.Full: // Keep the lanes larger, because batch_norm exchanges statistics for each lane.
+	// Do not make the lanes (slices of the batch) too small, because batch_norm exchanges statistics for each lane.
+	case p.Mode == pretrained.Full:
 		t.MinLane = 4
 	}
 	return t

@@ -65,8 +65,9 @@ func (p *Pinner) FitTargetToHead(e *Entry) error {
 	return nil
 }
 
-// UsePublishedLabels reorders the classes or labels in the training manifest m to match the published head that the job
-// keeps. The data must use either the model's label names or their indexes.
+// UsePublishedLabels reorders the classes or labels in the training set's manifest, so that they match the outputs of
+// the pretrained classification head that the job keeps. The data must use either the model's label names or their
+// indexes.
 func UsePublishedLabels(spec *job.Spec, m *shard.Manifest) error {
 	h, ok := publishedHead(spec)
 	own, published := m.Fit.Classes, &shard.Manifest{}
@@ -94,7 +95,7 @@ func UsePublishedLabels(spec *job.Spec, m *shard.Manifest) error {
 	return spec.Data.Continue(m, published, false, true)
 }
 
-// Within reports whether every element of names is also in others.
+// Within reports whether the first list of names is a subset of the second.
 func Within(names, others []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(others, name) })
 }

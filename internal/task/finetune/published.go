@@ -25,8 +25,8 @@ type Published struct {
 	// Data is the data section, in YAML.
 	Data   string
 	Output pretrained.Output
-	// Objective holds the loss and the metrics, both of which may be empty. An empty loss is derived from the target
-	// later.
+	// The embedded Objective holds the job's loss and metrics, both of which may be empty. An empty loss is derived
+	// from the target later.
 	draft.Objective
 }
 
@@ -41,8 +41,8 @@ func (u Use) Classifier() (p Published) {
 	switch h := headOf(u.Model, u.Folder.Config); {
 	case p.Output != pretrained.Labels: // An embedding has no natural loss, so use the regression loss as a placeholder.
 		p.Loss = draft.Numbers.Objective().Loss
-	// For a single output with labeled data, leave the loss open, because the target shows whether the output is a
-	// logit or a number.
+	// If the head has a single output and the data are labeled, do not set a loss yet. The target will show whether the
+	// output is a logit or a regression value.
 	case u.Labeled == "" || len(h.labels) != 1:
 		p.Loss = h.goal().Objective().Loss
 	}

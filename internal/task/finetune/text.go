@@ -81,7 +81,7 @@ func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
 }
 
 // addTextInput adds an input to data.inputs for a pretrained text model, and returns its name. The input consists of
-// the column given in the model's field from, or else of all text columns.
+// the column that the model's "from" field selects. Without that field, it consists of all text columns.
 func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 	var texts []string
 	for _, name := range p.Keys("data.columns") {
@@ -142,8 +142,8 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	return nil
 }
 
-// RecordLength is the usual data.length of a language model's documents and conversations. Resolving raises it for long
-// conversations.
+// RecordLength is the default maximum length in tokens (data.length) of a language model's documents and conversations.
+// It is raised for jobs with long conversations.
 const RecordLength = 1024
 
 // TokenizerFields returns the fields of one element of the job's list data.tokenizers.
@@ -162,8 +162,8 @@ func TokenizerFields(model string, t shard.Tokenizer) object {
 }
 
 // promptAndTruncation returns the prompt to put before each text of an input, and whether overlong texts are truncated
-// at the start instead of the end. Both follow the model that the job continues, if any, and otherwise the pretrained
-// model's original library.
+// at the start instead of the end. If the job continues a trained model, both settings are taken from that model.
+// Otherwise they match what the pretrained model's original library does.
 func (p *Pinner) promptAndTruncation(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
 	if p.Old != nil && p.Old.Data != nil {
 		if old := p.Old.Data.Fit.TokenizerOf(input); old != nil {

@@ -20,12 +20,15 @@ import (
 //
 // Otherwise each input window gets one row, as for other models, with its series, time and step appended.
 type steps struct {
-	by, time []string // names of the columns that identify the series and the time; time has at most one
+	// by and time hold the names of the columns that identify the series and the time. There is at most one time
+	// column.
+	by, time []string
 	future   bool
-	columns  []string // names of the numeric target columns; set only if future is true
-	levels   []float64
-	means    bool // true if the model predicts means in addition to quantiles
-	actual   bool // true if the records include the true target values
+	// columns holds the names of the numeric target columns. It is set only if the model forecasts future rows.
+	columns []string
+	levels  []float64
+	means   bool // true if the model predicts means in addition to quantiles
+	actual  bool // true if the records include the true target values
 }
 
 // layout returns the output fields for forecasts, with one row for each step of each series. Models from older releases
@@ -203,8 +206,8 @@ func (t *steps) words(r answer.Row) (words []string) {
 	return words
 }
 
-// located adds a row's series, time and step to its line of text. usual is the line as other models would print it,
-// whose first word is the record's location.
+// located adds a forecast's series, time and step to its line of text output. The second argument holds the words of
+// the line as a non-forecasting model would print it. The first of those words is the record's location.
 func (t *steps) located(r answer.Row, usual []string) []string {
 	where := slices.DeleteFunc([]string{strings.Join(keyOf(r), " "), stepOf(r).Time}, func(word string) bool { return word == "" })
 	switch {

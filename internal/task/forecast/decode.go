@@ -37,8 +37,9 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// clip sets predictions to 0 if they are below the floor of their target column (see dataset.Forecast.Floor). A small
-// positive mean is kept, and so is a small positive forecast of a model without quantiles. f may be nil.
+// clip sets predictions to 0 if they are below their target column's threshold for counting as zero (see
+// dataset.Forecast.Floor). A small positive mean is kept, and so is a small positive forecast of a model without
+// quantiles. The forecast f may be nil.
 func clip(o answer.OutputPrediction, f *dataset.Forecast) {
 	levels := max(len(o.Quantiles), 1)
 	if f == nil || len(o.Values) != levels*len(f.Actual) {

@@ -28,10 +28,12 @@ const (
 	minWindow   = 24  // minWindow is the smallest input window in rows, unless the series are too short for it.
 	maxWindow   = 512 // maxWindow is the largest input window in rows, unless the horizon is longer.
 	maxSeason   = 200 // maxSeason is the longest season, in rows, that the input window is extended to cover.
-	// maxSmoothed is the largest number of forecast steps for which exponential smoothing is added to the input. For
-	// more steps, its rows would be several times as many as the window's.
+	// maxSmoothed is the largest number of forecast steps for which the model gets an exponential smoothing forecast as
+	// an additional input. With more steps, that input would have several times as many rows as the window of past
+	// values.
 	maxSmoothed = 200
-	// maxInputs is the total number of values in all training windows above which windows are sampled with a stride.
+	// maxInputs is the size of a forecasting dataset, counted as the values in all training windows, above which only
+	// every n-th window is used.
 	maxInputs = 64 << 20
 	day       = 86400.0 // in seconds
 )
@@ -92,8 +94,8 @@ func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 
 func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
 
-// maxEpochs returns the maximum number of epochs. It is lower if the model gets exponential smoothing and has no inputs
-// besides its targets, because little is then left to learn.
+// maxEpochs returns the maximum number of epochs. It is lower if the model's only inputs are the targets' history and
+// an exponential smoothing forecast, because little is then left to learn.
 func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
 	if f.options().Smoothing && len(fit.Fit.Columns) == len(fit.Fit.Target) {
 		return 25
@@ -236,15 +238,15 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 	return rows
 }
 
-// setWindow sets the input window and the inputs that are known in advance, such as the calendar. first and last are
-// the forecast steps, and rows is the number of training rows in a series of median length.
+// setWindow sets the length of the input window, and the inputs that are known in advance, such as the calendar. Its
+// parameters are the first and the last forecast step, and the number of training rows in a series of median length.
 func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
 		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
-		// Only the one-line command gets smoothing by default, because the ONNX export of an existing job file must
-		// keep reading only the window.
+		// Add exponential smoothing to the input by default only for a job that was started without a job file. The
+		// ONNX model that is exported from an existing job file must keep reading only the window of past values.
 		if f.Auto.OneLine && last-first < maxSmoothed {
 			f.Set("data.smoothing", true)
 		}

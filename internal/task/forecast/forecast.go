@@ -13,13 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// object and list are the mappings and lists of a job file.
+// object and list are short names for the Go types that represent YAML mappings and lists in a job file.
 type (
 	object = map[string]any
 	list   = []any
 )
 
-// Task returns the hooks for jobs whose data have the format series.
+// Task returns the hooks for jobs whose data format is "series".
 func Task() task.Task {
 	return task.Task{Is: is, Complete: complete, Study: study, Decoder: decoder, Layout: layout,
 		Reads: task.Series, Place: answer.Line, Columns: columns, ONNX: onnx}

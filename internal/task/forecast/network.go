@@ -13,11 +13,14 @@ import (
 const (
 	forecastHidden = 32 // forecastHidden is the number of hidden units in the MLPs.
 	recentRows     = 2  // recentRows is the number of most recent rows that the MLP for the non-target inputs reads.
-	// ampleHorizons is the amount of training data, in forecast horizons, below which corrections to exponential
-	// smoothing get a lower learning rate.
+	// The network learns corrections to an exponential smoothing forecast. They get a lower learning rate if the
+	// training data span fewer than ampleHorizons forecast horizons.
 	ampleHorizons = 3000
-	maxCopies     = 8 // maxCopies is the largest number of copies of the season that one concat layer joins.
-	// widthRate is the learning rate factor for the width of the prediction intervals, in models without smoothing.
+	// The seasonal naive forecast repeats the last season with concat layers. maxCopies is the largest number of
+	// repetitions that one such layer joins.
+	maxCopies = 8
+	// widthRate is the learning rate factor for the width of the prediction intervals. It applies to models that get no
+	// exponential smoothing forecast as input.
 	widthRate = 3
 )
 
@@ -35,12 +38,15 @@ const (
 type forecastNet struct {
 	series              *dataset.SeriesTargets
 	window, first, last int // window is the number of input rows. first and last are the first and last forecast step.
-	// An input row has wide features in total. The features [0, targets) are the targets. The features [targets,
-	// columns) are the other inputs of which only the past is known. The rest are known in advance.
+	// These fields divide the features of an input row into three ranges. The features [0, targets) are the targets.
+	// The features [targets, columns) are the other inputs of which only the past is known. The features [columns,
+	// wide) are known in advance, and wide is the total number of features.
 	targets, columns, wide int
 	blocks                 int // number of input rows from exponential smoothing per forecast step, or 0
 	known                  bool
-	pathRate               float64 // learning rate factor of the paths "linear" and "ahead"
+	// pathRate is the learning rate factor of two branches of the network: the linear map from the targets' history,
+	// and the MLP on the inputs that are known in advance.
+	pathRate float64
 
 	layers list
 }
@@ -74,8 +80,8 @@ func (n *forecastNet) build(levels []float64, mean bool) list {
 	n.add("transpose", object{"name": "history"})
 	paths := slices.Concat(n.addNaive(), n.addAhead(), n.addRecent())
 	from := "history"
-	// Give the linear path the estimated effect of the known inputs, so that it can subtract that effect from the
-	// history.
+	// Give the network's linear branch the estimated effect of the inputs that are known in advance, so that it can
+	// subtract that effect from the targets' history.
 	if n.known {
 		from = "history_and_effect"
 		n.add("concat", object{"from": []string{"history", "effect"}, "axis": 1, "name": from})
@@ -173,7 +179,9 @@ func (n *forecastNet) addAhead() []string {
 	if n.columns == n.wide {
 		return nil
 	}
-	if n.known { // Compute the effect of the known inputs on all rows of the window, because the linear path uses it too.
+	// Compute the effect of the inputs that are known in advance on all rows of the window, because the network's
+	// linear branch uses it too.
+	if n.known {
 		n.add("slice", object{"axis": 1, "start": n.columns, "from": "window"})
 	} else {
 		n.add("slice", object{"start": n.window - n.steps(), "from": "window"})

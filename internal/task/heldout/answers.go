@@ -8,7 +8,8 @@ import (
 // Answers holds the scores of a language model's generated answers against the expected answers in held-out
 // conversations.
 type Answers struct {
-	// Answers is the number of answers that each model (before and after training) has generated.
+	// Answers is the number of answers that were generated. The trained model and the model before training each
+	// generate this many.
 	Answers int `json:"answers"`
 	// Records is the number of held-out records that contain an answer, and Sampled is the size of the random sample
 	// that was scored. Both are 0 in files of release 0.5, which scored the first records instead.
@@ -21,9 +22,9 @@ type Answers struct {
 	Changed []Change `json:"changed,omitempty"`
 }
 
-// Score is one measure of the quality of generated answers. For a pass/fail check, the field Of is the number of
-// answers that were checked, and Start and Model count the answers that passed. If Of is 0, Start and Model hold a
-// metric from 0 to 100.
+// Score is one measure of the quality of generated answers, before training (Start) and after training (Model). For a
+// pass/fail check, these two fields count the answers that passed, and the field Of is the number of answers that were
+// checked. If the field Of is 0, they hold a metric from 0 to 100 instead.
 type Score struct {
 	Name string `json:"name"`
 	Of   int    `json:"of,omitempty"`

@@ -32,7 +32,8 @@ import (
 type Job struct {
 	Spec *job.Spec
 	Plan *nn.Plan
-	// Train describes the training records, and Sampler draws their batches. Steps is the job's total number of steps.
+	// Train is the manifest of the training split, and Sampler draws its batches. Steps is the job's total number of
+	// training steps.
 	Train   *shard.Manifest
 	Sampler *shard.Sampler
 	Steps   int
@@ -52,12 +53,12 @@ type Job struct {
 // findings in the Result.
 type Study func(*Result, Sum) error
 
-// Sum runs an accumulator over the records of its split. When it returns, Accumulator.Words must hold the total over
-// all workers.
+// Sum feeds the records of a dataset split to an accumulator, and all-reduces the result. When it returns,
+// Accumulator.Words must hold the total over all workers.
 type Sum func(*Accumulator) error
 
-// Conclude runs a study and returns its result. The study may be nil. The result is nil if the job has nothing to
-// record.
+// Conclude runs an analysis of the trained job, and returns its result. The analysis may be nil. The result is nil if
+// there is nothing to store in the model file.
 func (j *Job) Conclude(s Study, sum Sum) (*Result, error) {
 	r := &Result{Refitted: j.Refits}
 	switch {
@@ -73,14 +74,14 @@ func (j *Job) Conclude(s Study, sum Sum) (*Result, error) {
 // exactly across workers.
 type Accumulator struct {
 	Split shard.Split
-	// Steps applies only to the training split, and is the number of batches to add. They are the first batches of the
-	// first epoch, which form a random sample.
+	// Steps is the number of batches to accumulate if the split is the training set. It does not apply to other splits.
+	// The batches are the first ones of the first epoch, which form a random sample.
 	Steps int
 	// Words is the vector that is summed across workers.
 	Words []int32
 	// Begin is an optional hook that each worker calls before its first batch.
 	Begin func(Models) error
-	// Add adds the records of one lane (slice of a batch) to Words.
+	// Add accumulates the results for one lane (slice of a batch) in the Words vector.
 	Add func(*nn.Batch, Predict) error
 	// Finish is an optional hook that each worker calls after its last batch. It may add to Words.
 	Finish func(context.Context, Models) error
@@ -122,8 +123,8 @@ func (j *Job) Output() *Output {
 	return o
 }
 
-// Accumulator returns an accumulator that runs the network on a split, and calls add with the output for each record.
-// Records whose target is masked are skipped.
+// Accumulator returns an accumulator that runs the network on a dataset split, and passes each record's output to the
+// callback. Records whose target is masked are skipped.
 func (o *Output) Accumulator(m *shard.Manifest, words []int32, add func(b *nn.Batch, row int, out []float32)) *Accumulator {
 	return &Accumulator{Split: m.Split, Words: words, Add: func(b *nn.Batch, predict Predict) error {
 		y, err := predict(b, b.Len())

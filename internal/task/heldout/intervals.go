@@ -34,7 +34,7 @@ type Intervals struct {
 
 // These are the indexes into splitStats.counts. Each entry counts target values, and must be read as a uint32.
 const (
-	countCovered  = iota // values inside the interval, after applying splitStats.calibration
+	countCovered  = iota // values inside the prediction interval, after applying splitStats.calibration
 	countZero            // values equal to 0
 	countNegative        // values below 0
 	countFloored         // values whose lowest predicted quantile is near zero or negative
@@ -42,14 +42,15 @@ const (
 )
 
 const (
-	// Scores are collected in a histogram with binsPerUnit bins per unit. Bin i counts scores of up to i/binsPerUnit,
-	// and the last bin also counts all higher scores.
+	// Conformal scores are collected in a histogram. A score is the factor by which a prediction interval must be
+	// scaled to just cover its target. Bin i counts scores of up to i/binsPerUnit, and the last bin also counts all
+	// higher scores.
 	binsPerUnit = 50
 	scoreBins   = 8*binsPerUnit + 1
 	// minFactor limits how much the intervals can be narrowed, in case the held-out period was unusually calm.
 	minFactor = 0.7
-	// pooledWeight shrinks the factor of each group of forecast steps towards the factor of all steps. In that average,
-	// the overall factor weighs as much as this many records.
+	// Calibration computes a factor for the interval width for each group of forecast steps, and averages it with the
+	// factor for all steps together. In that average, the overall factor weighs as much as pooledWeight records.
 	pooledWeight = 100
 	// nearZero is the value below which a predicted quantile counts as zero. It is in the network's normalized units,
 	// which are roughly standard deviations.
@@ -107,8 +108,8 @@ func (t *splitStats) addScore(q []float64, y float64, step int, scale Scale) {
 	}
 }
 
-// calibrate computes the interval calibration from the scores of the given splits. It returns nil if they contain no
-// values.
+// calibrate computes the calibration of the prediction intervals from the conformal scores of the given dataset splits.
+// It returns nil if they contain no target values.
 func (s *numbers) calibrate(splits []*splitStats) *Intervals {
 	counts, scores, pooled := make([]float64, countWords), make([]float64, len(splits[0].scores)), make([]float64, scoreBins)
 	var records, lastValues float64
@@ -163,7 +164,8 @@ func total(counts []float64) (all float64) {
 	return all
 }
 
-// quantile returns the smallest factor that covers a fraction of the scores in a histogram.
+// quantile takes a histogram of conformal scores, which are the factors by which prediction intervals must be scaled to
+// cover their targets. It returns the smallest factor that covers the given fraction of the targets.
 func quantile(bins []float64, fraction float64) float64 {
 	left := float64(fraction * total(bins))
 	for bin, n := range bins {

@@ -14,12 +14,12 @@ import (
 type Observer struct {
 	// Words is the number of int32 values that the observer needs for each record.
 	Words int
-	// Add is called for each target value y, with the words of its record and the index of its column. q holds the
-	// predicted quantiles, calibrated if a calibration is available, or the single point prediction. covered is true if
-	// the quantiles include y.
+	// Add is called for each target value y. It receives the int32 values that are reserved for the record, and the
+	// index of the target column. q holds the predicted quantiles, calibrated if a calibration is available, or the
+	// single point prediction. The last argument is true if the quantiles' range includes y.
 	Add func(words []int32, column int, q []float64, y float64, covered bool)
-	// Conclude is called at the end with the words of all test records, or of all validation records if there is no
-	// test set.
+	// Conclude is called at the end with the int32 values that Add has accumulated for all test records, or for all
+	// validation records if there is no test set.
 	Conclude func(r *Result, m *shard.Manifest, words []int32)
 }
 
@@ -63,11 +63,13 @@ type numbers struct {
 
 // splitStats accumulates the statistics of one held-out split.
 type splitStats struct {
-	study       *numbers
-	data        *shard.Manifest
-	calibration *Intervals // computed from earlier splits; may be nil
+	study *numbers
+	data  *shard.Manifest
+	// calibration is the calibration of the prediction intervals that was computed from earlier splits. It may be nil.
+	calibration *Intervals
 
-	// words is the vector that is summed across workers. counts, scores and records are consecutive slices of it.
+	// words is the vector of statistics that is summed across workers. The other three fields are consecutive slices of
+	// that vector.
 	words, counts, scores, records []int32
 }
 
@@ -118,8 +120,8 @@ type Scale struct{ Unit, Shift float64 }
 
 func (s Scale) decode(x float32) float64 { return float64(float64(x)*s.Unit) + s.Shift }
 
-// Scales returns the scale of each target column for one row of a batch. scaled is the number of target columns that
-// are normalized separately for each record, or 0.
+// Scales returns, for one row of a batch, how to convert each normalized target column back to the units of the data.
+// The parameter scaled is the number of target columns that are normalized separately for each record, or 0.
 func Scales(d dataset.TargetDecoder, columns, scaled int, b *nn.Batch, row int) []Scale {
 	zeros, ones := d.Values(make([]float32, columns)), d.Values(slices.Repeat([]float32{1}, columns))
 	all := make([]Scale, columns)

@@ -20,30 +20,34 @@ import (
 // estimate is then used as a lower bound.
 
 const (
-	// The probe is used only up to this many training records: maxProbedTexts for text encoders, and maxProbedRecords
-	// for other models. With more data, the network is so much better than the probe that the estimate is useless.
+	// These are the largest training sets for which a kernel ridge classifier (the probe) is used to estimate the error
+	// rate: maxProbedTexts for text encoders, and maxProbedRecords for other models. With more data, the network is so
+	// much better than the probe that the estimate is useless.
 	maxProbedTexts, maxProbedRecords = 2000, 128
-	// enoughValidation is the number of validation records from which the probe is not needed.
+	// enoughValidation is the number of validation records that suffices for calibration. With at least this many, the
+	// error rate is not estimated from the training records.
 	enoughValidation = 50
-	// The probe uses about probeSample records, with at most maxProbeFeatures features each. Its time is cubic in the
-	// number of records.
+	// The kernel ridge classifier that estimates the error rate is fitted to about probeSample records, with at most
+	// maxProbeFeatures features each. Its time is cubic in the number of records.
 	probeSample, maxProbeFeatures = 1024, 8192
 	ridge                         = 0.1
-	// maxProbedFrozen is the largest number of frozen parameters for which the probe is used, because it loads a second
-	// copy of them.
+	// maxProbedFrozen is the largest number of frozen parameters for which the error rate is estimated from the
+	// training records. The estimate needs a second copy of those parameters in memory.
 	maxProbedFrozen = 600e6
 	// trainingDoubt is the probability that a calibrated network should give to the wrong classes of its training
-	// records, as a fraction of the probe's error rate. The value is empirical. In ten trainings of MiniLM and
-	// BERT-Tiny on 100 or 800 texts, the log loss was within 0.03 of the log loss at the best temperature for the test
-	// texts. If a network learns far more than the probe, this value makes it underconfident.
+	// records. It is a fraction of the error rate that a kernel ridge classifier (the probe) estimates for new records.
+	//
+	// The value is empirical. In ten trainings of MiniLM and BERT-Tiny on 100 or 800 texts, the log loss was within
+	// 0.03 of the log loss at the best temperature for the test texts. If a network learns far more than the probe,
+	// this value makes it underconfident.
 	trainingDoubt = 0.6
 )
 
 // probes reports whether calibration should estimate the error rate from the training records. That is the case for a
 // small job with few or no validation records, if its model allows it.
 func (j *Job) probes() bool {
-	// Do not probe if a second copy of the frozen weights would be too large, or with mixup, which leaves no training
-	// record with a single class.
+	// Do not estimate the error rate from the training records if a second copy of the frozen weights would be too
+	// large. Also skip the estimate with mixup, which leaves no training record with a single class.
 	if j.Plan.Parameters()-j.Plan.Trained() > maxProbedFrozen || j.Plan.Outputs()[0].Target.Mixed {
 		return false
 	}
@@ -93,8 +97,9 @@ func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	return all[:min(len(all), probeSample)], err
 }
 
-// probeError returns the probe's leave-one-out error rate, clamped between floor and the error rate of random guessing.
-// Half an error is added to the count, so that zero errors do not imply certainty.
+// probeError returns the leave-one-out error rate of a kernel ridge classifier on the examples. The rate is clamped
+// between the given lower bound and the error rate of random guessing. Half an error is added to the count, so that
+// zero errors do not imply certainty.
 func probeError(all []example, floor float64) float64 {
 	rate := (float64(leaveOneOutErrors(all)) + 0.5) / float64(len(all))
 	return min(max(rate, floor), 1-1/float64(len(all[0].logits)))
@@ -114,9 +119,9 @@ func probeTemperature(all []example, rate float64) float64 {
 	})
 }
 
-// leaveOneOutErrors counts the examples that the probe misclassifies when it is fitted to all other examples. Let A be
-// the inverse of the kernel matrix. The prediction for example i is then the sum, over all k ≠ i, of -A[i][k]/A[i][i]
-// times the one-hot class of example k.
+// leaveOneOutErrors counts the examples that a kernel ridge classifier gets wrong when it is fitted to all other
+// examples. Let A be the inverse of the kernel matrix. The prediction for example i is then the sum, over all k ≠ i, of
+// -A[i][k]/A[i][i] times the one-hot class of example k.
 func leaveOneOutErrors(all []example) (errors int) {
 	a, scores := kernelMatrix(all), make([]float64, len(all[0].logits))
 	invert(a)
@@ -134,8 +139,9 @@ func leaveOneOutErrors(all []example) (errors int) {
 	return errors
 }
 
-// kernelMatrix returns the probe's kernel matrix. Each entry is exp(c-1) + 1, where c is the cosine similarity of two
-// examples' centered features, and the added 1 acts as an intercept. The ridge penalty is added on the diagonal.
+// kernelMatrix returns the kernel matrix for kernel ridge classification of the examples. Each entry is exp(c-1) + 1,
+// where c is the cosine similarity of two examples' centered features, and the added 1 acts as an intercept. The ridge
+// penalty is added on the diagonal.
 func kernelMatrix(all []example) [][]float64 {
 	mean := make([]float64, len(all[0].features))
 	for _, e := range all {

@@ -6,22 +6,23 @@ import "github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 type Result struct {
 	// Refitted is true if the model was afterwards retrained on all records, including the held-out ones (data.refit).
 	Refitted bool `json:"refitted,omitempty"`
-	// Intervals is nil unless the job calibrates its quantiles.
+	// Intervals is the calibration of the prediction intervals. It is nil unless the job calibrates its quantiles.
 	Intervals *Intervals `json:"intervals,omitempty"`
-	// Temperature is nil unless the job calibrates the probabilities of classes.
+	// Temperature is the result of temperature scaling. It is nil unless the job calibrates the probabilities of
+	// classes.
 	Temperature *Temperature `json:"temperature,omitempty"`
-	// Threshold is nil unless the job classifies a table into two classes, and both classes occur in its validation
-	// records.
+	// Threshold is the decision threshold of a binary classifier. It is nil unless the job classifies a table into two
+	// classes, and both classes occur in its validation records.
 	Threshold *Threshold `json:"threshold,omitempty"`
 	// Series maps each time series to the forecast errors of its target columns. They are measured before the refit, on
 	// the test records or, without those, on the validation records.
 	Series map[string][]Errors `json:"series,omitempty"`
 	// Anomalies holds the scales that normalize the scores of an anomaly detector. They are measured on training rows.
 	Anomalies *detector.Scales `json:"anomalies,omitempty"`
-	// Answers is nil unless the job has score_answers.
+	// Answers holds the scores of a language model's generated answers. It is nil unless the job sets score_answers.
 	Answers *Answers `json:"answers,omitempty"`
-	// Changed holds the example answers that would otherwise be in Answers.Changed. They quote held-out records, so
-	// they must not be written to the model file.
+	// Changed holds examples of generated answers that training has changed. They are kept here instead of in
+	// Answers.Changed because they quote held-out records, and so must not be written to the model file.
 	Changed []Change `json:"-"`
 }
 
@@ -38,17 +39,17 @@ type Threshold struct {
 
 // Flagged holds the counts from which precision and recall are computed at a decision threshold.
 type Flagged struct {
-	// Actual is the number of records that have the class. Predicted is the number that reach the threshold. Correct is
-	// the number for which both are true.
+	// Actual is the number of records that belong to the positive class. Predicted is the number of records whose
+	// probability reaches the threshold. Correct is the number of records that meet both conditions.
 	Actual    int `json:"actual"`
 	Predicted int `json:"predicted"`
 	Correct   int `json:"correct"`
 }
 
-// Precision returns the fraction of the predicted records that have the class; 0 if there are none.
+// Precision returns the fraction of the predicted positives that are true positives, or 0 if there are none.
 func (f Flagged) Precision() float64 { return float64(f.Correct) / float64(max(f.Predicted, 1)) }
 
-// Recall returns the fraction of the records of the class that are predicted; 0 if there are none.
+// Recall returns the fraction of the actual positives that are predicted as positive, or 0 if there are none.
 func (f Flagged) Recall() float64 { return float64(f.Correct) / float64(max(f.Actual, 1)) }
 
 // Errors holds the errors of the forecasts of one column of one series, in the units of the data.

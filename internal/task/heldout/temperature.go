@@ -70,9 +70,9 @@ func (j *Job) Temperature(sum Sum) (*Temperature, error) {
 	return j.temperatureOf(training, validation), nil
 }
 
-// temperatureOf computes the temperature from the training and validation examples. If the job continues a model that
-// may have memorized them, the examples understate the error. The start model's error rate and the prior then serve as
-// lower bounds.
+// temperatureOf computes the softmax temperature from the training and validation examples. If the job continues a
+// model that may have memorized those examples, they understate the error. The earlier model's error rate and the prior
+// temperature then serve as lower bounds.
 func (j *Job) temperatureOf(training, validation []example) *Temperature {
 	prior, rate := 1.0, 0.0
 	if len(training) > 0 {
@@ -112,8 +112,8 @@ func fitTemperature(all []example, prior float64) float64 {
 	})
 }
 
-// bisect searches between low and maxTemperature for the temperature at which the monotonic predicate reached becomes
-// true.
+// bisect finds the temperature at which a monotonic predicate becomes true. It searches between the given lower bound
+// and maxTemperature.
 func bisect(low float64, reached func(temperature float64) bool) float64 {
 	high := float64(maxTemperature)
 	for range 16 {
@@ -147,8 +147,8 @@ func (e example) at(temperature float64) (probability, meanLogit float64) {
 	return probability / total, meanLogit / total
 }
 
-// examples stores examples in a vector of int32 values that can be summed across workers. Each example consists of its
-// class plus 1 (0 marks an empty slot), its weight, its logits and its features.
+// examples stores labeled records with their logits in a vector of int32 values that can be summed across workers. Each
+// record consists of its class plus 1 (0 marks an empty slot), its weight, its logits and its features.
 type examples struct {
 	classes, features int
 	words             []int32

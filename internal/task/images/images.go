@@ -15,20 +15,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// object and list are the mappings and lists of a job file.
+// object and list are short names for the Go types that represent YAML mappings and lists in a job file.
 type (
 	object = map[string]any
 	list   = []any
 )
 
-// Task returns the hooks for jobs whose data have the format images.
+// Task returns the hooks for jobs whose data format is "images".
 func Task() task.Task {
 	t := IDXTask()
 	t.Is, t.Complete, t.Place = func(s *job.Spec) bool { return s.Data.Format == "images" }, complete, answer.File
 	return t
 }
 
-// IDXTask returns the hooks for jobs whose data have the format idx, as MNIST does.
+// IDXTask returns the hooks for jobs whose data format is "idx", the file format of MNIST.
 func IDXTask() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "idx" }, Reads: task.Image,
 		Columns: func(task.Model) []shard.Column { return []shard.Column{{Name: "image", Type: "image"}} }}
@@ -85,8 +85,9 @@ func countImages(ctx context.Context, a *draft.AutoJob) (int, error) {
 	return len(files), nil
 }
 
-// ConvNet returns the layers of a small convolutional network that encodes an image as a vector. The network reads the
-// input named from, or the previous layer if from is empty. Its last layer gets the given name.
+// ConvNet returns the layers of a small convolutional network that encodes an image as a vector. The first argument is
+// the name of the input that the network reads. If it is empty, the network reads the previous layer. The second
+// argument is the name to give to the last layer.
 func ConvNet(from, name string) (layers []any) {
 	for i, filters := range []int{32, 64, 128} {
 		conv := object{"filters": filters, "same": true, "bias": false, "name": fmt.Sprintf("%s_conv%d", name, i+1)}

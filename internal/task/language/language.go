@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task returns the hooks for jobs whose data have the format language or text.
+// Task returns the hooks for jobs whose data format is "language" or "text".
 func Task() task.Task {
 	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: study, Report: report, Layout: layout, Reads: task.Language, Comments: map[string]string{
 		"data.table":    "each row is a record",

@@ -15,8 +15,8 @@ import (
 // not prompts. The caller should predict their logits instead.
 var ErrNoPrompts = errors.New("the records are not prompts")
 
-// Lend calls a function with a model's weights and with an engine, which the function has exclusive use of until it
-// returns.
+// Lend runs a callback with a model's weights and a tensor engine. The callback has exclusive use of the engine until
+// it returns.
 type Lend func(func(heldout.Models) error) error
 
 // Predict generates an answer of at most limit tokens for each prompt in a stream. It calls f with each answer, or with

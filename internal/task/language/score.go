@@ -17,7 +17,7 @@ import (
 type reply struct {
 	text    string
 	stopped bool
-	json    any // nil unless the text is a JSON object or array
+	json    any // json is the parsed value of the answer's text. It is nil unless the text is a JSON object or array.
 	calls   []toolCall
 	// broken is true if the answer contains the start of a tool call that is cut off or malformed.
 	broken bool
@@ -75,8 +75,8 @@ func withEqualNumbers(value any) any {
 	return value
 }
 
-// sameCalls reports whether two answers make the same tool calls, in any order. If arguments is false, only the
-// function names are compared.
+// sameCalls reports whether two answers make the same tool calls, in any order. The last parameter selects whether the
+// calls' arguments are compared too, or only the function names.
 func sameCalls(got, want []toolCall, arguments bool) bool {
 	left := slices.Clone(want)
 	for _, call := range got {
@@ -100,8 +100,8 @@ type check struct {
 
 const (
 	checkCount = 7
-	// scoreWords is the number of counters for scoring one model. Each check has two, for the answers to which it
-	// applies and for those that pass it. The counters for chrF follow.
+	// scoreWords is the number of counters for scoring one model's generated answers. Each pass/fail check has two
+	// counters: how many answers it applies to, and how many pass it. The counters for the chrF metric follow.
 	scoreWords = 2*checkCount + chrfCounts
 
 	noCall = "no_needless_call"
@@ -131,8 +131,8 @@ func addScores(counts []int32, got, want reply) {
 	addChrF(counts[2*checkCount:], got.text, want.text)
 }
 
-// scoresOf converts the trained model's counters to scores. It includes the start model's scores if that model has
-// generated answers too.
+// scoresOf converts the counters of the trained model's answers to scores. It includes the scores of the model before
+// training, if that model has generated answers too.
 func scoresOf(model, start []int32) (scores []heldout.Score) {
 	add := func(name string, of int32, value func([]int32) float64) {
 		s := heldout.Score{Name: name, Of: int(of), Model: value(model)}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// The report shows up to maxChanges examples of answers that training has changed. They are taken from the first
-	// candidates records of the sample. Each example has four texts (prompt, expected, before and after), of at most
-	// excerpt characters each.
+	// The report shows up to maxChanges examples of answers that training has changed. The constant candidates is how
+	// many records at the start of the sample are searched for them. Each example has four texts (prompt, expected,
+	// before and after), and excerpt is the maximum length of each text in characters.
 	candidates, maxChanges, excerpt = 64, 5, 300
 	changeWords                     = 4 * excerpt
 
@@ -31,14 +31,15 @@ type scorer struct {
 	maxTokens int
 	questions []question
 	words     []int32
-	// These are slices of words. model and start hold the counters of the trained and the initial model. changes holds
-	// the texts of the example answers, with one element per character.
+	// These fields are slices of the scorer's result vector, words. The fields model and start hold the score counters
+	// of the trained and the initial model. The field changes holds the texts of the example answers, with one element
+	// per character.
 	model, start, changes []int32
 }
 
 // question is one expected answer in a record, together with all tokens before it as the prompt.
 type question struct {
-	record           int // index into the sample
+	record           int // record is the position of the question's record in the random sample of records that are scored.
 	prompt, expected []int32
 }
 
@@ -55,8 +56,8 @@ func newScorer(w *Writer, n int, records []int64, maxTokens int) *scorer {
 		words: words, model: words[:scoreWords], start: words[scoreWords:][:scoreWords], changes: words[2*scoreWords:]}
 }
 
-// hasAnswer reports whether a row of a batch contains an answer, which is a run of tokens with a loss that follows a
-// prompt.
+// hasAnswer reports whether a row of a batch contains an answer. An answer is a run of tokens that count toward the
+// loss, preceded by a prompt.
 func hasAnswer(b *nn.Batch, row int) bool {
 	mask := b.Target(0).Mask[b.Input(0).Offsets[row]:b.Input(0).Offsets[row+1]]
 	for i := 1; i < len(mask); i++ {
@@ -67,9 +68,9 @@ func hasAnswer(b *nn.Batch, row int) bool {
 	return false
 }
 
-// add queues the answers in one row of a batch for scoring, if the row's record is in the sample. An answer is a run of
-// tokens with a loss that follows tokens without a loss. A plain document has no answer, because its loss starts at the
-// first token.
+// add queues the answers in one row of a batch for scoring, if the row's record is in the random sample. An answer is a
+// run of tokens that count toward the loss, preceded by tokens that do not. A plain document has no answer, because its
+// loss starts at the first token.
 func (s *scorer) add(b *nn.Batch, row int, number int64) {
 	record, sampled := slices.BinarySearch(s.sample, number)
 	if !sampled {

@@ -38,7 +38,8 @@ type Writer struct {
 	seed      uint64
 }
 
-// NewWriter returns a Writer for a model. The model's job must have the data format language.
+// NewWriter returns a Writer that generates answers with the given model. The model's job must have the data format
+// "language".
 func NewWriter(name string, spec *job.Spec, data *shard.Manifest) (*Writer, error) {
 	p, err := spec.Data.Options.(*dataset.Language).Prompter(data)
 	if err != nil {
@@ -47,15 +48,17 @@ func NewWriter(name string, spec *job.Spec, data *shard.Manifest) (*Writer, erro
 	return &Writer{name, p.Tokenizer(), p.EndTokens(), ContextLength(spec, data), data.Fit.Chat, spec.Seed}, nil
 }
 
-// written is an answer that was decoded from tokens.
+// written is a language model's answer, decoded from tokens to text.
 type written struct {
 	text string
-	// before is the end of the prompt, which may have opened a thinking block.
+	// before is the text at the end of the prompt. It is kept because the prompt may have opened a reasoning block that
+	// the answer continues.
 	before string
 	// tokens is the length of the answer in tokens, including the end token if there is one.
 	tokens  int
 	stopped bool
-	// tools holds the prompt's tools, if ParseToolCallsOf needs them to parse the text.
+	// tools holds the tool definitions from the prompt, if ParseToolCallsOf needs them to parse the tool calls in the
+	// answer.
 	tools tokenizer.JSON
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// object and list are the mappings and lists of a job file.
+// object and list are short names for the Go types that represent YAML mappings and lists in a job file.
 type (
 	object = map[string]any
 	list   = []any
 )
 
-// Task returns the hooks for jobs whose data have the format interactions.
+// Task returns the hooks for jobs whose data format is "interactions".
 func Task() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "interactions" },
 		Complete: complete, Describe: describe, Decoder: decoder, Layout: layout, Place: answer.Line, Optional: optional, ONNX: onnx,

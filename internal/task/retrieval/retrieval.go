@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// object is a mapping of a job file.
+// object is a short name for the Go type that represents a YAML mapping in a job file.
 type object = map[string]any
 
 // Task returns the hooks for jobs that train on a table of matching texts without a target.

@@ -34,7 +34,8 @@ type auto struct {
 	// other is the type of the columns that the job does not list individually (data.other_columns). It is empty if the
 	// job lists all columns.
 	other string
-	// compact is true if the job gets data.compact, which avoids storing categories one-hot.
+	// compact is true if the job's data.compact setting is turned on, so that categories are not stored in one-hot
+	// encoding.
 	compact bool
 }
 
@@ -48,8 +49,8 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	if err != nil {
 		return err
 	}
-	// Some settings follow from the first profile but change how the columns are read, so the table must be profiled
-	// again after each of them.
+	// Some settings follow from the inferred column types, but in turn change how the columns are read. The types must
+	// therefore be inferred again after each such setting.
 	a.start = a.startJob()
 	retyped := a.start != nil && a.keepTypes(a.start)
 	if a.setMarkers(targets) || retyped {
@@ -188,12 +189,12 @@ func (a *auto) setMarkers(targets []profile.Column) bool {
 }
 
 // setUnlabeled skips rows whose class is -1 if the other classes are numbered from 0, because -1 then means "no label".
-// It reports whether it has changed the job. Only the one-line command does this, because a job file must keep its rows
-// and its split.
+// It reports whether it has changed the job. This applies only to jobs that were started without a job file, because an
+// existing job file must keep its rows and its split.
 func (a *auto) setUnlabeled(ctx context.Context, targets []profile.Column) bool {
 	isOpen := a.IsOneLine() && a.Defaults().ChecksLabels && a.LeavesReadingOpen() && !a.Has("data.skip_unlabeled") && !draft.IsNumericLoss(a.Net.Loss)
 	isUnlabeled := func(t profile.Column) bool {
-		// Read the held-out files only if their classes could change the answer.
+		// Read the validation and test files only if their classes could affect whether -1 is taken to mean "no label".
 		mayBe := inventory.HasNoLabel(t.LowClasses, []string{inventory.NoLabel})
 		return inventory.HasNoLabel(t.LowClasses, nil) || mayBe && inventory.HasNoLabel(t.LowClasses, a.heldOutClasses(ctx, t.Name))
 	}
@@ -261,11 +262,13 @@ func (a *auto) inputs() map[string][]string {
 			continue
 		}
 		name := inputOfType(c.Type)
-		// Give lists their own input, because they would force the categories to stay one-hot.
+		// Give columns of lists their own network input. If they shared an input with the categorical columns, those
+		// would have to stay one-hot encoded.
 		if a.compact && c.Type == profile.List {
 			name = "lists"
 		}
-		// Give dates their own input, because they would interrupt a run of numeric columns that may be a spectrum.
+		// Give date columns their own network input. Otherwise they would interrupt a run of numeric columns that may
+		// form a spectrum, such as measurements at successive wavelengths.
 		if a.other == profile.Number && c.Type == profile.Date {
 			name = "dates"
 		}
@@ -336,7 +339,8 @@ func (a *auto) isCompact() bool {
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
-// freeName turns arbitrary text into a valid name for an input or a layer that is not in the list of taken names.
+// freeName turns arbitrary text into a valid name for an input or a layer. The result differs from all names that are
+// already taken.
 func freeName(text string, taken []string) string {
 	base := strings.Trim(notInName.ReplaceAllString(unicode15.ToLower(text), "_"), "_")
 	if base == "" || base == "input" || base[0] <= '9' {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// sentenceWords is the mean number of words from which a column counts as text even though its values repeat, as
-	// the queries in query-document pairs do.
+	// A column whose values repeat still counts as text if they have at least sentenceWords words on average. The
+	// queries in query-document pairs are an example.
 	sentenceWords = 4
 	// fusionWidth is the width of the layer that combines a fine-tuned encoder with other inputs.
 	fusionWidth = 256
@@ -56,7 +56,8 @@ func (a *auto) findTexts() {
 	}
 }
 
-// meanWords returns the mean number of words in the examples of a column. Codes with digits are not words.
+// meanWords returns the mean number of words in a column's sample values. Codes that contain digits do not count as
+// words.
 func meanWords(c *profile.Column) float64 {
 	words := 0
 	for _, e := range c.Examples {

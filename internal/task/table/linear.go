@@ -14,9 +14,9 @@ import (
 // A table with many columns and few rows gets a linear model by default. bench/results/tables.md compares it with tuned
 // linear models.
 
-// isLinear reports whether a wide table should get the linear model. That requires fewer than two training records per
-// column of the table's main type, and no text, image or id column, which would need more layers. A job that continues
-// a table model is linear if that model has no ensemble.
+// isLinear reports whether a table with very many columns should get a linear model instead of an ensemble of MLPs.
+// That requires fewer than two training records per column of the table's main type, and no text, image or id column,
+// which would need more layers. A job that continues a table model is linear if that model has no ensemble.
 func (a *auto) isLinear(records int) bool {
 	if a.start != nil {
 		return !slices.ContainsFunc(a.start.Net.Model, func(l nn.Node) bool { return l.Kind == "ensemble" })

@@ -28,8 +28,8 @@ type tableNet struct {
 }
 
 const (
-	// smallTable is the number of training records below which the network is wider, to fit
-	// single records, and regularized more.
+	// smallTable is the number of training records below which a table counts as small. A small table gets a wider
+	// network, so that it can fit individual records, and stronger regularization.
 	smallTable = 8000
 	// fewTexts is the number of training records below which a text classifier uses calibration instead of early
 	// stopping. With so little data, the default validation set has fewer than 50 records, and may favor an untrained
@@ -57,8 +57,8 @@ func (n *tableNet) add(kind string, fields object) { n.layers = append(n.layers,
 func (n *tableNet) addInputs(inputs map[string][]string) {
 	var vectors []string
 	names, tied := slices.Sorted(maps.Keys(inputs)), map[string]string{}
-	// Add the pretrained encoders first, because workers can cache the outputs of frozen layers only at the beginning
-	// of the model.
+	// Add the pretrained encoders first, because workers can cache the outputs of frozen layers only if those layers
+	// come first in the model.
 	for _, input := range names {
 		if model := n.encoder(inputs[input]); model != "" {
 			name := n.name(input + "_vector")
@@ -228,8 +228,8 @@ func (n *tableNet) training() draft.AutoTraining {
 	return t
 }
 
-// autoObjective returns the default loss and metrics for a target. given is the loss that the job specifies, or empty.
-// The metrics are chosen to suit that loss.
+// autoObjective returns the default loss and metrics for a target. The second argument is the loss that the job
+// specifies, or empty. The metrics are chosen to suit that loss.
 func autoObjective(target profile.Task, given string) (loss string, metrics list) {
 	goal := cmp.Or(map[profile.Task]draft.Goal{profile.Binary: draft.TwoClasses, profile.Multiclass: draft.Classes, profile.Multilabel: draft.Labels}[target], draft.Numbers)
 	switch o := goal.Objective(); {

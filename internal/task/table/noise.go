@@ -16,9 +16,9 @@ import (
 // This file implements a default for jobs of release 0.7 and earlier: ignoring categorical columns that are only noise.
 // For later versions, draft.Review does that.
 
-// These limits select the categorical columns that are tested for usefulness, because a network could memorize rows by
-// them. Such a column has at least minRareValues distinct values, with fewer than maxRareRows rows per value on
-// average. The test holds the table in memory, so it is skipped for tables with more than maxScreenedCells cells.
+// A network could memorize rows by a categorical column with many rare values, so such a column is tested for
+// usefulness. It is tested if it has at least minRareValues distinct values, with fewer than maxRareRows rows per value
+// on average. The test holds the table in memory, so it is skipped for tables with more than maxScreenedCells cells.
 const (
 	minRareValues    = 20
 	maxRareRows      = 100

@@ -111,7 +111,8 @@ func (a *auto) omitOthers(types, inputs object) {
 	}
 }
 
-// withOtherColumns returns the inputs that the job specifies, including the columns that its data.other_columns covers.
+// withOtherColumns returns the columns of each network input that the job specifies. It includes the columns that the
+// job does not list individually, but covers with data.other_columns.
 func (a *auto) withOtherColumns(given *dataset.CSV) map[string][]string {
 	inputs, listed := maps.Clone(given.Inputs), slices.Concat(slices.Collect(maps.Values(given.Inputs))...)
 	for _, c := range a.columnsOf(a.other) {

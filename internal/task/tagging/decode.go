@@ -29,8 +29,8 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// window is a part of a sentence that fits into the model's context. words holds the predictions for the whole
-// sentence, which all of its windows share.
+// window is a part of a sentence that fits into the model's context. Its field words holds the predictions for the
+// whole sentence, and is shared by all windows of that sentence.
 type window struct {
 	dataset.Window
 	words []answer.Span

@@ -41,7 +41,7 @@ func objective(tags []string) draft.Objective {
 	return draft.Objective{Loss: "cross_entropy", Metrics: []any{"entity_f1", "entity_precision", "entity_recall"}}
 }
 
-// withTaggedFormat changes a job's data format to tagged if its training file has a tag for each word. A job whose
+// withTaggedFormat changes a job's data format to "tagged" if its training file has a tag for each word. A job whose
 // layers are already fixed cannot be changed, so it is only checked.
 func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	if spec.Pinned() {
@@ -55,7 +55,8 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	d.Replace("data.format", formatTagged)
 	d.Replace("data.columns", nil)
 	d.Replace("data.rules", nil)
-	d.Replace("data.hf_features", nil) // The format tagged always reads the tag names, so it does not need this field.
+	// The data format "tagged" always reads the tag names, so it does not need this field.
+	d.Replace("data.hf_features", nil)
 	if o.Words != "" {
 		d.Replace("data.words", o.Words)
 		d.Replace("data.target", o.Target)

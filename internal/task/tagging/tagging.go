@@ -10,10 +10,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// object is a mapping of a job file.
+// object is a short name for the Go type that represents a YAML mapping in a job file.
 type object = map[string]any
 
-// Task returns the hooks for jobs whose data have the format tagged.
+// Task returns the hooks for jobs whose data format is "tagged".
 func Task() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == formatTagged },
 		Claim: withTaggedFormat, Complete: complete, Finetune: rules, Published: published,

@@ -42,8 +42,8 @@ func all() []task.Task {
 	}
 }
 
-// Of returns the task of a job. spec may be nil. In the result, Complete, Finetune, Warnings, Reads and Place are
-// always set.
+// Of returns the hooks for a job's task, such as forecasting. The job may be nil. The fields Complete, Finetune,
+// Warnings, Reads and Place of the result are always set.
 func Of(spec *job.Spec) (t task.Task) {
 	for _, candidate := range all() {
 		if spec != nil && candidate.Is(spec) {
@@ -100,8 +100,8 @@ func Study(j *heldout.Job) heldout.Study {
 	return heldout.Numbers(j, nil)
 }
 
-// Layout returns the fields in which a model's predictions are shown. The request's Place is taken from the model's
-// task.
+// Layout returns the output fields of a model's predictions. The model's task, not the request, determines the column
+// that identifies each record (Request.Place).
 func Layout(m task.Model, q answer.Request) answer.Layout {
 	t := Of(m.Job())
 	q.Place = t.Place

@@ -37,16 +37,18 @@ const (
 	// minDeviation is the lower limit for the standard deviation of a feature's prediction error, in the units of the
 	// encoded features.
 	minDeviation = 0.05
-	// ownWeight is the weight of a number's distance from its column's median. contextWeight is the weight of the
-	// model's probability for a discrete value, relative to the value's overall frequency. It is above 1 because the
-	// model's outputs understate how rare a combination is.
+	// ownWeight and contextWeight are weights in the anomaly score. ownWeight applies to a number's distance from its
+	// column's median. contextWeight applies to the model's probability for a discrete value, relative to the value's
+	// overall frequency. It is above 1 because the model's outputs understate how rare a combination is.
 	ownWeight, contextWeight = 2, 2
-	// limitFactor and excessWeight turn a column's error into its part of the residual term. The error is measured in
-	// units of Sample.Largest, which is the largest column error of a typical row. Only the excess over limitFactor
-	// counts, and is multiplied by excessWeight. For comparison, the total error of a typical row is about 1.
+	// limitFactor and excessWeight determine how much a badly predicted column adds to the residual term of the anomaly
+	// score. The column's prediction error is measured in units of Sample.Largest, which is the largest column error of
+	// a typical row. Only the excess over limitFactor counts, and is multiplied by excessWeight. For comparison, the
+	// total error of a typical row is about 1.
 	limitFactor, excessWeight = 2, 2
-	// These bound the weight of the distance to the centers (means of similar training rows) in a row's error. The
-	// weight is lowest if every column is also scored by its distance from the median, and highest if no column is.
+	// Part of a row's anomaly score is its distance to the centers, which are means of similar training rows. These
+	// constants bound the weight of that distance. The weight is lowest if every column is also scored by its distance
+	// from the median, and highest if no column is.
 	minCentersWeight, maxCentersWeight = 0.1, 0.5
 	// changedError is the error that is added if a column that was constant in training has a different value. It is in
 	// units of Scales.Error, so it gives a score of about 30.
@@ -160,8 +162,9 @@ type judged struct {
 	error float64
 }
 
-// judge returns each column's contribution to a row's error, and the totals of the residual and distance terms. x is
-// the row, and y is its reconstruction.
+// judge returns each column's contribution to a row's error, which determines the anomaly score. It also returns the
+// error's two terms: residual is large if a column contradicts the others, and distance is large if the row lies far
+// from most rows. x is the row, and y is its reconstruction.
 func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float64) {
 	s, weight := d.scales.Sample, d.centersWeight()
 	all = make([]judged, len(d.columns))
@@ -211,8 +214,9 @@ func (c *column) fromMedian(x []float32) float64 {
 	return float64(ownWeight * squared(float64(x[c.from])))
 }
 
-// columnError returns the largest error among a column's parts, and that part. If the value is missing, only the fact
-// that it is missing is scored.
+// columnError returns the worst predicted part of a column, and that part's error. A part is a group of the column's
+// features that are scored together, such as a one-hot encoding. If the value is missing, only the fact that it is
+// missing is scored.
 func (d *Detector) columnError(c *column, x, y []float32) (worst part, largest float64) {
 	if c.isMissing(x) {
 		return c.parts[0], d.flagError(c.to-1, x, y)
@@ -263,8 +267,8 @@ func (d *Detector) flagError(at int, x, y []float32) float64 {
 	return surprise(frequency, max(frequency, 1-frequency), expected, max(expected, 1-expected))
 }
 
-// surprise returns the error of a discrete value, from its frequency in the training rows and the model's output for
-// it. Each is compared with the maximum over all possible values.
+// surprise measures how unexpected a discrete value is, from its frequency in the training rows and the model's output
+// for it. The frequency and the output are each compared with their maximum over all possible values.
 func surprise(frequency, maxFrequency float64, output, maxOutput float32) float64 {
 	probability := func(output float32, frequency float64) float64 {
 		return float64((1-smoothing)*float64(min(max(output, 0), 1))) + float64(smoothing*frequency)

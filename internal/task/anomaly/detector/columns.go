@@ -13,14 +13,18 @@ import (
 type column struct {
 	shard.Column
 	from, to int
-	parts    []part // does not include the missing-value indicator
+	// parts holds the groups of the column's features that are scored together. It does not include the missing-value
+	// indicator.
+	parts []part
 }
 
 // part is a range of a column's features that are scored together, such as one one-hot encoding.
 type part struct {
 	kind     kind
 	from, to int
-	names    []string // category names of a oneHot part; "" stands for all rare categories
+	// names holds the category names if the features are a one-hot encoding. The name "" stands for all rare
+	// categories.
+	names []string
 }
 
 type kind int
@@ -30,10 +34,11 @@ const (
 	trend       // the linear time feature of a date
 	wave        // a sine or cosine feature of a date
 	oneHot
-	flag // 0 or 1
+	flag // a binary feature, 0 or 1
 )
 
-// newColumn returns a column whose features start at index from of a row.
+// newColumn builds a column from its fitted encoding. The parameter from is the index of the column's first feature in
+// an encoded row.
 func newColumn(fit shard.Column, from int) column {
 	c := column{Column: fit, from: from, to: from}
 	add := func(k kind, width int, names ...string) {
@@ -82,8 +87,8 @@ func (c *column) isConstant() bool {
 	return c.Type == "number" && c.Low == c.High || c.Type == "category" && len(c.Categories) == 1 && !c.Other
 }
 
-// describe decodes the value that the model expects for a part of the column, given the reconstruction y. It returns a
-// float64 or a string, or nil if the part has no human-readable value.
+// describe decodes the value that the model expects for a group of the column's features, given the row's
+// reconstruction y. It returns a float64 or a string, or nil if those features have no human-readable value.
 func (c *column) describe(p part, y []float32) any {
 	decode := func() float64 {
 		return dataset.NewTargetDecoder(&shard.Manifest{Fit: shard.Fit{Target: []shard.Column{c.Column}}}, "").Values(y[p.from:p.to])[0]

@@ -32,8 +32,8 @@ type Knot struct {
 // residual pairs the actual value of a feature with the value that the model predicted.
 type residual struct{ value, expected float64 }
 
-// deviations estimates the standard deviation of a feature's prediction error as a function of the predicted value. It
-// returns the knots in ascending order, and sorts its argument.
+// deviations estimates the standard deviation of a feature's prediction error as a function of the predicted value. The
+// function is piecewise linear, and deviations returns its knots in ascending order. It sorts its argument.
 func deviations(all []residual) (knots []Knot) {
 	if len(all) == 0 {
 		return nil

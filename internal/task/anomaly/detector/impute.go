@@ -12,8 +12,9 @@ type Cell struct {
 	Column string
 }
 
-// Imputes reports whether a column that has changed in most new rows should be imputed instead of scored. Models from
-// before release 0.6 score such changes.
+// Imputes reports whether a column that differs from the training data in most new rows should be replaced by the
+// model's predictions, so that it hardly affects the anomaly scores. Models from before release 0.6 score such a column
+// like any other.
 func (d *Detector) Imputes() bool { return d.scales.Sample.SumsErrors() }
 
 // IsOftenMissing reports whether a column is missing in so many training rows that a missing value is not unusual.
@@ -63,7 +64,7 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 	return x, nil
 }
 
-// impute sets the part's features x, which must be zero, to the most likely value according to the model's output y.
+// impute sets a group of features x, which must be zero, to the most likely value according to the model's output y.
 func (p part) impute(x, y []float32) {
 	switch likeliest := slices.Index(y, slices.Max(y)); {
 	case likeliest < 0: // The output is NaN because the model has diverged, so keep the zeros.

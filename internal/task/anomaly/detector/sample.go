@@ -14,7 +14,8 @@ const (
 	// To compute a center, take one training row, find the centerRows rows nearest to it among the first maxPool rows,
 	// and average them. A center therefore reproduces an actual row only if all of those rows are equal.
 	centerRows, maxPool = 5, 2048
-	// A row's distance is measured to its nearest centers, which are 1/centersPerNeighbor of all centers.
+	// The anomaly score includes a row's distance to its nearest centers (means of similar training rows). The number
+	// of these neighbors is the number of all centers divided by centersPerNeighbor.
 	centersPerNeighbor = 10
 )
 
@@ -35,18 +36,19 @@ type Sample struct {
 	Largest  float64 `json:"largest,omitempty"`
 	Total    float64 `json:"total,omitempty"`
 	Distance float64 `json:"distance"`
-	// Threshold takes the place of Largest in models of release 0.5, which also lack Total. That release rejects a
-	// sample without a Threshold.
+	// Threshold is the field that models of release 0.5 have instead of Largest, the typical size of a row's largest
+	// column error. Those models also lack Total. Release 0.5 rejects a sample without a Threshold.
 	Threshold float64 `json:"threshold,omitempty"`
 }
 
-// SumsErrors reports whether the sample is from release 0.6 or later, in which the distance term includes the sum of
-// the column errors. It returns false for a nil sample.
+// SumsErrors reports whether the anomaly score includes the sum of all columns' prediction errors, as it does for
+// models of release 0.6 or later. It returns false for a nil sample.
 func (s *Sample) SumsErrors() bool { return s != nil && s.Total > 0 }
 
-// weigh returns one column's contributions to the residual and distance terms of a row's error. e is the column's
-// prediction error, and own is its distance from the column's median. The distance contributions are scaled so that,
-// over all columns of a typical row, they add up to weight.
+// weigh returns one column's contributions to the two terms of a row's anomaly score, the residual and the distance.
+// The parameter e is the column's prediction error, and the parameter own is the value's distance from the column's
+// median. The distance contributions are scaled so that, over all columns of a typical row, they add up to the given
+// weight.
 func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	if !s.SumsErrors() {
 		return float64(excessWeight * max(e/s.Threshold-1, 0)), 0
@@ -54,8 +56,8 @@ func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	return float64(excessWeight * max(e/s.Largest-limitFactor, 0)), weight * (e + own) / s.Total
 }
 
-// newSample computes the feature ranges and the centers of the rows in x. x has width features per row, and its rows
-// must be in random order.
+// newSample computes the range of each feature and the centers (means of similar rows) of the rows in x. The rows must
+// be in random order, and width is their number of features.
 func newSample(x []float32, width int) *Sample {
 	s := &Sample{Low: slices.Clone(x[:width]), High: slices.Clone(x[:width]), Deviations: make([][]Knot, width)}
 	for i, v := range x {
@@ -101,7 +103,8 @@ func (s *Sample) isBeyond(x []float32, feature int) bool {
 	return x[feature] < s.Low[feature] || x[feature] > s.High[feature]
 }
 
-// gaps returns, for each feature of the row x, the mean absolute difference from the row's nearest centers.
+// gaps returns, for each feature of the row x, the mean absolute difference from the nearest centers, which are means
+// of similar training rows.
 func (s *Sample) gaps(x []float32) []float64 {
 	gaps, neighbors := make([]float64, len(x)), nearest(s.Centers, x, max(len(s.Centers)/len(x)/centersPerNeighbor, 1))
 	for _, center := range neighbors {

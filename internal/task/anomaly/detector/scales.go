@@ -8,20 +8,22 @@ import (
 // Scales holds the statistics of training rows that normalize anomaly scores.
 type Scales struct {
 	Rows int `json:"rows"`
-	// Features holds the frequency of each discrete feature. For a numeric feature, it holds the standard deviation of
-	// the prediction error, unless Sample has that.
+	// Features holds one statistic per encoded feature. For a discrete feature, it is the frequency in the training
+	// rows. For a numeric feature, it is the standard deviation of the prediction error, unless Sample.Deviations
+	// provides that.
 	Features []float64 `json:"features"`
-	// Error is the total error at which a row gets the score 1.
+	// Error normalizes anomaly scores: a row whose total error equals this value gets the score 1.
 	Error float64 `json:"error"`
-	// Sample is nil in models of release 0.4.
+	// Sample holds further statistics about the distribution of the training rows. It is nil in models of release 0.4.
 	Sample *Sample `json:"sample,omitempty"`
 }
 
 const (
 	// usualRows is the fraction of the sampled training rows that get a score of at most 1.
 	usualRows = 0.95
-	// minLargest is the lower limit for Sample.Largest and Sample.Total, and minError is the lower limit for
-	// Scales.Error. They matter for tables whose rows are all equal.
+	// minLargest and minError keep the statistics that normalize anomaly scores away from zero, which matters for
+	// tables whose rows are all equal. minLargest is the lower limit for Sample.Largest and Sample.Total, and minError
+	// is the lower limit for Scales.Error.
 	minLargest, minError = 1, 0.5
 )
 
@@ -49,8 +51,8 @@ func (s *Scales) deviation(feature int, y float32) float64 {
 	return interpolate(s.Sample.Deviations[feature], float64(y))
 }
 
-// Measure computes the scales from the training rows x and their reconstructions y. Both have Width features per row.
-// There must be at least one row, and the rows must be in random order.
+// Measure computes the statistics that normalize anomaly scores, from the training rows x and their reconstructions y.
+// Both have Width features per row. There must be at least one row, and the rows must be in random order.
 func (d Detector) Measure(x, y []float32) Scales {
 	rows, s := len(x)/d.width, newSample(x, d.width)
 	d.scales = Scales{Rows: rows, Features: make([]float64, d.width), Error: 1, Sample: s}
