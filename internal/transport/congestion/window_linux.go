@@ -38,8 +38,8 @@ func keepWindow(conn net.Conn) (refused time.Duration) {
 	return refused
 }
 
-// restarts reports whether a socket falls back to slow start after an idle period. If a setting cannot be read,
-// restarts assumes the Linux default.
+// restarts reports whether a socket falls back to TCP slow start after an idle period. If a system setting cannot be
+// read, it assumes the Linux default.
 func restarts(fd int) bool {
 	algorithm, _ := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	setting, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_slow_start_after_idle")

@@ -45,7 +45,8 @@ var ErrOtherCluster = errors.New("another cluster answers")
 
 // Request describes how to join a cluster.
 type Request struct {
-	// Dir is the directory in which the identity is saved. Any existing identity there is replaced.
+	// Dir is the directory in which the new certificate, its key and the coordinator addresses (the [Identity]) are
+	// saved. Any existing identity there is replaced.
 	Dir string
 	// Coordinators lists host:port of one or more coordinators.
 	Coordinators []string
@@ -61,8 +62,8 @@ type Request struct {
 	Retry func(error) bool
 }
 
-// Join exchanges a token for an identity, which it saves in r.Dir. If the cluster refuses the token, the directory's
-// contents are unchanged.
+// Join joins a cluster with a token, and saves the resulting certificate, key and coordinator addresses in r.Dir. If
+// the cluster refuses the token, the directory's contents are unchanged.
 func Join(ctx context.Context, r Request) (*Identity, error) {
 	key, err := keyFor(r.Dir, !r.KeepKey)
 	if err != nil {

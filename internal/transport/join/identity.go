@@ -23,8 +23,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// recordFile is the name of the file that marks an identity as complete. It is written last and removed first, so a
-// directory without it holds no identity.
+// recordFile is the name of the file that marks a directory of cluster credentials (an [Identity]) as complete. It is
+// written last and removed first, so a directory without it holds no usable credentials.
 const recordFile = "cluster.json"
 
 // Identity is a worker's or user's membership in a cluster: a directory with its TLS files and the coordinators'
@@ -32,7 +32,7 @@ const recordFile = "cluster.json"
 type Identity struct {
 	dir string
 
-	mu     sync.Mutex // mu guards the fields below and writes to cluster.json.
+	mu     sync.Mutex // mu guards the fields below. It also serializes the writes to cluster.json.
 	record Record
 	// spare is the ID of an additional token with which this worker or user could join again. It is reported to the
 	// cluster, so that revoking the identity also revokes the token.
@@ -65,10 +65,10 @@ func Home(name string) (string, error) {
 	return filepath.Join(home, ".lockstep", name), nil
 }
 
-// NodeDir returns the directory in which a node with the given data directory keeps its identity.
+// NodeDir returns the directory in which a node keeps its cluster credentials, given the node's data directory.
 func NodeDir(dataDir string) string { return filepath.Join(dataDir, "identity") }
 
-// Load reads the identity in dir. It returns nil if there is none.
+// Load reads the cluster credentials that are saved in a directory. It returns nil if there are none.
 func Load(dir string) (*Identity, error) {
 	id, path := &Identity{dir: dir}, filepath.Join(dir, recordFile)
 	text, err := os.ReadFile(path)
@@ -87,7 +87,7 @@ func Load(dir string) (*Identity, error) {
 	return id, nil
 }
 
-// Forget removes the identity in dir.
+// Forget removes the cluster credentials that are saved in a directory.
 func Forget(dir string) error {
 	files := Files(dir, secure.Config{})
 	for _, path := range []string{filepath.Join(dir, recordFile), files.Key, files.Cert, files.CA} {
@@ -98,14 +98,16 @@ func Forget(dir string) error {
 	return nil
 }
 
-// Files returns a copy of base whose CA, certificate and key paths point to the identity in dir.
+// Files returns a copy of a TLS configuration, with its CA, certificate and key paths pointing to the credentials in
+// the given directory.
 func Files(dir string, base secure.Config) secure.Config {
 	files := secure.Files(dir, "cert")
 	base.CA, base.Cert, base.Key = files.CA, files.Cert, files.Key
 	return base
 }
 
-// Security returns a copy of base whose CA, certificate and key paths point to this identity's files.
+// Security returns a copy of a TLS configuration, with its CA, certificate and key paths pointing to this identity's
+// files.
 func (id *Identity) Security(base secure.Config) secure.Config { return Files(id.dir, base) }
 
 // Record returns the identity's current name, role and coordinator addresses. The caller must not modify the slices in
@@ -145,8 +147,9 @@ func (r Record) rejoinAdvice(addresses ...string) string {
 	return fmt.Sprintf("get a new token from an administrator (`lockstep token create`), and run `lockstep join %s --token …`", strings.Join(addresses, ","))
 }
 
-// Learn saves the coordinator addresses that the cluster has reported, and returns them together with the user's
-// aliases. If saving fails, the new addresses are still used by this process.
+// Learn saves the coordinator addresses that the cluster has reported. It returns them together with any further
+// addresses that the user has supplied (Record.Aliases). If saving fails, the new addresses are still used by this
+// process.
 func (id *Identity) Learn(members []string) ([]string, error) { return id.learn(members, nil) }
 
 // learn is like Learn, but also takes addresses that the user supplied. It keeps them as aliases if the cluster does
@@ -178,7 +181,8 @@ func (id *Identity) saveRecord(r Record) error {
 	return atomicfile.WritePrivate(filepath.Join(id.dir, recordFile), append(text, '\n'))
 }
 
-// keyFor returns the private key in dir, or a new one if there is none or fresh is set.
+// keyFor returns the private key that is stored in a directory. It generates a new key instead if the directory has
+// none, or if the caller asks for a fresh one.
 func keyFor(dir string, fresh bool) (*ecdsa.PrivateKey, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err

@@ -57,8 +57,8 @@ func ParseToken(text string) (Token, error) {
 	return Token{Worker: p[0] == Kind(true), ID: p[1], Authority: p[2], secret: p[3]}, nil
 }
 
-// ReadToken parses value as a token if it looks like one. Otherwise it treats value as the path of a file that contains
-// the token.
+// ReadToken parses its argument as a join token if it looks like one. Otherwise it treats the argument as the path of a
+// file that contains the token.
 func ReadToken(value string) (Token, error) {
 	if bare := strings.Trim(strings.TrimSpace(value), `"'“”‘’`); strings.HasPrefix(bare, tokenPrefix) {
 		return ParseToken(bare)

@@ -60,8 +60,9 @@ func Routine(message string) bool { return routine.MatchString(message) }
 // UsualStart reports whether the reason for starting a job is simply that enough workers were free.
 func UsualStart(reason string) bool { return ready.MatchString(reason) }
 
-// Outcome reports how a job stands, according to the message that releases a worker from it. ended is true if the job
-// has ended or is unknown to the coordinator, and succeeded is true if it finished successfully.
+// Outcome derives a job's status from the message with which a coordinator releases a worker from that job. The first
+// result is true if the job has ended or is unknown to the coordinator. The second is true if the job finished
+// successfully.
 func Outcome(r *pb.Release) (ended, succeeded bool) {
 	switch r.GetReason() {
 	case "the job is succeeded":

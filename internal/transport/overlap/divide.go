@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// divisionSteps is the number of training steps that are timed for each variant of the optimizer update's all-gather,
-// which runs either all at once or in stages. It leaves the ring enough steps to try both of its own algorithms.
+// divisionSteps is the number of training steps that are timed for each way to all-gather the optimizer update: all at
+// once, or in stages. The ring chooses between two algorithms of its own, and this many steps let it try both.
 const divisionSteps = 6
 
 // division measures whether it pays to split the optimizer update among the ranks and all-gather the results. Updating
@@ -24,7 +24,9 @@ type division struct {
 	steps     int
 	over      bool
 	undivided bool // undivided is true if splitting the update does not pay, so that every rank computes all of it.
-	staged    bool // staged is true if the next all-gather runs in stages.
+	// staged is true if the next all-gather of the optimizer update runs in several stages, which overlap with
+	// computing the update.
+	staged bool
 	// times is a table of the shortest durations seen so far, in microseconds, with one column per rank. Row 0 is the
 	// time to compute the rank's part of the update. Row 1 is that time plus a single all-gather. Row 2, which exists
 	// only if stages are allowed, is the total with a staged all-gather. The columns of other ranks are 0 until the
@@ -87,7 +89,8 @@ type gather struct {
 	parts          [][]int32
 	began          time.Duration
 	stages, queued int
-	// Only the goroutine that runs the ring operations uses the fields below.
+	// done counts the stages of the all-gather that have run. Only the goroutine that runs the ring operations uses
+	// this field and the ones below.
 	done   int
 	slices [][]int32
 }

@@ -11,13 +11,13 @@ type Grouping []bool
 // adjacent in memory. It counts 32-bit words, and equals 8 MiB.
 const maxCopiedWords = 2 << 20
 
-// Groupings returns the candidate groupings that a Pipeline tries. In the first, each bucket and the statistics get an
-// all-reduce of their own. The others combine 1, 2, 4 … buckets per all-reduce, and add the statistics to the last
-// group.
+// Groupings returns the ways to combine gradient buckets into all-reduces that a Pipeline tries. In the first, each
+// bucket and the step's statistics get an all-reduce of their own. The others combine 1, 2, 4 … buckets per all-reduce,
+// and add the statistics to the last group.
 //
 // Float buckets are never grouped, because their sums would then depend on the chosen grouping. Sparse buckets are
-// never grouped either, because their length changes. Packed (quantized) buckets are rounded in blocks, so they can
-// only be grouped with their neighbors in memory. Unpacked parts may follow them in the same group.
+// never grouped either, because their length changes. Quantized buckets are rounded in blocks, so they can only be
+// grouped with their neighbors in memory. Unquantized data may follow them in the same group.
 func Groupings(l Learner) []Grouping {
 	parts := partsOf(l)
 	all := []Grouping{slices.Repeat(Grouping{true}, len(parts))}
@@ -47,7 +47,8 @@ func partsOf(l Learner) []part {
 	return append(parts, part{words: l.Stats()})
 }
 
-// groupsOf returns the grouping that puts at most size buckets into each group.
+// groupsOf divides the gradient buckets into groups that each share one all-reduce. The first argument is the maximum
+// number of buckets per group.
 func groupsOf(size int, parts []part) Grouping {
 	g, stats := make(Grouping, len(parts)), len(parts)-1
 	for from, next := 0, 1; next <= stats; next++ {
@@ -59,7 +60,7 @@ func groupsOf(size int, parts []part) Grouping {
 	return g
 }
 
-// canGroup reports whether the given parts can be combined into one all-reduce.
+// canGroup reports whether the given gradient buckets and statistics can be combined into one all-reduce.
 func canGroup(group []part) bool {
 	if slices.ContainsFunc(group, func(p part) bool { return len(p.words) == 0 }) {
 		return false
@@ -79,7 +80,8 @@ func canGroup(group []part) bool {
 	return ok || words <= maxCopiedWords
 }
 
-// splitPacked splits a group into its leading parts that are quantized to the same bit width, and the remaining parts.
+// splitPacked splits the vectors that share one all-reduce in two: the leading vectors that are quantized to the same
+// bit width, and the remaining ones.
 func splitPacked(group []part) (packed, rest []part) {
 	n := 0
 	for n < len(group) && group[n].bits != 0 && group[n].bits == group[0].bits {

@@ -85,7 +85,7 @@ type Pipeline struct {
 	ring    Ring
 	learner Learner
 	times   *timeline.Recorder
-	failed  func(error) error // failed wraps the errors that the ring returns.
+	failed  func(error) error // failed is the caller's callback that wraps each error from a ring operation.
 	buckets []nn.Bucket
 	// queue holds the pending ring operations. A value is the index of a finished bucket, len(buckets) for the step's
 	// statistics, or one of the constants exchange, stage and lastStage.
@@ -97,14 +97,18 @@ type Pipeline struct {
 	ended  chan struct{}
 	cancel context.CancelFunc
 
-	trial       *trial
-	division    division
-	gather      gather
-	kind        Kind          // kind is the kind of the current step.
-	waited      time.Duration // waited is how long the current step has waited for the ring.
-	parts       []part        // parts holds the gradient buckets, followed by the step's statistics.
-	summedParts int           // summedParts counts the parts that the current step has all-reduced so far.
-	copied      []int32       // copied is a scratch buffer for a group whose parts are not adjacent in memory.
+	trial    *trial
+	division division
+	gather   gather
+	kind     Kind          // kind selects which all-reduces the current training step needs.
+	waited   time.Duration // waited is how long the current step has waited for the ring.
+	parts    []part        // parts holds the gradient buckets, followed by the step's statistics.
+	// summedParts counts the elements of parts (gradient buckets and statistics) that the current step has all-reduced
+	// so far.
+	summedParts int
+	// copied is a scratch buffer. Vectors that share one all-reduce are copied into it if they are not adjacent in
+	// memory.
+	copied []int32
 	// interrupted is set once a layer such as batch_norm has needed an all-reduce between two groups of gradient
 	// buckets. That all-reduce would be delayed by any quantized all-reduce that was started but not finished. Once
 	// this flag is set, quantized all-reduces are therefore always completed immediately.
@@ -155,8 +159,8 @@ type Kind int
 // The kinds of steps.
 const (
 	Plain Kind = iota
-	// Exact is a step that all-reduces normally quantized buckets at full precision, so that their checksums still add
-	// up. The learner rounds the sums afterwards, which gives the same result.
+	// Exact is a step in which the gradient buckets that would normally be quantized are all-reduced at full precision,
+	// so that their checksums still add up. The learner rounds the sums afterwards, which gives the same result.
 	Exact
 	// Probe is a step that all-reduces only the statistics and no gradients, so Ready is not called (see
 	// nn.Trainer.Probing).
@@ -201,8 +205,9 @@ func (p *Pipeline) Wait() error {
 	return nil
 }
 
-// SumAtOnce selects the largest groups of buckets without measuring the alternatives. Call it before the first step if
-// the learner computes nothing between its buckets, so that there is nothing to overlap.
+// SumAtOnce makes the pipeline combine as many gradient buckets as possible into each all-reduce, without timing the
+// alternatives. Call it before the first step if the learner computes nothing between its buckets, so that there is
+// nothing to overlap.
 func (p *Pipeline) SumAtOnce() { p.trial.current, p.trial.over = len(p.trial.groupings)-1, true }
 
 // Settled reports whether the ranks have finished tuning how to group buckets and whether to split optimizer updates.
@@ -311,7 +316,7 @@ func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int
 	return p.ring.StartPacked(ctx, v, bits)
 }
 
-// sumGroup all-reduces a group of parts in a single ring operation.
+// sumGroup all-reduces several vectors, such as gradient buckets, in a single ring operation.
 func (p *Pipeline) sumGroup(ctx context.Context, group []part) error {
 	packed, parts := splitPacked(group)
 	sum := func(exact []int32) error {

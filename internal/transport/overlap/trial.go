@@ -11,11 +11,12 @@ const (
 	// warmUp is the number of initial steps that are not measured. These steps compute slowly, so they hide more
 	// communication than later steps can.
 	warmUp = 2
-	// trialSteps is the number of steps for which each grouping is measured. The ring uses some of these steps to
-	// choose its own algorithm for the new vector lengths.
+	// trialSteps is the number of training steps that are timed for each way of grouping gradient buckets into
+	// all-reduces. The ring uses some of these steps to choose its own algorithm for the new vector lengths.
 	trialSteps = 4
-	// giveUpFactor ends the search for a grouping early. If the wait with one grouping exceeds the best wait so far by
-	// this factor, larger groups are not tried, because they would overlap even less with the backward pass.
+	// giveUpFactor ends the search for the best number of gradient buckets per all-reduce early. If the wait for the
+	// all-reduce exceeds the best wait so far by this factor, larger groups are not tried, because they would overlap
+	// even less with the backward pass.
 	giveUpFactor = 1.25
 )
 
@@ -28,14 +29,14 @@ const (
 // by the grouping.
 type trial struct {
 	groupings []Grouping
-	current   int // current is the index of the grouping that the next step uses.
+	current   int // current is the index, in groupings, of the grouping of gradient buckets that the next step uses.
 	steps     int // steps counts the steps recorded so far.
 	over      bool
 	rank      int
 	// waits holds each rank's shortest wait with the current grouping, in microseconds. The entries of other ranks are
 	// 0 until the slice is all-reduced.
 	waits    []int32
-	best     int // best is the index of the best grouping so far.
+	best     int // best is the index of the grouping of gradient buckets that has had the shortest wait so far.
 	bestWait int32
 }
 
@@ -45,11 +46,11 @@ func newTrial(groupings []Grouping, rank, ranks int) *trial {
 	return t
 }
 
-// grouping returns the grouping of the next step.
+// grouping returns which gradient buckets the next step all-reduces together.
 func (t *trial) grouping() Grouping { return t.groupings[t.current] }
 
-// record stores how long a step waited for the ring. It reports true after the last step with the current grouping. The
-// caller must then all-reduce t.waits and call decide.
+// record stores how long a training step waited for the all-reduce. It returns true once the current grouping of
+// gradient buckets has been timed for enough steps. The caller must then all-reduce t.waits and call decide.
 func (t *trial) record(waited time.Duration) bool {
 	if t.over {
 		return false
@@ -62,8 +63,8 @@ func (t *trial) record(waited time.Duration) bool {
 	return (t.steps-warmUp)%trialSteps == 0
 }
 
-// decide moves on to the next grouping, or ends the trial with the best one. All ranks have the same wait times by now,
-// so they all make the same decision.
+// decide selects the next grouping of gradient buckets to time, or ends the search and keeps the best one. All ranks
+// have the same wait times by now, so they all make the same decision.
 func (t *trial) decide() {
 	wait := slices.Min(t.waits)
 	if wait < t.bestWait {

@@ -83,7 +83,7 @@ func (c *Call) Wait() error {
 	return statusOf(h)
 }
 
-// Send sends one message that consists of head followed by body. Both slices may be reused once it returns. Send blocks
+// Send sends one message, which is the concatenation of the two slices. Both may be reused once it returns. Send blocks
 // for as long as the server accepts no data.
 func (c *Call) Send(head, body []byte) error {
 	c.lead = binary.BigEndian.AppendUint32(append(c.lead[:0], 0), uint32(len(head)+len(body)))

@@ -33,7 +33,8 @@ type keepalive struct {
 	ping   func(answer bool)
 	conn   net.Conn
 	callee bool
-	// patience is an extended timeout for the answer to a ping, as a time.Duration. SetPatience sets it.
+	// patience is the time that the peer gets to answer a ping, if that is longer than the default. It holds a
+	// time.Duration, which SetPatience sets.
 	patience atomic.Int64
 	moved    atomic.Uint64 // moved counts the reads and writes that have transferred data.
 	reading  atomic.Bool

@@ -42,9 +42,9 @@ type Request struct {
 	accepted, ended bool // accepted and ended record whether the response headers and the trailers have been sent.
 }
 
-// Serve serves the single call on conn, and then closes conn. If the call is for the given method, Serve passes it to
-// handle, whose result becomes the call's status. handle may return while another goroutine is still reading the
-// request. That read then fails.
+// Serve serves the single gRPC call on a connection, and then closes the connection. If the call is for the given
+// method, Serve passes it to the handler, whose result becomes the call's status. The handler may return while another
+// goroutine is still reading the request. That read then fails.
 func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	defer conn.Close()
 	r := &Request{wire: newWire(conn), first: make(chan struct{})}

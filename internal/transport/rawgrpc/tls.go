@@ -11,9 +11,9 @@ import (
 // batchSize is the number of buffered bytes at which a batch of TLS records is written to the socket.
 const batchSize = 256 << 10
 
-// Handshake runs the client's TLS handshake on a new connection to the server named by authority, and returns a
-// connection to pass to Start. Package tls normally makes one system call for each 16 KiB record. On the returned
-// connection, a Call writes many records per system call.
+// Handshake runs the client's TLS handshake on a new connection, and returns a connection to pass to Start. The
+// authority parameter is the server's name. Package tls normally makes one system call for each 16 KiB record. On the
+// returned connection, a Call writes many records per system call.
 func Handshake(ctx context.Context, creds credentials.TransportCredentials, authority string, raw net.Conn) (net.Conn, error) {
 	below := &batcher{Conn: raw}
 	conn, _, err := creds.ClientHandshake(ctx, authority, below)

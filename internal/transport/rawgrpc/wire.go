@@ -31,11 +31,12 @@ const (
 // wire is the HTTP/2 framing layer that the client and the server have in common. Only one goroutine at a time may read
 // from it.
 type wire struct {
-	conn       net.Conn
-	keepalive  keepalive
-	in         *bufio.Reader
-	framer     *http2.Framer // framer reads frames from the in field, and writes frames to the control buffer.
-	flowWindow flowWindow    // flowWindow tracks how much data the peer will accept.
+	conn      net.Conn
+	keepalive keepalive
+	in        *bufio.Reader
+	// framer decodes and encodes HTTP/2 frames. It reads from wire.in, and writes to the buffer wire.control.
+	framer     *http2.Framer
+	flowWindow flowWindow // flowWindow tracks how much data the peer will accept.
 
 	// writing is a lock that is held while frames are written, and it guards the control buffer. It is a channel rather
 	// than a mutex for the sake of tests with a fake clock. Writes to a slow link take time, and fake time cannot

@@ -104,8 +104,8 @@ type Subject struct {
 	Cluster string
 }
 
-// Sign creates a certificate for the subject, marked for automatic renewal. The certificate's lifetime starts at the
-// current time, now. Its issue time is a separate parameter, because a renewed certificate keeps the issue time of the
+// Sign creates a certificate for the subject, marked for automatic renewal. The certificate's lifetime is counted from
+// the current time. The issue time is a separate parameter, because a renewed certificate keeps the issue time of the
 // original (see [Authority.Renew]).
 func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, error) {
 	template := &x509.Certificate{

@@ -29,8 +29,10 @@ type Config struct {
 	// Dialer, if not nil, replaces the default TCP dialer.
 	Dialer Dialer
 
-	revoked   *RevocationList // revoked is the list of revoked certificates to enforce, or nil. OpenRevocations sets it.
-	toWorkers bool            // toWorkers makes clients accept worker certificates from servers. ToWorkers sets it.
+	revoked *RevocationList // revoked is the list of revoked certificates to enforce, or nil. OpenRevocations sets it.
+	// toWorkers lets a client accept a server that presents a worker's certificate, which is not tied to a network
+	// address. ToWorkers sets it.
+	toWorkers bool
 }
 
 // Dialer opens connections to other machines. *net.Dialer implements it.

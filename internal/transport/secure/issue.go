@@ -28,7 +28,7 @@ const (
 // caName is the common name of the authorities that GenerateCA creates.
 const caName = "lockstep cluster authority"
 
-// Names of the authority's files.
+// These are the names of the files that hold the certificate authority's certificate and private key.
 const (
 	caCert = "ca.pem"
 	caKey  = "ca-key.pem"
@@ -43,9 +43,9 @@ func Files(dir, name string) Config {
 	}
 }
 
-// GenerateCA creates an authority in dir, and dir itself if necessary. If dir already
-// has an authority it returns fs.ErrExist, wrapped, because replacing the authority
-// would lock out every machine that trusts it.
+// GenerateCA creates a certificate authority in a directory, which it creates if necessary. If the directory already
+// has an authority, it returns an error that wraps fs.ErrExist, because replacing the authority would lock out every
+// machine that trusts it.
 func GenerateCA(dir string, now time.Time) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("certificate authority: %w", err)
@@ -67,8 +67,8 @@ func GenerateCA(dir string, now time.Time) error {
 	return sign(dir, caCert, caKey, template, nil)
 }
 
-// IssueUser creates a private key and a certificate for a user with this role, signed by the
-// authority in dir. It cannot be used by servers.
+// IssueUser creates a private key and a certificate for a user with the given role. The certificate is signed by the
+// certificate authority in dir, and cannot be used by servers.
 func IssueUser(dir, name string, role Role, now time.Time) error {
 	return issue(dir, name, &x509.Certificate{
 		Subject:     pkix.Name{CommonName: name, OrganizationalUnit: []string{rolePrefix + role.String()}},
@@ -76,10 +76,10 @@ func IssueUser(dir, name string, role Role, now time.Time) error {
 	}, now)
 }
 
-// Issue creates a private key and a certificate for the process name, signed by the
-// authority in dir. The certificate is valid for hosts (the host names and IP addresses
-// at which others reach the process), for name itself and for loopback addresses. An
-// older certificate with that name is replaced.
+// Issue creates a private key and a certificate for the process with the given name, signed by the certificate
+// authority in dir. The certificate is valid for the given hosts, which are the host names and IP addresses at which
+// others reach the process. It is also valid for the process's name and for loopback addresses. An older certificate
+// with the same name is replaced.
 func Issue(dir, name string, hosts []string, now time.Time) error {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: name},

@@ -51,7 +51,8 @@ type RevocationList struct {
 	conns  map[*peerConn]struct{}
 }
 
-// peerConn pairs the raw connection underneath TLS with the peer's certificate.
+// peerConn describes an open connection that must be closed if its peer is revoked. It holds the raw connection
+// underneath TLS, and the peer's certificate.
 type peerConn struct {
 	raw  net.Conn
 	cert *x509.Certificate

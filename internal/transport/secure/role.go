@@ -14,7 +14,7 @@ import (
 // lower roles.
 type Role int
 
-// The roles.
+// These are the roles that a certificate can grant, from least to most privileged.
 const (
 	View    Role = iota // View may see jobs, machines and models.
 	Submit              // Submit may submit jobs, and cancel, resume and delete the user's own jobs.

@@ -16,11 +16,13 @@ import (
 // connect to a server sees its certificate, and could test guesses against that certificate offline.
 const secretRounds = 200_000
 
-// FromSecret creates the files for mutual TLS among machines that share only a secret, in a new folder below dir that
-// other users cannot enter. Every machine derives the same authority from the secret, and then signs a certificate of
-// its own, which is valid for hosts and for loopback. The secret itself is not stored.
+// FromSecret creates the files for mutual TLS among machines that share only a secret. It writes them to a new folder
+// below dir, which other users cannot enter. Every machine derives the same certificate authority from the secret, and
+// then signs a certificate of its own, which is valid for the given hosts and for loopback. The secret itself is not
+// stored.
 //
-// As with [Private], the certificate names nobody, so jobs have no owner, and the clocks of the machines need not agree.
+// As with [Private], the certificate has no common name, so jobs have no owner. The clocks of the machines need not
+// agree.
 func FromSecret(dir, secret string, hosts []string, now time.Time) (Config, error) {
 	seed, err := pbkdf2.Key(sha256.New, secret, []byte("lockstep authority from a secret"), secretRounds, ed25519.SeedSize)
 	if err != nil {

@@ -32,7 +32,9 @@ type entry struct {
 	fact    bool
 	subject subject
 	message *pb.ConnectRequest
-	sent    uint64 // sent is the number of the last session in which this fact was sent.
+	// sent is the number of the last coordinator session in which this message was sent. It applies to messages that
+	// are repeated in every session (facts).
+	sent uint64
 }
 
 type subject struct{ job, topic string }
@@ -58,8 +60,8 @@ func (o *Outbox) Note(m *pb.ConnectRequest) {
 // stays on the job even after the job has ended.
 const TopicUnderflow = "summing gradients"
 
-// Fact queues a message that is sent again after every reconnection. It replaces any earlier fact for the same job and
-// topic.
+// Fact queues a message that is sent again after every reconnection. It replaces any earlier message that Fact has
+// queued for the same job and topic.
 func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	s := subject{job, topic}
 	o.mu.Lock()
@@ -69,7 +71,8 @@ func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	o.notify()
 }
 
-// Forget stops resending a job's facts. If topics are given, it drops only the facts on those topics.
+// Forget stops resending the messages that [Outbox.Fact] has queued for a job. If topics are given, it drops only the
+// messages on those topics.
 func (o *Outbox) Forget(job string, topics ...string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -78,7 +81,7 @@ func (o *Outbox) Forget(job string, topics ...string) {
 	}, len(o.entries))
 }
 
-// Begin marks the start of a new session with a coordinator, so that all facts are sent again.
+// Begin marks the start of a new session with a coordinator, so that all messages from [Outbox.Fact] are sent again.
 func (o *Outbox) Begin() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

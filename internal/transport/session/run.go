@@ -28,8 +28,8 @@ func withoutDigits(err error) string {
 	}, err.Error())
 }
 
-// Run keeps the worker connected to the leader, reconnecting as needed. It returns when ctx ends, when Finish is
-// signaled, or when a coordinator refuses the worker permanently.
+// Run keeps the worker connected to the leader, reconnecting as needed. It returns when ctx ends, when a graceful
+// shutdown is requested through Session.Finish, or when a coordinator refuses the worker permanently.
 func (s *Session) Run(ctx context.Context) error {
 	var hint string
 	// logged maps each address to the last error logged for it, so that repeats are not logged.

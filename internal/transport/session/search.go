@@ -18,8 +18,8 @@ const (
 	backoffMin = 50 * time.Millisecond
 	backoffMax = time.Second
 
-	// MaxBusyBackoff is the longest backoff after a coordinator was too busy to admit the worker. The leader does not
-	// declare any worker lost until the workers that it turned away have had time to return.
+	// MaxBusyBackoff is the longest that a worker waits before retrying a coordinator that was too busy to admit it.
+	// The leader does not declare any worker lost until the workers that it turned away have had time to return.
 	MaxBusyBackoff = 4 * time.Second
 	// maxBusyAttempts is the number of refusals from a busy coordinator after which the worker tries the next one.
 	maxBusyAttempts = 5

@@ -89,8 +89,9 @@ type Session struct {
 	// receives the leader's requests to open a tunnel. Neither may block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
-	// Remember, if not nil, receives recovery data (a memo) that this worker must store for the cluster. Recall, if not
-	// nil, is called when a restored cluster asks which models of lost jobs this worker still has.
+	// Remember, if not nil, receives recovery data that the leader asks this worker to store for the cluster. Recall,
+	// if not nil, is called when a cluster was restored from a backup and has lost jobs. The cluster then asks which
+	// models of those jobs this worker still has.
 	Remember func(*pb.Memo)
 	Recall   func(*pb.Recall)
 	// Joined is true if the worker joined with a token. It only affects the advice in log messages.
@@ -98,13 +99,13 @@ type Session struct {
 	Log    *zap.Logger
 
 	// spread is the period over which workers should spread out their reconnections after losing the leader. The leader
-	// sends it with each heartbeat.
+	// sends this value with each heartbeat.
 	spread time.Duration
 }
 
-// attempt runs one session with the coordinator at address until the session ends. It calls found when the coordinator
-// welcomes the worker, and reports whether that happened. It receives on a second goroutine, and waits for that
-// goroutine before returning.
+// attempt runs one session with the coordinator at the given address, until the session ends. When the coordinator
+// accepts the worker, attempt calls the callback, and its first result is then true. It receives messages on a second
+// goroutine, and waits for that goroutine before returning.
 func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, timeout time.Duration, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -215,8 +216,8 @@ func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, e
 	return m, err
 }
 
-// send sends heartbeats, progress reports and queued messages until ctx ends or the stream breaks. It returns true if
-// Finish was signaled and all pending messages were sent.
+// send sends heartbeats, progress reports and queued messages until ctx ends or the stream breaks. It returns true if a
+// graceful shutdown was requested (Session.Finish) and all pending messages were sent.
 func (s *Session) send(ctx context.Context, stream pb.Sessions_ConnectClient, heartbeat time.Duration) (finished bool) {
 	if heartbeat <= 0 {
 		heartbeat = backoffMax / 2

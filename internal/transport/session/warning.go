@@ -6,8 +6,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Warning reports one kind of problem on the jobs that it affects. The warning is shown once per job until it is
-// withdrawn, however often the problem recurs.
+// Warning reports one kind of problem on a worker, such as failing checkpoints, as a warning on each job that it
+// affects. The warning is shown once per job until it is withdrawn, however often the problem recurs.
 type Warning struct {
 	topic  string // topic describes the failing activity, such as "saving checkpoints".
 	outbox *Outbox

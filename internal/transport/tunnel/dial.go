@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// AnswerTimeout bounds the wait for a worker that was asked to call back.
+	// AnswerTimeout is how long to wait for a worker that cannot be dialed directly to open a connection back, after it
+	// has been asked to.
 	AnswerTimeout = 7 * time.Second
 	// connectPatience is how long a direct TCP connection may take before a tunnel is tried instead. nearbyPatience is
 	// the shorter timeout for a worker that the leader cannot reach. Only machines behind the same NAT can connect to
@@ -67,9 +68,9 @@ func (d dialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) 
 		func() (net.Conn, error) { return d.e.request(ctx, d.to) })
 }
 
-// connect opens a connection to a worker. It calls the direct function if the worker answers at its own address, and
-// the indirect function otherwise. After any error it discards the cached route, so that the next attempt probes the
-// address again.
+// connect opens a connection to a worker with one of two callbacks. It uses the first if the worker answers at its own
+// address, and otherwise the second. After any error it forgets whether the worker is directly reachable, so that the
+// next attempt probes the address again.
 func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect func() (net.Conn, error)) (conn net.Conn, err error) {
 	r := e.routeTo(m)
 	problem := errors.New("it did not answer there lately")

@@ -85,15 +85,15 @@ func (e *Endpoint) CallBack(c *pb.Callback) {
 	})
 }
 
-// answer opens the tunnel that a callback requests. It connects to the caller directly if possible, and otherwise to
-// the leader, which relays.
+// answer opens a tunnel back to a worker that could not dial this one. It connects to that worker directly if possible,
+// and otherwise to the leader, which relays the traffic.
 func (e *Endpoint) answer(ctx context.Context, c *pb.Callback) (net.Conn, error) {
 	r := Request{Ticket: c.Ticket}
 	if c.Caller == nil || c.Caller.Origin != "" {
 		return e.atLeader(ctx, pb.TunnelsClient.Answer, r)
 	}
 	// The leader relays only for workers that it cannot reach. If this worker is reachable, falling back to the leader
-	// cannot help, so do not let a timeout mark the caller's address as one to skip.
+	// cannot help. In that case, a timeout must not make later attempts skip the direct connection to the caller.
 	if !e.conf.Unreachable() {
 		defer func() { e.setRoute(c.Caller, route{identified: e.routeTo(c.Caller).identified}) }()
 	}

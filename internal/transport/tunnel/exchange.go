@@ -13,7 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// These are the gRPC metadata keys of a Tunnels.Open request. A Tunnels.Answer request sets only the ticket.
+// These are the gRPC metadata keys of a Tunnels.Open request. A Tunnels.Answer request sets only the ticket, which is
+// the random string that identifies the tunnel.
 const (
 	keyTicket      = "lockstep-ticket"
 	keyCallee      = "lockstep-callee-bin"
@@ -39,8 +40,9 @@ func (r Request) Metadata() metadata.MD {
 	return metadata.Pairs(keyTicket, r.Ticket, keyCallee, r.Callee, keyCaller, r.Caller, keyIncarnation, r.Incarnation)
 }
 
-// Exchange matches incoming tunnel streams with the goroutines that wait for them. It serves Tunnels.Answer, and
-// delivers each stream as a net.Conn to the goroutine that expects the stream's ticket. The zero value is ready to use.
+// Exchange matches incoming tunnel streams with the goroutines that wait for them. Each tunnel is identified by a
+// random string, its ticket. Exchange serves Tunnels.Answer, and delivers each stream as a net.Conn to the goroutine
+// that expects the stream's ticket. The zero value is ready to use.
 type Exchange struct {
 	pb.UnimplementedTunnelsServer
 	work goroutines
@@ -49,8 +51,9 @@ type Exchange struct {
 	waiting map[string]chan net.Conn
 }
 
-// Expect registers a ticket, and returns a channel that delivers the tunnel opened with that ticket. The caller must
-// call done, which unregisters the ticket and closes a tunnel that arrived but was not taken from the channel.
+// Expect registers a ticket, the random string that identifies a tunnel, and returns a channel that delivers the tunnel
+// once it is opened. The caller must call the returned done function, which unregisters the ticket and closes a tunnel
+// that arrived but was not taken from the channel.
 func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 	c := make(chan net.Conn, 1)
 	x.mu.Lock()
@@ -71,7 +74,8 @@ func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 	}
 }
 
-// Answer implements the Tunnels.Answer RPC. It connects the stream to the goroutine that expects its ticket.
+// Answer implements the Tunnels.Answer RPC. It hands the incoming stream to the goroutine that is waiting for this
+// tunnel (see [Exchange.Expect]).
 func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	far := x.connect(RequestOf(s.Context()).Ticket)
 	if far == nil {
@@ -80,8 +84,8 @@ func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	return x.Serve(s, far)
 }
 
-// connect redeems a ticket. It creates a pipe, delivers one end to the goroutine that expects the ticket, and returns
-// the other end. It returns nil if nobody expects the ticket.
+// connect creates a pipe for the tunnel that a ticket identifies. It delivers one end to the goroutine that is waiting
+// for that tunnel, and returns the other end. It returns nil if no goroutine is waiting.
 func (x *Exchange) connect(ticket string) net.Conn {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -43,8 +43,8 @@ type DialFunc func(context.Context) (net.Conn, error)
 func (f DialFunc) DialContext(ctx context.Context, _, _ string) (net.Conn, error) { return f(ctx) }
 
 // Identify checks that the expected worker answers at an address, and returns an error if it does not. Firewalls drop
-// connection attempts silently, so opening the TCP connection has its own short timeout, patience. The dial options
-// must include the TLS credentials.
+// connection attempts silently, so the last parameter sets a separate, short timeout for opening the TCP connection.
+// The dial options must include the TLS credentials.
 func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, address string, who *pb.IdentifyRequest, patience time.Duration) error {
 	connecting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -34,9 +34,9 @@ type stream interface {
 	Recv() (*pb.TunnelData, error)
 }
 
-// send copies data from the connection to the stream until the connection is closed. If idle is positive, send emits an
-// empty keepalive message after each idle period of that length. It does not report stream errors. That is left to
-// receive, which first delivers the data that have already arrived.
+// send copies data from the connection to the stream until the connection is closed. If the given duration is positive,
+// send emits an empty keepalive message whenever the connection has been idle for that long. It does not report stream
+// errors. The function receive reports them, after it has delivered the data that have already arrived.
 func send(s stream, conn net.Conn, idle time.Duration) {
 	buffer, m := make([]byte, chunkBytes), &pb.TunnelData{}
 	for {
@@ -71,7 +71,8 @@ func receive(s stream, conn net.Conn) error {
 	}
 }
 
-// goroutines is like a sync.WaitGroup, but allows new goroutines to be started concurrently with wait.
+// goroutines is like a sync.WaitGroup, but allows new goroutines to be started while another goroutine is already
+// waiting for the group.
 type goroutines struct {
 	mu      sync.Mutex // guards waiting
 	waiting bool
