@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Answers holds the scores of the answers that a language model generates, along with the scores of the model before
-// training. It also has examples of answers that training changed.
+// Answers holds the scores of a language model's generated answers, both before and after training. It also has
+// examples of answers that training changed.
 type Answers = heldout.Answers
 
 // Scoring holds the options of [Model.ScoreAnswers].
@@ -61,8 +61,9 @@ func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) 
 	return scores, err
 }
 
-// lender returns a function that borrows a compute engine from the pool, and runs a callback with that engine and the
-// model's weights. The callback also receives the function start, which returns the weights from before training.
+// lender returns a function that borrows a compute engine from the model's pool, and runs a callback with that engine
+// and the model's weights. The argument of lender is a function that returns the weights from before training, and is
+// passed on to the callback.
 func (m *Model) lender(start func() (*nn.Parameters, error)) func(func(heldout.Models) error) error {
 	return func(f func(heldout.Models) error) error {
 		return m.pool.lend(func(r *runner) error {

@@ -56,8 +56,8 @@ func (in explainedInput) baseline() nn.Column {
 	return base
 }
 
-// effects returns one named effect per column or word. sizes holds the attribution of each individual number or token
-// of the input.
+// effects returns how much each column or word of this input contributes to the prediction. Its argument holds the
+// attribution of each individual number or token of the input.
 func (in explainedInput) effects(sizes []float64) []Effect {
 	switch {
 	case len(in.cells) == 0:
@@ -70,7 +70,8 @@ func (in explainedInput) effects(sizes []float64) []Effect {
 	return columnEffects(in.columns, in.cells, in.F32, sizes)
 }
 
-// attribute computes the effects of the single record in b with integrated gradients, and stores them in x.
+// attribute uses integrated gradients to compute how much each part of a record contributes to its prediction, and
+// stores the results in the explanation. The batch must hold a single record.
 func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, cells []dataset.Cell, class int, sign float64) error {
 	var record, baseline []nn.Column
 	inputs := e.m.inputsOf(b, cells)
@@ -93,8 +94,8 @@ func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, 
 	return nil
 }
 
-// wordEffects returns one effect per word, which is the sum over the word's tokens. A table column that is encoded as a
-// token next to the text gets an effect under its column name. Padding is left out.
+// wordEffects returns each word's contribution to the prediction, which is the sum over the word's tokens. A table
+// column that is encoded as a token next to the text is listed under its column name. Padding is left out.
 func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
 	for _, word := range in.cells {
 		e := Effect{Name: word.Text, Column: word.Column}
@@ -116,8 +117,8 @@ func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
 	return out
 }
 
-// idEffects returns one effect for each ID column. Each such column is encoded as a single token, where token 0 stands
-// for an unknown ID.
+// idEffects returns each ID column's contribution to the prediction. Each such column is encoded as a single token,
+// where token 0 stands for an unknown ID.
 func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, sizes []float64) []Effect {
 	out := make([]Effect, len(cells))
 	for i, c := range cells {
@@ -126,8 +127,9 @@ func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, siz
 	return out
 }
 
-// columnEffects returns one effect per table cell, which is the sum over the features that encode the cell. For a
-// window of a time series, an effect's name also includes how many rows the cell lies before the window's last row.
+// columnEffects returns each table cell's contribution to the prediction, which is the sum over the features that
+// encode the cell. For a window of a time series, each result's name also includes how many rows the cell lies before
+// the window's last row.
 func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
 	out := make([]Effect, len(cells))
 	for i, cell := range cells {

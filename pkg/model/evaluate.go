@@ -106,8 +106,8 @@ func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Execu
 
 // results returns the final loss of an evaluation, and its metrics by name.
 func (m *Model) results(v *nn.Evaluator) (loss float64, byName map[string]float64, err error) {
-	// Result reads the totals that Stats prepares. In a cluster they must be summed over all workers in between, but
-	// there is only one worker here.
+	// Evaluator.Stats prepares the totals that Evaluator.Result then reads. In a cluster, the totals must be summed
+	// over all workers between the two calls, but there is only one worker here.
 	v.Stats()
 	loss, metrics, err := v.Result()
 	if err != nil {

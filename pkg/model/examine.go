@@ -35,7 +35,8 @@ type Examination struct {
 	// Output is the name of the examined output, which is always the first. It is empty unless the job defines named
 	// outputs.
 	Output string `json:"output,omitempty"`
-	// Records is the number of records that were examined, and Of is the total number of records in the split.
+	// Records is the number of records that were examined. The field Of is the total number of records in the dataset
+	// split.
 	Records int64 `json:"records"`
 	Of      int64 `json:"of"`
 	// Classes and Confusion are empty unless the model is a classifier with at most 100 classes. Confusion[i][j] is the
@@ -85,9 +86,9 @@ type Field struct {
 	Value string `json:"value"`
 }
 
-// Examine applies the model to a stream of labeled records, and generates samples if the model can. records is the
-// total number of records in the stream, and until is a deadline. When the deadline passes, Examine stops and returns
-// what it has found so far.
+// Examine applies the model to a stream of labeled records, and generates samples if the model can. The third argument
+// is the total number of records in the stream, and the last is a deadline. When the deadline passes, Examine stops and
+// returns what it has found so far.
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
@@ -106,7 +107,8 @@ func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, u
 	return &x.found, x.flush(ctx)
 }
 
-// examiner collects an Examination.
+// examiner builds an [Examination]: it predicts labeled records in batches, and collects the confusion matrix and the
+// worst predictions.
 type examiner struct {
 	m         *Model
 	s         *dataset.Stream
@@ -184,7 +186,8 @@ func (x *examiner) judge(a *task.Pending) {
 		c.Target, c.Predicted = a.TargetClass, a.Class
 		p := 0.0
 		if i := slices.IndexFunc(a.Classes, func(c Class) bool { return c.Name == a.TargetClass }); i >= 0 && a.Classes[i].Probability > 0 {
-			p = a.Classes[i].Probability // The test for > 0 above keeps NaN out.
+			// The probability cannot be NaN here, because the condition above requires it to be greater than 0.
+			p = a.Classes[i].Probability
 		}
 		c.Probability, c.badness = &p, 1-p
 		if x.index != nil {
@@ -259,7 +262,8 @@ func numbers(v []float64) string {
 // maxField is the maximum length, in bytes, of a field value that is shown.
 const maxField = 2000
 
-// show copies the record's column values or its image into the case, for display.
+// show copies a record's column values or its image into the Case that describes its prediction, so that they can be
+// displayed.
 func (x *examiner) show(c *Case, a *task.Pending) {
 	for i, value := range a.Kept {
 		if len(value) > maxField {

@@ -13,10 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/explain"
 )
 
-// Explanation is a prediction together with the contributions of the record's parts to it.
+// Explanation is a prediction together with how much each part of the record, such as a column or a word, contributed
+// to it.
 type Explanation struct {
 	Prediction
-	// Of is the class or label that the effects refer to. It is empty if the model predicts numbers.
+	// Of is the class or label whose prediction is explained. It is empty if the model predicts numbers.
 	Of string
 	// Effects holds the contribution of each column or word, in input order. The effects sum to the difference between
 	// the output for this record and the output for a neutral baseline, in which numbers are at their mean and texts
@@ -29,12 +30,12 @@ type Explanation struct {
 	Map *EffectMap
 	// OutputName is the name of the explained output, if the job defines named outputs.
 	OutputName string
-	// Change is the exact difference between the outputs for the record and for the baseline. The effects sum to it,
-	// apart from the error of numerical integration. It is 0 for Grad-CAM.
+	// Change is the exact difference between the model's output for the record and its output for a neutral baseline
+	// input. The values in Effects sum to it, apart from the error of numerical integration. It is 0 for Grad-CAM.
 	Change float64
 }
 
-// Effect holds the contribution of one part of a record.
+// Effect holds how much one part of a record, such as a column or a word, contributed to a prediction.
 type Effect struct {
 	Name  string // Name is the column name or the word.
 	Value string // Value is the cell as it appears in the file. It is empty for words.
@@ -97,7 +98,7 @@ type explainer struct {
 	m     *Model
 	head  *head
 	class int  // class is the index of the class to explain, or -1 for each record's most likely class.
-	maps  bool // maps is true if the records are images.
+	maps  bool // maps is true if the records are images, which are explained with saliency maps.
 	cam   bool // cam is true if the images are explained with Grad-CAM, and not with integrated gradients.
 }
 

@@ -40,8 +40,8 @@ func (m *Model) WriteONNX(w io.Writer) error {
 	return exporter.Write(w, m.parts.Plan, tensors, metadata)
 }
 
-// contents returns the tensors and the metadata for a file of the model. If foreign is true, the file is meant for
-// other programs, and all weights are converted to float32.
+// contents returns the tensors and the metadata to write when the model is saved to a file. If the argument is true,
+// the file is meant for other programs, and all weights are converted to float32.
 func (m *Model) contents(foreign bool) ([]safetensors.Tensor, map[string]string, error) {
 	m = cmp.Or(m.pairs, m)
 	all := m.pool.params.Tensors()

@@ -40,7 +40,7 @@ var (
 // File holds the content of a model file.
 type File struct {
 	Path    string
-	SHA256  string // hex
+	SHA256  string // SHA256 is the hex-encoded hash of the model file.
 	Weights []nn.Tensor
 
 	metadata map[string]string
@@ -130,8 +130,8 @@ func (f *File) CodedAs(m *shard.Manifest) bool {
 // MetaPadded is a metadata key that is set for an imported network which ignores the padding of texts.
 const MetaPadded = "lockstep.padded"
 
-// Padded reports whether the network was trained to ignore the padding of texts. For a file that records its encoding,
-// this is shard.Fit.Padded.
+// Padded reports whether the network was trained to ignore the padding tokens of texts. If the file records how its
+// training data were encoded, the result is shard.Fit.Padded.
 func (f *File) Padded() bool {
 	if m, err := f.Data(); err == nil {
 		return m.Fit.Padded
@@ -149,9 +149,9 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // startmodel.MetaReader. It returns "" if no release would silently misread the model, because each one either reads it
 // correctly or rejects it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
-	// A model file that states its oldest reader also sets data.rules explicitly, and releases that predate that
-	// version of the rules reject the file. So the oldest reader cannot be older than the release that introduced the
-	// version.
+	// A model file that records the oldest release that can read it also sets data.rules explicitly. Releases that
+	// predate that version of the rules reject the file. The recorded release therefore cannot be older than the one
+	// that introduced the version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
 	case spec.Edition > 11:
@@ -182,8 +182,9 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	return ""
 }
 
-// metadataOf returns the metadata for a model file, except for the provenance entry. It still needs the provenance,
-// which affects the oldest release that can read the file and the stored value of data.rules.
+// metadataOf returns the metadata for a model file, except for the entry that records how the model was trained (the
+// provenance). The provenance is still a parameter, because it affects the oldest release that can read the file and
+// the stored value of data.rules.
 func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string]string, error) {
 	input, err := json.Marshal(data.Input)
 	if err != nil {

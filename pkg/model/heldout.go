@@ -49,8 +49,8 @@ func (t *threshold) choose(likeliest int, probabilities []float64) int {
 	return 1 - t.class
 }
 
-// thresholdOf parses text, the value of Options.Threshold, for a model with the given outputs. It returns nil if text
-// is empty.
+// thresholdOf parses the value of Options.Threshold into a decision threshold for a model with the given outputs. It
+// returns nil if the value is empty.
 func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	if text == "" {
 		return nil, nil

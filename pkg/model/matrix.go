@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// PredictMatrix applies a model of the data format "arrays" to the rows of matrices. inputs maps the name of each model
-// input to a matrix, in which row i holds record i, flattened in row-major order.
+// PredictMatrix applies a model whose data format is "arrays" to the rows of matrices. The inputs argument maps the
+// name of each model input to a matrix, in which row i holds record i, flattened in row-major order.
 //
 // Row i of dst receives the result for record i: the class probabilities if [Model.Classifies] is true, and otherwise
 // the Prediction.Values. An empty dst is resized. Any other dst must already have the right size.

@@ -65,8 +65,9 @@ type heldDecoder struct {
 	bytes   float64
 }
 
-// add calls create to make a decoder that needs the given number of bytes. It returns an error instead if the decoder
-// would exceed the limit, even after a garbage collection.
+// add creates a text decoder with the given callback, and counts its size in bytes toward the memory limit for
+// concurrent generations. It returns an error instead if the decoder would exceed the limit, even after a garbage
+// collection.
 func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.Decoder, error) {
 	if bytes > d.limit {
 		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but %.4g GB are available; shorten the prompt, or ask for fewer tokens", bytes/1e9, d.limit/1e9)
@@ -86,8 +87,8 @@ func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.D
 	return decoder, err
 }
 
-// available returns the number of bytes that remain under the limit, after dropping the decoders that have been garbage
-// collected.
+// available returns how many bytes remain under the memory limit for concurrent text generations. It first forgets the
+// decoders that have been garbage collected.
 func (d *decoders) available() float64 {
 	d.live = slices.DeleteFunc(d.live, func(h heldDecoder) bool { return h.decoder.Value() == nil })
 	available := d.limit

@@ -62,8 +62,8 @@ type Model struct {
 	pool    *pool
 	rows    int       // rows is the maximum number of records that are predicted at once.
 	values  sync.Pool // values holds reusable record encoders of type *dataset.Values.
-	// pairs is the full model as it was trained, if this Model is only one encoder tower of it or uses a different
-	// prompt. Otherwise it is nil.
+	// pairs is set if this Model is a view of a trained model: one encoder tower of a contrastive model, or the same
+	// model with another prompt. It then points to the full model as it was trained. Otherwise it is nil.
 	pairs   *Model
 	options Options
 	file    *File // file is the file that Open has read. It is nil for a Model from New.

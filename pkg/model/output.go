@@ -21,10 +21,12 @@ type head struct {
 	decoder dataset.TargetDecoder
 	// ending is the kind of the output's last layer, such as "softmax", and loss is the kind of its loss.
 	ending, loss string
-	target       int // index in Batch.Targets
-	scaled       int // scaled is the number of target columns that have a scale and a shift per record, or 0.
-	numbers      int // numbers is the number of values in one record's target.
-	rules        rules.Version
+	target       int // target is the index of this output's target in Batch.Targets.
+	// scaled is the number of target columns that are normalized separately for each record, with that record's own
+	// scale and shift. It is 0 if there are none.
+	scaled  int
+	numbers int // numbers is the number of values in one record's target.
+	rules   rules.Version
 	// predicts gives the meaning of each output, such as "estimate" or "log_scale", if the loss reads several outputs
 	// per target value. Otherwise it is nil.
 	predicts []string
@@ -170,8 +172,8 @@ func (h *head) targetSize(y []float32) int {
 	return len(y) / max(len(h.Quantiles), len(h.predicts), 1)
 }
 
-// splitMeans splits an output into quantiles and means. For each predicted number, y holds levels quantiles followed by
-// one mean.
+// splitMeans splits a network output into quantiles and means. For each predicted number, the output holds its
+// quantiles followed by one mean. The second argument is the number of quantile levels.
 func splitMeans(y []float32, levels int) (quantiles, means []float32) {
 	for group := range slices.Chunk(y, levels+1) {
 		quantiles, means = append(quantiles, group[:levels]...), append(means, group[levels])

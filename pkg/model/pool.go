@@ -8,12 +8,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// pool lends out executors that share one copy of the parameters. A lone caller computes with all threads. Each
-// additional concurrent caller gets one thread. Once there are as many callers as threads, further callers wait.
+// pool lets concurrent callers run the network on one shared copy of the parameters, by lending each an executor. A
+// lone caller computes with all threads. Each additional concurrent caller gets one thread. Once there are as many
+// callers as threads, further callers wait.
 type pool struct {
 	params *nn.Parameters
 	plan   *nn.Plan
-	wide   *runner       // wide is the runner that uses all threads.
+	wide   *runner       // wide is the compute engine and executor that use all threads. The others use one thread each.
 	slots  chan struct{} // slots is a semaphore that limits the number of concurrent callers.
 
 	decoders decoders
@@ -39,7 +40,8 @@ func newPool(config tensor.Config) (*pool, error) {
 	return &pool{wide: &runner{engine: engine}, slots: make(chan struct{}, engine.Threads())}, nil
 }
 
-// run calls f with an executor that can hold at least rows records, divided into at least lanes micro-batches.
+// run calls f with an executor that is large enough for the given number of records (rows) and of micro-batches
+// (lanes).
 func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	return p.lend(func(r *runner) error {
 		if rows > r.rows || lanes > r.lanes {
@@ -58,7 +60,7 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	})
 }
 
-// lend calls f with a runner, which no other caller uses until f returns.
+// lend calls f with a compute engine and its executor, which no other caller uses until f returns.
 func (p *pool) lend(f func(*runner) error) error {
 	p.slots <- struct{}{}
 	defer func() { <-p.slots }()

@@ -79,8 +79,8 @@ func (m *Model) borrowValues() (*dataset.Values, error) {
 }
 
 // PredictFile yields a prediction for each record of a file. The file has the same format as the training data, but may
-// lack the targets. keep lists table columns whose values are copied into each prediction. A pretrained language model
-// answers the file's prompts, in batches and with greedy decoding.
+// lack the targets. The remaining arguments are the names of table columns whose values are copied into each
+// prediction. A pretrained language model answers the file's prompts, in batches and with greedy decoding.
 //
 // A *RecordError concerns only one record, and iteration may continue. Its prediction still has the record's location.
 // Any other error ends the iteration.

@@ -50,13 +50,13 @@ type DataDigest struct {
 	SHA256  string `json:"sha256"`
 	// Shards holds a prefix of each shard's checksum, which helps to locate where two versions of the data differ.
 	Shards []string `json:"shards"`
-	// Isolated is true if the split is known to be free of data leakage from the training of the model that the job
-	// started from. A held-out split is isolated if that model was not trained on it. The training split is isolated if
-	// that model was trained on no other records.
+	// Isolated applies to a job that continues training an earlier model. It is true if the split is known to be free
+	// of data leakage from that model's training. A held-out split is isolated if the earlier model was not trained on
+	// it. The training split is isolated if the earlier model was trained on no other records.
 	Isolated bool `json:"isolated,omitempty"`
 }
 
-// DigestOf returns the digest of a split.
+// DigestOf returns the checksums that identify the records of a dataset split, such as the training set.
 func DigestOf(m *shard.Manifest) DataDigest {
 	d := DataDigest{Records: m.Records, SHA256: startmodel.Digest(m)}
 	for _, s := range m.Shards {
@@ -108,8 +108,8 @@ func anonymous(spec *job.Spec) []job.Setting {
 	return set
 }
 
-// statedEdition returns the setting for the field "edition", the numerics version, in the jobs that a model file
-// stores. It omits the field for edition.First, because release 0.7 did not write it.
+// statedEdition returns the value of the field "edition" (the version of the numerics) to write into the job
+// descriptions that a model file stores. It omits the field for edition.First, because release 0.7 did not write it.
 func statedEdition(spec *job.Spec) job.Setting {
 	if spec.Edition == edition.First {
 		return job.Setting{Path: "edition"}

@@ -84,7 +84,8 @@ func parseJudgment(line string) (query, document string, score float64, err erro
 // textsOf returns the documents or queries of a JSON Lines file.
 func textsOf(path string) documentSource {
 	return func(f func(document) error) error {
-		// stopped is the error from f. It is returned without a line number, because it is not a problem of the line.
+		// stopped is the error that the callback returned. It is passed on without a line number, because the line's
+		// content is not at fault.
 		var stopped error
 		err := eachLine(path, func(line string) error {
 			d, err := parseDocument(line)

@@ -24,7 +24,8 @@ const rankCutoff = 10
 // results.
 const searchChunk = 256
 
-// document is a text of a corpus, with its score for a query once it is ranked.
+// document is one text of a retrieval corpus. Once it has been ranked for a query, it also holds its score for that
+// query.
 type document struct {
 	ID, Text string
 	Score    float64

@@ -50,8 +50,8 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 // Reconstruction holds an image (Record) and an autoencoder's reconstruction of it (Made).
 type Reconstruction struct {
 	Record, Made Picture
-	// Seen is the image that the model received as input. For a denoising autoencoder, it is Record with noise added,
-	// and Repairs is true. Otherwise it equals Record.
+	// Seen is the image that the model received as input. For a denoising autoencoder, it is the original image (the
+	// field Record) with noise added, and the field Repairs is true. Otherwise it equals the original.
 	Seen    Picture
 	Repairs bool
 }

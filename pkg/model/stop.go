@@ -18,8 +18,9 @@ type stopper struct {
 	held  string // held is the withheld end of the text, which may be the start of a stop string.
 }
 
-// add appends text to the stream, and returns the new part that is certain to precede any stop string. stopped reports
-// whether a stop string was found. If last is true, no more text follows, so nothing is withheld.
+// add appends generated text to the stream, and returns the new text that is certain to precede any stop string. The
+// second result reports whether a stop string was found. The flag marks the last piece of text, after which nothing is
+// withheld.
 func (s *stopper) add(text string, last bool) (known string, stopped bool) {
 	text = s.held + text
 	end := len(text)

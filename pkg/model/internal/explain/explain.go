@@ -38,7 +38,7 @@ const maxBytes = 512 << 20
 // Explainer explains one output of a network. It is not safe for concurrent use.
 type Explainer struct {
 	trainer *nn.Trainer
-	rows    int    // rows is the trainer's batch size.
+	rows    int    // rows is the batch size of the nn.Trainer that computes the gradients.
 	taps    []*tap // taps holds the inserted layers that record the explained activations and their gradients.
 	score   *score
 }
@@ -50,7 +50,8 @@ const (
 	// Input selects the record itself or, for tokens, their vectors in all embedding layers. It is used for integrated
 	// gradients.
 	Input Place = iota
-	// Pictures selects the last feature map that is larger than one pixel. It is used for Grad-CAM.
+	// Pictures selects the last convolutional feature map that is larger than one pixel. It is used to explain images
+	// with Grad-CAM.
 	Pictures
 )
 
@@ -107,8 +108,8 @@ func (e *Explainer) Shape() []int {
 	return e.taps[0].shape
 }
 
-// run computes the score and its gradients on a batch of identical copies of a record. record has one column for each
-// network input.
+// run computes the explained network output (the score) and its gradients on a batch of identical copies of a record.
+// The record has one column for each network input.
 func (e *Explainer) run(record []nn.Column, copies int) error {
 	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, copies}, Targets: []nn.Column{{F32: make([]float32, copies)}}}
 	for _, c := range record {
@@ -118,7 +119,8 @@ func (e *Explainer) run(record []nn.Column, copies int) error {
 		}
 		b.Inputs = append(b.Inputs, all)
 	}
-	for _, t := range e.taps { // Clear the previous results, because a tap is not run for an empty text.
+	// Clear the recorded activations and gradients, because the layers that record them do not run for an empty text.
+	for _, t := range e.taps {
 		t.x, t.dy = t.x[:0], t.dy[:0]
 	}
 	return e.trainer.Gradient(b, nil)

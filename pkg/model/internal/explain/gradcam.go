@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// featureMap returns the tap that records the feature map for Grad-CAM. That is the output of the last convolution or,
-// in a vision transformer, the input of the last attention layer.
+// featureMap returns the recording layer (tap) to insert at the feature map that Grad-CAM uses. That feature map is the
+// output of the last convolution or, in a vision transformer, the input of the last attention layer.
 func (net *network) featureMap() ([]*tap, error) {
 	rows, layers := net.rows, net.spec.Model
 	for i, row := range slices.Backward(rows) {

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// The path from the baseline to the record is first sampled at fineSteps points, or at coarseSteps points if the
-	// network takes more than cheapFlops per record. Each round of refinement then adds at most refinement points,
-	// until there are maxPoints.
+	// Integrated gradients sample the straight path from a neutral baseline input to the record. The path first gets
+	// fineSteps points, or coarseSteps points if the network takes more than cheapFlops operations per record. Further
+	// points are then added in rounds, until there are maxPoints. The constant refinement limits the points per round.
 	fineSteps, coarseSteps = 128, 16
 	cheapFlops             = 1e8
 	refinement, maxPoints  = 8, 256
-	// tolerance is the integration error at which refinement stops, as a fraction of the score's total variation along
-	// the path.
+	// tolerance is the integration error below which no more points are added to the path from the baseline input to
+	// the record. It is a fraction of the explained output's total variation along that path.
 	tolerance = 0.02
 )
 
@@ -31,7 +31,8 @@ type Attribution struct {
 	Change float64
 }
 
-// point holds the score and its derivatives at one position on the path from the baseline (0) to the record (1).
+// point holds the explained network output (the score) and its derivatives at one position on the path from a neutral
+// baseline input (0) to the record (1).
 type point struct {
 	place, score float64
 	// slopes holds each input part's contribution to the derivative of the score. It is indexed like
@@ -75,7 +76,8 @@ func (e *Explainer) Effects(ctx context.Context, record, baseline []nn.Column, c
 	return integrate(line), nil
 }
 
-// measure computes the score and its derivatives at the given positions on the path from the baseline to the record.
+// measure computes the explained network output and its derivatives at the given positions on the path from a neutral
+// baseline input (0) to the record (1).
 func (e *Explainer) measure(record []nn.Column, places []float64) ([]point, error) {
 	for _, t := range e.taps {
 		t.places = places
@@ -136,7 +138,7 @@ func refine(line []point) (places []float64) {
 	return places
 }
 
-// integrate sums the slopes by the trapezoidal rule.
+// integrate computes the integrated gradients from the derivatives at the sampled points, by the trapezoidal rule.
 func integrate(line []point) Attribution {
 	a := Attribution{Change: line[len(line)-1].score - line[0].score}
 	for f, parts := range line[0].slopes {

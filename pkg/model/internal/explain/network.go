@@ -21,7 +21,7 @@ const (
 type network struct {
 	spec    nn.Spec
 	in      nn.Input
-	rows    []nn.Row // rows[i] describes the shapes of spec.Model[i].
+	rows    []nn.Row // rows holds the shapes of each layer: rows[i] describes the layer spec.Model[i].
 	outputs []nn.ModelOutput
 }
 
@@ -79,8 +79,8 @@ func (net *network) layer(name string) *nn.Node {
 	return nil
 }
 
-// inputTaps returns the taps for integrated gradients: one for each numeric input, and one for each embedding layer
-// that reads input tokens.
+// inputTaps returns the layers to insert for recording activations and gradients (taps), as integrated gradients need
+// them. There is one for each numeric input, and one for each embedding layer that reads input tokens.
 func (net *network) inputTaps() (taps []*tap) {
 	features := net.in.AllFeatures()
 	for i, f := range features {
@@ -108,8 +108,9 @@ func (net *network) inputTaps() (taps []*tap) {
 	return taps
 }
 
-// scored returns the layer that computes the explained score from the network output with the given index. The layer
-// also takes all other outputs as inputs, because a plan must not have unused layers.
+// scored returns the layer that computes the number to explain, such as the log-odds of a class, from the network
+// output with the given index. The layer also takes all other outputs as inputs, because a plan must not have unused
+// layers.
 func (net *network) scored(output int) nn.Node {
 	var layers []string
 	for _, o := range net.outputs {
@@ -122,9 +123,9 @@ func (net *network) scored(output int) nn.Node {
 	return nn.Node{Kind: scoreKind, From: append([]string{first}, layers...), Path: "explain"}
 }
 
-// tapped returns a plan of the network with each tap inserted after the activation that it records, and with the score
-// layer at the end. All parameters are frozen except for one dummy parameter per tap, so backpropagation reaches the
-// taps and goes no further.
+// tapped returns a plan of the network with additional layers. Each tap is a layer that records an activation and its
+// gradient, and is inserted after that activation. A final layer computes the number to explain. All parameters are
+// frozen except for one dummy parameter per tap, so backpropagation reaches the taps and goes no further.
 func (net *network) tapped(taps []*tap, s *score, output int) (*nn.Plan, error) {
 	spec := nn.Spec{Model: append(slices.Clone(net.spec.Model), net.scored(output)), Lanes: 1, Epochs: 1, StepsPerEpoch: 1,
 		Recipe: nn.Node{Kind: scoreKind}, Loss: nn.Node{Kind: "mse"}, Optimizer: nn.Node{Kind: "sgd"},

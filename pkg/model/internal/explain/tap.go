@@ -12,7 +12,7 @@ import (
 // If places is set, all rows of the batch are copies of one record, and the tap interpolates them. It moves row r to
 // the position places[r] on the path from the baseline (0) to the record (1).
 type tap struct {
-	after   string // after is the name of the layer or input whose output the tap records.
+	after   string // after is the name of the layer or input whose output this layer records.
 	feature int    // feature is the index of the network input that the activation is derived from.
 	// column is the position of the single token whose embedding is recorded, or -1 if the activation covers the whole
 	// input.
@@ -23,7 +23,7 @@ type tap struct {
 	patches []int
 
 	places []float64
-	base   []float32 // base is the baseline's activation.
+	base   []float32 // base is the activation for the baseline, the neutral input with which the record is compared.
 	x, dy  []float32 // x and dy are the recorded activations and gradients of all rows.
 }
 
@@ -34,8 +34,8 @@ func (t *tap) kind(name string) nn.LayerKind {
 	}})
 }
 
-// Forward records the activation and passes it through. If t.places is set, it outputs interpolations between the
-// baseline and the activation instead.
+// Forward records the activation and passes it through. If interpolation positions are set (t.places), it instead
+// outputs points between this activation and the activation of the neutral baseline input.
 func (t *tap) Forward(p *nn.Pass) {
 	t.x = append(t.x[:0], p.X(0)...)
 	y := p.Y()
@@ -55,9 +55,9 @@ func (t *tap) Backward(p *nn.Pass) {
 	}
 }
 
-// addSlopes computes the derivative of row r's score along the path from the baseline to the record, separately for
-// each part of the input (a number or a token). It adds each part's contribution to that part's entry in the given
-// slice.
+// addSlopes computes the derivative of the explained output for row r, along the path from the neutral baseline input
+// to the record. It does so separately for each part of the input (a number or a token), and adds each part's
+// contribution to that part's entry in the given slice.
 func (t *tap) addSlopes(parts []float64, r int) {
 	for i, base := range t.base {
 		part := t.column
@@ -95,7 +95,8 @@ func (s *score) Step(step *nn.Step) {
 	step.Network(0).Backward()
 }
 
-// Forward computes the score of each row. It stores the scores in s.values, and not in the layer's output.
+// Forward computes the number to explain for each row, such as the log-odds of a class. It stores these numbers in
+// s.values, and not in the layer's output.
 func (s *score) Forward(p *nn.Pass) {
 	s.values = s.values[:0]
 	for logits := range slices.Chunk(p.X(0), len(p.X(0))/p.Rows()) {

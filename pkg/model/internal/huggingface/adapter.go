@@ -65,7 +65,7 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	if e.multimodalBase() {
 		config["target_modules"] = e.nestInMultimodal(tensors)
 	} else if e.twoClasses() {
-		// No module of the vision encoder has the name of a target module, so target_modules can stay as it is.
+		// The adapter's target_modules setting can stay as it is, because it matches no module of the vision encoder.
 		nested := slices.Clone(tensors)
 		e.nestInMultimodal(nested)
 		tensors = append(tensors, nested...)
@@ -80,9 +80,9 @@ func (e *export) multimodalBase() bool {
 	return e.entry.Config[pretrained.MultimodalKey] != nil && !e.twoClasses()
 }
 
-// twoClasses reports whether the adapter must work with two classes of transformers. For some multimodal base models,
-// AutoModelForCausalLM loads only the text model, whose modules are named differently from those of the multimodal
-// class. The adapter then stores each tensor under both names.
+// twoClasses reports whether the adapter must work with two different Python classes of the transformers library. For
+// some multimodal base models, AutoModelForCausalLM loads only the text model, whose modules are named differently from
+// those of the multimodal class. The adapter then stores each tensor under both names.
 func (e *export) twoClasses() bool {
 	return e.entry.Config[pretrained.MultimodalKey] == "qwen3_5" && e.task == "ForCausalLM"
 }

@@ -75,8 +75,8 @@ func (e *export) loadingNote() string {
 		return e.ollamaNote
 	}
 	note := `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. pipeline("text-classification") would add a random head`
-	// Do not suggest training without pooling. The regression target needs a shift, and a decoder's classification head
-	// in transformers has no bias to hold it.
+	// Do not advise the user to retrain without pooling in this case. Converting the regression output to the units of
+	// the data adds an offset, and a decoder's classification head in transformers has no bias to hold it.
 	if e.net.Kind == pretrained.LanguageModel && e.shifted() {
 		return note
 	}

@@ -197,7 +197,8 @@ func (e *export) chooseClass() error {
 		}
 	case pooling != "":
 		e.pooling = pooling
-	// A decoder's classification head in transformers has no bias, so it cannot add the target's shift.
+	// Converting the regression output to the units of the data adds an offset. A decoder's classification head in
+	// transformers cannot do that, because it has no bias.
 	case output == pretrained.Embedding, e.net.Kind == pretrained.LanguageModel && e.shifted():
 		e.pooling = e.net.Pooling
 	case strings.HasPrefix(e.net.Family, "gemma4"): // transformers has no classifier for Gemma 4.

@@ -180,8 +180,8 @@ func (e *export) splitHead() (rest []nn.Tensor, head []safetensors.Tensor, err e
 	return rest, head[:choose(biased, 2, 1)], nil
 }
 
-// nameHead prefixes the head tensors from splitHead with the name of the last layer in the model family's standard
-// head.
+// nameHead gives the weight and bias of the head's last layer their full names. It prefixes them with the name that
+// this layer has in the model family's standard head.
 func (e *export) nameHead(head []safetensors.Tensor) ([]safetensors.Tensor, error) {
 	own, err := pretrained.Build(e.entry.Config, pretrained.Options{Output: pretrained.Head, Mode: pretrained.Full, PerToken: e.entry.PerToken})
 	if err != nil {

@@ -20,8 +20,9 @@ type architecture struct {
 	biased string
 	// centeredNorms is true if the model's normalization layers multiply by 1 + weight instead of by weight.
 	centeredNorms bool
-	// names extends the table of tensor names in File.rename. visible lists special tokens that must remain visible in
-	// answers, because llama.cpp parses them.
+	// names maps further tensor names of our model to their names in llama.cpp, in addition to the common table in
+	// File.rename. The field visible lists special tokens that must remain visible in answers, because llama.cpp parses
+	// them.
 	names   map[string]string
 	visible []string
 	// positions adds the metadata for rotary embeddings and sliding windows, and any other metadata that are specific
@@ -93,7 +94,8 @@ func number(field any) float64 {
 	return x
 }
 
-// set writes a metadata value under the architecture's key prefix, and size reads an integer value back.
+// set writes a GGUF metadata value, with the architecture's name as the prefix of its key. The method size below reads
+// an integer value back.
 func (f *File) set(key string, value any) { f.metadata[f.arch.name+"."+key] = value }
 func (f *File) size(key string) int       { return f.metadata[f.arch.name+"."+key].(int) }
 

@@ -16,7 +16,8 @@ func qwen35Architecture() architecture {
 			switch layer {
 			case "ssm_a":
 				row[0] = -float32(detmath.Exp(float64(row[0])))
-			// The columns of this matrix belong to the value heads, so put them into llama.cpp's order of heads.
+			// The columns of this output projection are grouped by value head, so put them into llama.cpp's order of
+			// heads.
 			case "ssm_out":
 				grouped, width := slices.Clone(row), f.size("ssm.state_size")
 				for i := 0; i < len(row); i += width {

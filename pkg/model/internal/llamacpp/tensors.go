@@ -27,7 +27,7 @@ func (f *File) rename(tensor string) (name, layer string) {
 	if len(parts) > 2 { // The tensor belongs to a block, as in layers.7.mlp.up_proj.weight.
 		parts, block = parts[2:], "blk."+parts[1]+"."
 	}
-	// For a tensor that is neither a weight nor a bias, the table holds the complete name.
+	// For a tensor that is neither a weight nor a bias, the table of llama.cpp names holds the complete name.
 	if whole := names[strings.Join(parts, ".")]; whole != "" {
 		layer, _, _ = strings.Cut(whole, ".")
 		return block + whole, layer

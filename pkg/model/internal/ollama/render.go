@@ -68,8 +68,8 @@ func render(source string, tools tokenizer.JSON, messages []tokenizer.Message) (
 	return text.String(), err
 }
 
-// agrees reports whether a generated Go template produces the same prompts as the Jinja template. It tests
-// conversations that are longer than the probes from which the Go template was built.
+// agrees reports whether a generated Go template produces the same prompts as the model's Jinja chat template. It tests
+// conversations that are longer than the short sample conversations from which the Go template was built.
 func (p *prober) agrees(source string, withTools bool, defaultSystem string) bool {
 	say := func(role, text string) tokenizer.Message { return tokenizer.Message{Role: role, Content: text} }
 	messages := []tokenizer.Message{say("user", "a"), say("assistant", "b"), say("user", "c"), say("assistant", "d"), say("user", "e")}

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// These are the contents of the probe conversations. They are spelled exactly as templates render them, so that they
-// can be found in the output.
+// These are the contents of the short sample conversations that are rendered to find out what a chat template writes
+// between messages. They are spelled exactly as templates render them, so that they can be found in the output.
 const (
 	systemText, userText, answerText, resultText = "PROBE-SYSTEM", "PROBE-USER", "PROBE-ANSWER", "PROBE-RESULT"
 	laterText                                    = "PROBE-LATER"
@@ -80,9 +80,9 @@ func (p *prober) writesTools() bool {
 	return strings.Contains(text, "second")
 }
 
-// between renders a probe conversation, and returns a Go template action that writes the text between two marker
-// strings. If the first marker is empty, the text starts at the beginning of the prompt. If the second is empty, it
-// runs to the end. If rendering fails or a marker is not found, between sets p.failed.
+// between renders a sample conversation with the Jinja chat template, and returns a Go template action that writes the
+// text found between two marker strings. If the first marker is empty, the text starts at the beginning of the prompt.
+// If the second is empty, it runs to the end. If rendering fails or a marker is not found, between sets p.failed.
 func (p *prober) between(from, to string, tools tokenizer.JSON, messages ...tokenizer.Message) string {
 	text, err := p.render(tools, messages)
 	_, text, found := strings.Cut(text, from)
