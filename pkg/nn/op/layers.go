@@ -24,8 +24,8 @@ func Softmax(x Value) Value { return apply("softmax", x) }
 // LogSoftmax returns the logarithm of Softmax.
 func LogSoftmax(x Value) Value { return apply("log_softmax", x) }
 
-// Dense multiplies the last axis of x by trained weights and adds a bias. In the last layer of a model, units may be 0,
-// in which case it is inferred from the target.
+// Dense multiplies the last axis of x by trained weights and adds a bias. In the last layer of a model, the number of
+// units may be 0, in which case it is inferred from the target.
 func Dense(x Value, units int, options ...Option) Value {
 	if units == 0 {
 		return apply("dense", x, options...)

@@ -64,7 +64,8 @@ func Greater[A, B Operand](a A, b B) Value { return binary("greater", a, b) }
 // Equal returns 1 where a == b, and 0 elsewhere.
 func Equal[A, B Operand](a A, b B) Value { return binary("equal", a, b) }
 
-// Where returns a where the condition is not 0, and b elsewhere.
+// Where selects between two operands, element by element. The result is taken from operand a if the condition is not 0,
+// and from operand b otherwise.
 func Where[A, B Operand](condition Value, a A, b B) Value {
 	return Layer("where", valuesOf("where", condition, a, b))
 }
@@ -155,7 +156,8 @@ func Expand(x Value, shape ...int) Value {
 	return apply("expand", x, Set("shape", slices.Clone(shape)))
 }
 
-// Slice takes the elements from start to end, exclusive, along an axis. An end of 0 takes the rest.
+// Slice takes the elements in the range [start, end) along an axis. If end is 0, the range extends to the end of the
+// axis.
 func Slice(x Value, axis, start, end int) Value {
 	return apply("slice", x, Set("axis", axis), Set("start", start), Set("end", end))
 }
@@ -163,13 +165,13 @@ func Slice(x Value, axis, start, end int) Value {
 // Concat joins values along an axis.
 func Concat(axis int, x ...Value) Value { return Layer("concat", x, Set("axis", axis)) }
 
-// Constant returns a constant vector with the given elements. The argument like determines only whether there is one
+// Constant returns a constant vector with the given elements. The first argument determines only whether there is one
 // copy of the vector per record or one per sequence position. Its values are not read.
 func Constant(like Value, elements ...float64) Value {
 	return apply("values", like, Set("of", slices.Clone(elements)))
 }
 
-// Parameter returns a trained vector. Its length is that of the last axis of the argument like, whose values are not
-// read. The vector is initialized to 0. The options "shape", "initial" and "deviation" change its shape and its
-// initialization.
+// Parameter returns a trained vector that is as long as the last axis of the first argument. The values of that
+// argument are not read. The vector is initialized to 0. The options "shape", "initial" and "deviation" change its
+// shape and its initialization.
 func Parameter(like Value, options ...Option) Value { return apply("parameter", like, options...) }

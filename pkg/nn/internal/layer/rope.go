@@ -93,9 +93,9 @@ func (all *ropeTables) table(r rope, n int) *ropeTable {
 	return t
 }
 
-// rotate applies rotary embeddings to x in place. The rows of x are one head at consecutive positions, starting at
-// position first. If back is set, it rotates in the opposite direction, for the backward pass. It overwrites scratch.
-// If t is nil, it does nothing.
+// rotate applies rotary embeddings to x in place. The rows of x are one head's vectors at consecutive sequence
+// positions, and the argument named first is the position of row 0. If back is set, it rotates in the opposite
+// direction, for the backward pass. It overwrites the scratch buffer. If t is nil, it does nothing.
 func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, back bool) {
 	if t == nil {
 		return

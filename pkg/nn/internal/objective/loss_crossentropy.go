@@ -80,8 +80,8 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 	return weights
 }
 
-// classes checks that the target is a class. It also checks that the network outputs the right number of values for
-// each target, which is given by width.
+// classes checks that the target is a class label. It also checks that the network outputs the required number of
+// values, given in the last argument, for each label.
 func (s *LossSite) classes(kind string, width int) bool {
 	if s.Target.Kind != record.TargetClass {
 		s.Fail("%s needs a class as target, but the dataset has %s; if the numbers are classes, give the target the type category in data.columns, "+
@@ -136,7 +136,7 @@ func (l CrossEntropy) Compute(p *LossPass) {
 	}
 }
 
-// Weigh implements ClassWeigher.
+// Weigh implements ClassWeigher. It returns the weight that rows with the given target class have in the loss.
 func (l CrossEntropy) Weigh(class int32) float32 {
 	switch {
 	case int(class) == l.ignore:
@@ -166,9 +166,10 @@ func (l CrossEntropy) smooth(p *LossPass, classes []int32) {
 	}
 }
 
-// mix applies mixup to the loss and the gradient that are already in p. It moves the second record's fraction of the
-// target probability from class to other, which adds fraction*(x[class] - x[other]) to the loss. That holds because
-// log(softmax(x)[c]) = x[c] - logsumexp(x).
+// mix applies mixup to the loss and the gradient that are already in p. Each row is a mixture of two records, with the
+// labels "class" and "other". mix moves the second record's fraction of the target probability from the first label to
+// the second, which adds fraction*(x[class] - x[other]) to the loss. That holds because log(softmax(x)[c]) = x[c] -
+// logsumexp(x).
 func (l CrossEntropy) mix(p *LossPass, classes []int32) {
 	for r, c := range classes {
 		part := float32((1 - l.smoothing) * (1 - p.Shares[r/l.rows]))

@@ -105,9 +105,10 @@ func (l CTC) trim(labels []int32) []int32 {
 type ctcRecord struct {
 	CTC
 	labels []int32
-	// x and dx have the shape (T, Classes). dx initially holds softmax(x), or is nil if no gradient is needed.
+	// x holds the record's logits, and dx receives their gradient. Both have the shape (positions, classes). dx
+	// initially holds softmax(x), or is nil if no gradient is needed.
 	x, dx []float32
-	sums  []float32 // sums holds logsumexp(x) for each of the T positions.
+	sums  []float32 // sums holds the logsumexp of the logits at each sequence position.
 	work  []float64
 }
 
@@ -131,7 +132,7 @@ func (c *ctcRecord) skips(s int) bool {
 }
 
 // compute returns the CTC loss of the record, and turns c.dx into its gradient. If the labels have no valid alignment,
-// it returns a huge value, about -Never.
+// it returns a huge value, about 1e300 (see the constant Never).
 func (c *ctcRecord) compute() float64 {
 	n := c.states(len(c.labels))
 	forward := c.work[:c.steps*n]
@@ -192,8 +193,8 @@ func (c *ctcRecord) backward(forward []float64, total float64) {
 	}
 }
 
-// onward returns the log-probability of all paths that are in state s at position t-1 and continue to the end, counting
-// the emissions from position t on. next holds the same quantity for each state at position t.
+// onward returns the log-probability of all CTC paths that are in state s at position t-1 and continue to the end,
+// counting the emissions from position t on. The first argument holds the same quantity for each state at position t.
 func (c *ctcRecord) onward(next []float64, t, s int) float64 {
 	sum := next[s] + c.log(t, s)
 	if s+1 < len(next) {

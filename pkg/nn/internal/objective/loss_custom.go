@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// CustomLoss is the job file name of the loss that a job composes itself from primitive operations.
+// CustomLoss is the name by which a job file selects a user-defined loss, which is composed of primitive operations.
 const CustomLoss = "composed"
 
 func customLossKind() lossKind {
@@ -81,8 +81,8 @@ func (s *LossSite) composeLayers(x, y []int) (l composedLoss, ok bool) {
 	return l, true
 }
 
-// shapesLike checks the output and the target of a custom loss. The argument like is the name of a built-in loss, whose
-// checks it applies. It returns the shapes of one row's output and target.
+// shapesLike checks the output and the target of a custom loss, by applying the checks of the built-in loss that its
+// first argument names. It returns the shapes of one row's output and target.
 func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	if like == "cross_entropy" {
 		return []int{s.Target.Classes}, []int{1}, s.classes(name, s.Target.Classes)
@@ -181,8 +181,9 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 	return last, divisor, true
 }
 
-// findInputs resolves the "from" field of a layer in a custom loss to indices in names. A layer without that field
-// reads the most recent value. On failure, findInputs records an error and returns nil.
+// findInputs looks up the inputs that a layer of a custom loss lists in its "from" field, and returns their indices in
+// the given list of names. A layer without that field reads the most recent value. On failure, findInputs records an
+// error and returns nil.
 func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	if n.Name != "" && slices.Contains(names, n.Name) {
 		s.at.Errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
@@ -202,7 +203,7 @@ func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	return in
 }
 
-// readable filters names down to the values that the layers of a custom loss may refer to, for suggestions in error
+// readable returns those of the given names that the layers of a custom loss may refer to, for suggestions in error
 // messages.
 func readable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == record.InputName })

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// elementwiseKind returns a regression loss that applies term to the error d = output - target of every element.
+// elementwiseKind describes a regression loss that applies the given function to the error d = output - target of every
+// element.
 func elementwiseKind(e schema.Entry, term func(a schema.Args, d autodiff.Value) autodiff.Value) lossKind {
 	e.Class = schema.ClassLoss
 	return lossKind{Entry: e, Fit: func(s *LossSite) Loss {

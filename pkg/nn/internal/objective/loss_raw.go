@@ -96,8 +96,8 @@ func atLeastVector(shape []int) []int {
 	return shape
 }
 
-// findDivisor returns the index in names of the layer that the "divisor" field refers to. If there is no such layer, it
-// records an error and returns -1.
+// findDivisor looks up the layer that the loss's "divisor" field refers to, and returns its index in the given list of
+// names. If there is no such layer, it records an error and returns -1.
 func (s *LossSite) findDivisor(names []string) int {
 	name := s.Text(divisorField)
 	i := slices.Index(names, name)
@@ -113,8 +113,8 @@ func (Raw) Rows() int { return 1 }
 // Count implements Loss.
 func (Raw) Count() int { return 1 }
 
-// FrameWork returns the number of elements that the loss needs in Pass.Work. They hold the losses and divisors of one
-// chunk of rows, their gradients, and the program's own temporary memory.
+// FrameWork returns the number of elements that the loss needs in the temporary buffer Pass.Work. They hold the losses
+// and divisors of one chunk of rows, their gradients, and the temporary memory of the compiled loss formula.
 func (l Raw) FrameWork() int { return 4*LossChunk + l.program.Work() }
 
 // Compute implements Loss.

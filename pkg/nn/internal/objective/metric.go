@@ -18,8 +18,8 @@ type metricKind struct {
 	Fit    func(s *LossSite, loss Loss) metric.Metric
 }
 
-// HigherIsBetter reports whether a larger value of a metric means a better model. name is a name from Plan.MetricNames,
-// such as top_k_5. It returns false for the loss and for unknown names.
+// HigherIsBetter reports whether a larger value of a metric means a better model. The argument is one of
+// Plan.MetricNames, such as top_k_5. It returns false for the loss and for unknown names.
 func HigherIsBetter(name string) bool {
 	name = name[strings.LastIndexByte(name, '/')+1:]
 	for _, k := range Metrics() {

@@ -14,7 +14,8 @@ type Adadelta struct {
 	Rho, Rest, Epsilon, Decay float32
 }
 
-// Slots implements Rule.
+// Slots implements Rule. It names the optimizer's state arrays: the running averages of the squared gradient and of the
+// squared update.
 func (Adadelta) Slots() []string { return []string{"square", "delta"} }
 
 // Moments implements Rule.

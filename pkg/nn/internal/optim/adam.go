@@ -25,7 +25,7 @@ type Adam struct {
 	Decoupled                    bool
 }
 
-// Slots implements Rule.
+// Slots implements Rule. It names Adam's state arrays, the first and the second moment of the gradient.
 func (Adam) Slots() []string { return []string{"mean", "variance"} }
 
 // Moments implements Rule.
@@ -47,7 +47,7 @@ func (o Adam) Update(u *Update) {
 	u.Engine.Adam(u.W, u.Slots[0], u.Slots[1], u.G, s)
 }
 
-// Rest implements Rester.
+// Rest implements Rester. It is the fast path for weights whose gradient and moments are all zero.
 func (o Adam) Rest(u *Update) bool {
 	decay := float32(o.Decay * u.Decay)
 	if decay != 0 && o.Decoupled {

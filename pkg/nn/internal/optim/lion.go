@@ -12,7 +12,7 @@ type Lion struct {
 	Beta1, Rest1, Beta2, Rest2, Decay float32
 }
 
-// Slots implements Rule.
+// Slots implements Rule. Lion's only state array is its momentum.
 func (Lion) Slots() []string { return []string{"mean"} }
 
 // Moments implements Rule.

@@ -51,7 +51,8 @@ func (m Moments) Normalize(slots [][]float32) {
 	}
 }
 
-// Denormalize is the inverse of Normalize.
+// Denormalize restores the optimizer's first and second moments from their normalized form, in place. It is the inverse
+// of Normalize.
 func (m Moments) Denormalize(slots [][]float32) {
 	if m.Second < 0 {
 		return
@@ -77,8 +78,8 @@ func (m Moments) Denormalize(slots [][]float32) {
 // If Columns is 0, the matrix is not factored, and its Rows elements are stored unchanged.
 type Factors struct{ Rows, Columns int }
 
-// NewFactors returns the layout of the factors for a tensor with the given number of rows and total size. If factoring
-// would not save space, the tensor is stored unfactored.
+// NewFactors returns the layout in which a tensor's second moments are stored as row and column factors, given the
+// tensor's number of rows and its total size. If factoring would not save space, the tensor is stored unfactored.
 func NewFactors(rows, size int) Factors {
 	if rows+size/rows < size {
 		return Factors{rows, size / rows}
@@ -86,7 +87,7 @@ func NewFactors(rows, size int) Factors {
 	return Factors{Rows: size}
 }
 
-// Size returns the number of elements in the factors.
+// Size returns the total number of row and column factors.
 func (f Factors) Size() int { return f.Rows + f.Columns }
 
 // Reduce computes the row and column factors that approximate roots, a matrix of square roots of second moments.
@@ -110,8 +111,8 @@ func (f Factors) Reduce(factors, roots []float32) {
 	}
 }
 
-// Expand sets roots to the rank-1 approximation that the row and column factors describe. Its elements are square roots
-// of second moments.
+// Expand reconstructs a matrix of square roots of second moments, as the rank-1 approximation that its row and column
+// factors describe. It stores the matrix in its first argument.
 func (f Factors) Expand(roots, factors []float32) {
 	if f.Columns == 0 {
 		copy(roots, factors)
@@ -153,8 +154,8 @@ func (f Factors) OfSquares(eng *tensor.Engine, factors, squares []float32) {
 	}
 }
 
-// Squares reconstructs the approximate second moments from their row and column factors. scratch must be as long as
-// factors.
+// Squares reconstructs the approximate second moments from their row and column factors. The scratch buffer must be as
+// long as the slice of factors.
 func (f Factors) Squares(eng *tensor.Engine, squares, factors, scratch []float32) {
 	eng.Mul(scratch, factors, factors)
 	if f.Columns == 0 {

@@ -18,7 +18,7 @@ type Muon struct {
 	OthersFactor float64
 }
 
-// Slots implements Rule.
+// Slots implements Rule. Muon's only state array is its momentum.
 func (Muon) Slots() []string { return []string{"mean"} }
 
 // Moments implements Rule.

@@ -11,7 +11,7 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 type Rule interface {
 	// Slots returns the names of the rule's state arrays. Checkpoints store the arrays under these names.
 	Slots() []string
-	// Moments identifies the slots that hold the first and second moments of an adaptive optimizer.
+	// Moments identifies the state arrays that hold the first and second moments of an adaptive optimizer.
 	Moments() Moments
 	// Update applies one optimizer step to the weights u.W and the state u.Slots.
 	Update(u *Update)

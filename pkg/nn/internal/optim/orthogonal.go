@@ -36,7 +36,7 @@ func (m Matrix) Size() int { return m.Rows * m.Columns }
 // Gain returns the factor that gives the orthogonalized matrix a root mean square of about 0.2.
 func (m Matrix) Gain() float64 { return 0.2 * math.Sqrt(float64(max(m.Rows, m.Columns))) }
 
-// side returns the shorter dimension of the matrix, which is the size of the square Gram matrix R.
+// side returns the shorter dimension of the matrix, which is the side length of its square Gram matrix.
 func (m Matrix) side() int { return min(m.Rows, m.Columns) }
 
 // runs returns a schedule for the five Newton-Schulz iterations. A run is a series of iterations that work on the Gram
@@ -72,7 +72,7 @@ func (m Matrix) MultiplyAdds() (work float64) {
 func (m Matrix) ScratchSize() int { return m.Size() + 4*m.side()*m.side() }
 
 // Orthogonalize applies the Newton-Schulz iterations in place to x, which has the shape (Rows, Columns). It overwrites
-// scratch and product, which serve as temporary memory.
+// its last two arguments, which serve as temporary memory.
 func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, product *Symmetric) {
 	n := m.side()
 	take := func(size int) (part []float32) {
@@ -112,8 +112,8 @@ type iteration struct {
 	product        *Symmetric
 }
 
-// run performs the given number of Newton-Schulz iterations on the Gram matrix it.r. It returns Q, the matrix by which
-// X must be multiplied to apply those iterations.
+// run performs the given number of Newton-Schulz iterations on the Gram matrix it.r. It returns the matrix by which the
+// original matrix must be multiplied to apply those iterations.
 func (it *iteration) run(iterations int) []float32 {
 	square := tensor.Gemm{K: it.n, Lda: it.n, Ldb: it.n}
 	for i := range iterations {

@@ -34,7 +34,7 @@ func (o RMSProp) Slots() []string {
 	return names
 }
 
-// momentumSlot returns the index of the slot for momentum.
+// momentumSlot returns the index of the momentum among the optimizer's state arrays.
 func (o RMSProp) momentumSlot() int {
 	if o.Centred {
 		return 2

@@ -37,5 +37,6 @@ func (o SGD) Update(u *Update) {
 	u.Engine.SGD(u.W, v, u.G, tensor.SGDStep{LR: u.LR, Momentum: o.Momentum, Decay: u.decay(o.Decay), Nesterov: o.Nesterov})
 }
 
-// Rest implements Rester.
+// Rest implements Rester, the fast path for weights whose gradient and momentum are zero. Without weight decay, such
+// weights do not change.
 func (o SGD) Rest(u *Update) bool { return u.decay(o.Decay) == 0 }

@@ -17,7 +17,8 @@ type Symmetric struct {
 	g       tensor.Gemm
 }
 
-// tileUnit is the granularity of stripes and tiles: their nominal sizes are multiples of it.
+// tileUnit is the granularity with which the result matrix is divided into stripes and tiles. Their nominal heights and
+// widths are multiples of it.
 const tileUnit = 32
 
 // tile is a rectangular block of the result matrix. top is the first row of the stripe that contains it.

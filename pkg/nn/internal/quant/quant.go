@@ -43,7 +43,8 @@ func Shift(width, terms int) int {
 }
 
 // Unit returns the quantization step, which is the real value of the integer 1, for a sum of the given number of terms.
-// top must be positive and at least the [Range] of every term. At a width of 32 bits, the step is a power of two.
+// The first argument must be positive, and at least the [Range] of every term. At a width of 32 bits, the step is a
+// power of two.
 func Unit(top float64, width, terms int) float64 {
 	if width == 32 {
 		_, e := math.Frexp(top)
@@ -53,10 +54,10 @@ func Unit(top float64, width, terms int) float64 {
 }
 
 // Range returns the quantization range for the vector x, which is the real value that the largest allowed integer
-// represents. terms is the number of vectors that will be summed.
+// represents. The last argument is the number of vectors that will be summed.
 //
-// The range is at least the largest magnitude in x. It is larger if a typical block of x would otherwise need more than
-// width bits per element.
+// The range is at least the largest magnitude in x. It is larger if a typical block of x would otherwise need more bits
+// per element than the given width.
 func Range(eng *tensor.Engine, x []float32, width, terms int) float32 {
 	top := eng.MaxAbs(x)
 	if width == 32 {
@@ -76,15 +77,15 @@ func Range(eng *tensor.Engine, x []float32, width, terms int) float32 {
 }
 
 // Excess measures how far a quantized all-reduce result exceeds its expected size. It returns the number of extra bits
-// per element in a typical block. sum is the total over the given number of lanes, before its final rounding to width
-// bits.
+// per element in a typical block. The first argument is the total over the given number of lanes (slices of the batch),
+// before its final rounding to the given bit width.
 func Excess(sum []int32, width, lanes int) float64 {
 	var s sample
 	return meanAbove(s.take(len(sum), func(from, to int) int { return bitpack.Width(sum[from:to]) }), 0) - sumWidth(width, lanes)
 }
 
 // sumWidth returns how many bits per element a typical block is expected to need after the quantized vectors of all
-// lanes have been added. That sum is rounded back to width bits only afterwards.
+// lanes (slices of the batch) have been added. That sum is rounded back to the given bit width only afterwards.
 func sumWidth(width, lanes int) float64 {
 	return float64(width) - 0.5 + float64(detmath.Log(float64(lanes))*(0.5/math.Ln2))
 }
@@ -92,7 +93,7 @@ func sumWidth(width, lanes int) float64 {
 // sample is a buffer for measurements of up to 512 blocks of a vector, which is enough to estimate their mean.
 type sample [512]int32
 
-// take calls measure for evenly spaced blocks of a vector of n elements, and returns the results.
+// take applies the given measuring function to evenly spaced blocks of a vector of n elements, and returns the results.
 func (s *sample) take(n int, measure func(from, to int) int) []int32 {
 	// The stride is odd because matrix rows often have a power-of-two number of blocks. An even stride could sample the
 	// same columns in every row.
@@ -128,8 +129,8 @@ const (
 	roundPiece = 1 << 13
 )
 
-// Round rounds each block of sum, the total over all lanes, to width bits per element. Blocks that the all-reduce has
-// already rounded do not change.
+// Round rounds each block of an all-reduced vector to the given number of bits per element. Blocks that the all-reduce
+// has already rounded do not change.
 func (r *Rounder) Round(eng *tensor.Engine, sum []int32, width int) {
 	r.sum, r.width = sum, width
 	if width < 32 {

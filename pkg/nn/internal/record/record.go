@@ -121,10 +121,11 @@ type Batch struct {
 	// EpochOffset and StepOffset are added to Epoch and Step when random numbers are derived from them. They are set in
 	// a job that continues an earlier job.
 	EpochOffset, StepOffset int
-	// Lanes lists the lanes in the batch, in ascending order.
+	// Lanes lists the indices of the lanes (fixed slices of the global batch) that this batch contains, in ascending
+	// order.
 	Lanes []int
-	// Rows has len(Lanes)+1 entries: the records of Lanes[i] are rows Rows[i] to
-	// Rows[i+1], exclusive. Rows[0] is 0. A lane may have no records.
+	// Rows holds the boundaries of the lanes (slices) in the batch, and has len(Lanes)+1 entries. The records of
+	// Lanes[i] are those in the range [Rows[i], Rows[i+1]). Rows[0] is 0. A lane may have no records.
 	Rows []int
 	// X holds a second reference to the numbers of an unnamed input. If it is set, networks read it instead of
 	// Inputs[0].
@@ -200,7 +201,7 @@ type Padding struct {
 	MixedBy string
 }
 
-// PaddedTokens returns the Padding for a network input that is padded to steps tokens.
+// PaddedTokens returns the Padding for a network input whose texts are padded to the given number of tokens.
 func PaddedTokens(steps int) *Padding {
 	p := &Padding{Lengths: make([]int, steps+1)}
 	for n := range p.Lengths {

@@ -6,7 +6,8 @@ package record
 // InputName is the name by which a layer's "from" field refers to an unnamed input.
 const InputName = "input"
 
-// AllFeatures returns Features or, for an unnamed input, one feature called "input".
+// AllFeatures returns the inputs of a record. That is the field Features or, for the deprecated unnamed input, one
+// feature called "input".
 func (in Input) AllFeatures() []Feature {
 	if len(in.Features) > 0 {
 		return in.Features

@@ -43,13 +43,14 @@ func timesField() Field {
 	return Integer("times", 1, "number of repetitions").AtLeast(1).AtMost(maxExpandedLayers)
 }
 
-// Residual returns a block that adds its input to the output of layers. The shortcut, if
-// any, is applied to the input first.
+// Residual returns a block that adds its input to the output of the given layers. If shortcut layers are given, the
+// input passes through them before it is added.
 func Residual(layers []Node, shortcut ...Node) Node {
 	return Node{Kind: kindResidual, Fields: map[string]any{"layers": layers, "shortcut": shortcut}}
 }
 
-// Repeat returns a block that repeats layers. The names in repetition i begin with "name.i.".
+// Repeat returns a block that repeats the given layers a number of times. The layer names in repetition i have the
+// prefix "NAME.i.", where NAME is the block's name.
 func Repeat(name string, times int, layers ...Node) Node {
 	return Node{Kind: kindRepeat, Name: name, Fields: map[string]any{"layers": layers, "times": times}}
 }
@@ -86,7 +87,7 @@ func Expand(model []Node) ([]Node, Errors) {
 type scope struct {
 	outer      *scope
 	prefix     string          // the prefix of all full names in the scope; empty, or ending in a dot
-	repetition string          // full name of the innermost repetition, for errors
+	repetition string          // the full name of the innermost enclosing repetition of a repeat block, for error messages
 	taken      map[string]bool // the names that are in use within the scope, without the prefix
 }
 
@@ -137,7 +138,7 @@ type expander struct {
 }
 
 // sequence expands a list of layers and blocks. Unless the first of them specifies its own input, it reads the layer
-// named from. If from is empty, it reads the most recently added layer.
+// whose name is the last argument. If that name is empty, it reads the most recently added layer.
 func (e *expander) sequence(s *scope, layers []Node, from string) {
 	for _, n := range layers {
 		if len(e.errs) > 0 {

@@ -40,9 +40,11 @@ type checker struct {
 	// variables holds the values of the $NAME variables that the stages of the enclosing repeat blocks define. It is
 	// nil outside of such stages.
 	variables map[string]variable
-	depth     int  // number of enclosing lists of layers
-	inBlocks  int  // number of layers read inside blocks
-	tooLarge  bool // set once the blocks have exceeded their limits, so that this is reported only once
+	depth     int // number of enclosing lists of layers
+	inBlocks  int // the number of layers and nested blocks that have been parsed inside blocks so far
+	// tooLarge is set once the repeat and residual blocks have exceeded the limits on their size or depth, so that this
+	// is reported only once.
+	tooLarge bool
 }
 
 // maxErrors is the number of mistakes after which a check stops looking for more. A generated job may have millions,
@@ -151,8 +153,9 @@ func (c *checker) value(path string, v any, f Field) any {
 	return c.mismatch(path, v, f, Field.expected)
 }
 
-// mismatch reports that field f does not accept the value v, and returns nil. The function expected describes the valid
-// values for the message. Callers pass Field.expected, or Field.expectedOne if v is an element of a list or a map.
+// mismatch reports that field f does not accept the value v, and returns nil. The last argument is a function that
+// describes the valid values for the message. Callers pass Field.expected, or Field.expectedOne if v is an element of a
+// list or a map.
 func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
 	if c.full() {
 		return nil

@@ -84,7 +84,8 @@ func (c *checker) repeat(n Node, body any, fields []Field, entry Entry) Node {
 	return n
 }
 
-// declare returns an entry for every variable that any of the stages sets. The entries have no values yet.
+// declare returns an entry for every $NAME variable that any stage of a repeat block sets. The entries have no values
+// yet.
 func declare(stages []any) map[string]variable {
 	declared := map[string]variable{}
 	for _, stage := range stages {
@@ -158,8 +159,8 @@ func (c *checker) reference(v any) (name string, ok bool) {
 	return name, ok && c.variables != nil
 }
 
-// located unwraps a variable into its value and the path at which the job sets it, so that errors point there. Any
-// other value is returned unchanged, with the given path.
+// located returns the value of a repeat block's $NAME variable, and the path at which the job sets it, so that errors
+// point there. An argument that is not a variable is returned unchanged, with the given path.
 func located(value any, path string) (any, string) {
 	if v, ok := value.(variable); ok {
 		return v.value, v.path

@@ -17,8 +17,8 @@ func LayerFields() []Field {
 	}
 }
 
-// class returns the class of catalogue entries, such as "loss", that the field refers to, or "" for a plain value. many
-// is true if the field holds a list of such entries.
+// class returns the class of catalogue entries, such as "loss", that the field refers to, or "" for a plain value. The
+// second result is true if the field holds a list of such entries.
 func (f Field) class() (class string, many bool) {
 	switch f.Type {
 	case TypeLoss, TypeOptimizer, TypeSchedule, TypeRecipe, TypeFormat:
@@ -45,7 +45,8 @@ func asGiven(mappings []Args) []any {
 	return items
 }
 
-// takes reports whether entry e may be used where the given class is expected. Activations and blocks count as layers.
+// takes reports whether catalogue entry e may be used where the given class of entries, such as "layer", is expected.
+// Activations and blocks count as layers.
 func takes(e Entry, class string) bool {
 	return e.Class == class || class == ClassLayer && (e.Class == ClassActivation || e.Class == classBlock)
 }
@@ -115,7 +116,8 @@ func (c *checker) component(path string, v any, class string) any {
 	return c.node(n, m[name], fields, entry)
 }
 
-// node fills in the fields of n from body, which is either a mapping or the value of the entry's Short field.
+// node fills in the fields of n from its body in the job file. The body is either a mapping, or the single value of an
+// abbreviated form such as "dense: 128".
 func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 	short := slices.IndexFunc(fields, isShort)
 	if _, ok := c.reference(body); ok && short >= 0 {

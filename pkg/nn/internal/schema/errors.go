@@ -9,7 +9,7 @@ import (
 type Error struct {
 	// Path locates the mistake in the job. It is a node's Path followed by the field, as in "model[3].units".
 	Path string
-	// Key is set if the error is about a key of the mapping at Path, not about a value.
+	// Key is the offending key, if the error concerns a key of the mapping at Path instead of a value.
 	Key string
 	// Msg says what is wrong and what was expected.
 	Msg string

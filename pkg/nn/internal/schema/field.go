@@ -36,8 +36,8 @@ const (
 	TypeAugmentations = "augmentations"
 )
 
-// Field describes one setting of a job file. Check checks values against it, and the
-// documentation and `lockstep layers` show it.
+// Field describes one setting of a job file. The function [Check] validates values against this description, and the
+// documentation and `lockstep layers` display it.
 type Field struct {
 	Name string `json:"name"`
 	// Type is one of the constants TypeInteger, TypeNumber and so on.
@@ -83,7 +83,7 @@ func Boolean(name string, def bool, summary string) Field {
 	return Field{Name: name, Type: TypeBoolean, Default: def, Summary: summary}
 }
 
-// Word returns a text field whose value must be one of values.
+// Word returns a text field that accepts only the given values.
 func Word(name, def string, values []string, summary string) Field {
 	return Field{Name: name, Type: TypeText, Default: def, Values: values, Summary: summary}
 }
@@ -124,7 +124,7 @@ func (f Field) scalar(v any) (out any, ok bool) {
 	return s, ok && (len(f.Values) == 0 || slices.Contains(f.Values, s))
 }
 
-// within32 returns the field with the limits of int32 in place of any bound that an integer field lacks.
+// within32 returns a copy of an integer field in which any missing bound is replaced by the limit of int32.
 func (f Field) within32() Field {
 	if f.Type != TypeInteger && f.Type != TypeIntegers {
 		return f

@@ -22,7 +22,8 @@ type Node struct {
 	Fields map[string]any
 	// Path is the node's location in the job, such as "model[3]" or "loss", for error messages.
 	Path string
-	// Blocks lists the names of the blocks whose output this layer computes. Expand sets it.
+	// Blocks lists the names of the blocks, such as residual blocks, that end with this layer and so have the same
+	// output. Expand sets it.
 	Blocks []string
 }
 
@@ -68,8 +69,8 @@ const (
 	ClassRecipe     = "recipe"
 )
 
-// Lookup returns the element of kinds whose name is n.Kind. If there is none, it adds an error that suggests the most
-// similar name, and returns false. noun, such as "layer", is used in that error.
+// Lookup returns the catalogue entry in the given list whose name is n.Kind. If there is none, it adds an error that
+// suggests the most similar name, and returns false. The error uses the given noun, such as "layer".
 func Lookup[K interface{ entry() Entry }](kinds []K, n Node, noun string, errs *Errors) (K, bool) {
 	names := make([]string, len(kinds))
 	for i, k := range kinds {

@@ -20,14 +20,22 @@ import (
 //	rest    The data that cannot be summed, for each lane: its number of records, the statistics of r2,
 //	        and the words of layers and ranking metrics. This array is empty if there are no such data.
 type briefStats struct {
-	Exponents   []int32 // the exponent of each sum; identical on all ranks, and saved in checkpoints
-	words       []int32 // the buffer that ranks exchange: marks, then sums, then rest
+	// Exponents holds the fixed-point exponent of each summed loss or metric. The exponents are identical on all ranks,
+	// and are saved in checkpoints.
+	Exponents []int32
+	// words is the buffer that ranks exchange. It holds the one-byte exponents (marks), the summed losses and metrics
+	// (sums), and the data that cannot be summed (rest), in this order.
+	words       []int32
 	marks, sums []int32
 	rest        []int32
-	params      int // params is the number of parameter tensors. The marks of each lane begin with one byte for each of them.
+	// params is the number of parameter tensors. Each lane (a slice of the batch) first sends one byte per parameter,
+	// the binary exponent of its largest gradient.
+	params int
 	// merged is the number of int32s taken by the statistics of the r2 metric, which cannot be combined by summing.
-	merged    int
-	restWords int // restWords is the number of int32s that each lane has in the array rest.
+	merged int
+	// restWords is the number of int32s that each lane (a slice of the batch) sends for the statistics that cannot be
+	// summed.
+	restWords int
 	// shift sets the fixed-point scale of the sums. A loss or metric total x with the exponent e is stored as the
 	// integer round(x * 2^(shift-e)).
 	shift int
@@ -54,7 +62,7 @@ func newBriefStats(p *graph.Plan) *briefStats {
 // margin of gradients, because losses and counts of hits vary more between steps, and need less precision.
 const totalsMargin = 6
 
-// Forget resets the exponents to their values before the first step.
+// Forget resets the fixed-point exponents of the losses and metrics to their values before the first step.
 func (b *briefStats) Forget() {
 	for i := range b.Exponents {
 		b.Exponents[i] = LowestExponent
@@ -79,8 +87,8 @@ func (b *briefStats) Upgrade(p *graph.Plan, t graph.Tensor) graph.Tensor {
 	return t
 }
 
-// write adds the statistics of one local lane to the compact form. totals holds the lane's losses and metrics, and full
-// holds all of its statistics in the uncompressed layout.
+// write adds the statistics of one of this rank's lanes (slices of the batch) to their compact form. The second
+// argument holds the lane's losses and metrics, and the third holds all of its statistics in the uncompressed layout.
 func (b *briefStats) write(lane int, totals []float64, full []int32) {
 	for j, w := range full[2*len(totals):][:b.params] {
 		b.mark(lane, j, float64(math.Float32frombits(uint32(w))))
@@ -109,7 +117,8 @@ func (b *briefStats) place(lane, i int) (word *int32, shift int) {
 // notFinite is the value of a one-byte exponent that stands for infinity or NaN.
 const notFinite = 255
 
-// mark stores the binary exponent of x in one byte, as mark i of the lane. x must not be negative.
+// mark stores the binary exponent of x as the i-th byte that the given lane (a slice of the batch) sends to other
+// ranks. x must not be negative.
 func (b *briefStats) mark(lane, i int, x float64) {
 	m := 0
 	if !(x <= math.MaxFloat32) {
@@ -121,8 +130,8 @@ func (b *briefStats) mark(lane, i int, x float64) {
 	*word |= int32(uint32(m) << shift)
 }
 
-// marked decodes the i-th one-byte exponent of a lane. The result is the number that the method mark was given, rounded
-// down to a power of two.
+// marked decodes the i-th one-byte exponent of a lane (a slice of the batch). The result is the number that
+// [briefStats.mark] encoded there, rounded down to a power of two.
 func (b *briefStats) marked(lane, i int) float64 {
 	word, shift := b.place(lane, i)
 	switch m := int(uint32(*word) >> shift & 255); m {
@@ -135,7 +144,8 @@ func (b *briefStats) marked(lane, i int) float64 {
 	}
 }
 
-// largest returns the largest magnitude that total k has in any lane, rounded down to a power of two.
+// largest returns the largest magnitude that the k-th loss or metric total has in any lane (slice of the batch),
+// rounded down to a power of two.
 func (b *briefStats) largest(k, lanes int) float64 {
 	most := 0.0
 	for lane := range lanes {
@@ -144,11 +154,12 @@ func (b *briefStats) largest(k, lanes int) float64 {
 	return most
 }
 
-// Read expands the exchanged words into stats, which has the uncompressed layout. Only the sums over all lanes are
-// known, so Read stores them as the totals of lane 0.
+// Read expands the all-reduced compact statistics into its first argument, which has the uncompressed layout with one
+// row per lane (slice of the batch). Only the sums over all lanes are known, so Read stores them as the totals of lane
+// 0.
 //
-// Read reports whether some total was too large for its exponent. In that case it has raised the exponent, and the step
-// must be repeated.
+// Read reports whether some loss or metric total overflowed its fixed-point range. In that case it has raised the
+// total's exponent, and the step must be repeated.
 func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	totals, words := len(b.Exponents)+b.merged/2, len(stats)/lanes
 	for lane := range lanes {
@@ -194,8 +205,8 @@ func (b *briefStats) Estimate(lanes int) {
 	}
 }
 
-// Follow predicts the exponents for the next step from the totals of the last update, in the same way as
-// Gradient.Follow.
+// Follow predicts the fixed-point exponents of the losses and metrics for the next step, from their totals in the last
+// update. It works in the same way as Gradient.Follow.
 func (b *briefStats) Follow(lanes, update int) {
 	for k, e := range b.Exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {

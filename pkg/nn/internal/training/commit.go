@@ -14,8 +14,8 @@ type Committer struct {
 	pass  *layer.CommitPass
 }
 
-// NewCommitter returns a Committer that updates the buffers of params. set is 0 if params holds the trained parameters,
-// and 1 if it holds their moving average.
+// NewCommitter returns a Committer that updates the running statistics in the given store. The last argument is 0 if
+// the store holds the trained parameters, and 1 if it holds their moving average.
 func NewCommitter(stats *Stats, params *graph.Store, set int) *Committer {
 	c := &Committer{stats: stats, set: set, view: layer.CommitView{Records: make([]int, params.Plan.Spec.Lanes), Buffers: params.Buffers}}
 	c.pass = layer.NewCommitPass(&c.view)

@@ -24,8 +24,8 @@ import (
 // higher. For such a gradient, Follow also reads the all-reduced sums, which are the same on all ranks too. See
 // quantizer.
 const (
-	// LowestExponent is the exponent of a parameter that has not had a gradient yet. Gradients below 2^-64 count as
-	// zero.
+	// LowestExponent is the fixed-point exponent for the gradient of a parameter that has not had a gradient yet.
+	// Gradients below 2^-64 count as zero.
 	LowestExponent = -64
 	// highestExponent keeps the scale of a quantized gradient within the range of float32.
 	highestExponent = 128
@@ -33,9 +33,9 @@ const (
 	// a few records). It differs from LowestExponent, which would trigger another probe.
 	probed = LowestExponent + 1
 
-	// probeUpdates is the number of initial updates that may begin with a probe. One probe is not always enough: a
-	// layer that is initialized to zero, such as a new head or the B matrix of LoRA, passes no gradient to the layers
-	// before it until it has been updated once.
+	// probeUpdates is the number of initial updates that may begin with a probe, a trial run on a few records that
+	// estimates the scale of the gradients. One probe is not always enough: a layer that is initialized to zero, such
+	// as a new head or the B matrix of LoRA, passes no gradient to the layers before it until it has been updated once.
 	probeUpdates = 4
 	// minProbeRecords is the smallest number of records that gives a useful estimate of the gradient's magnitude.
 	minProbeRecords = 4
@@ -46,8 +46,8 @@ const (
 	// trial run on a few records. That happens, for example, to the bias of a classifier with two balanced classes.
 	smallTensor = 8
 
-	// holdUpdates is the number of updates after which an exponent may fall by one. Exponents fall slowly because a
-	// trained network has small gradients on most batches, but large ones on a few.
+	// holdUpdates is the number of updates after which the fixed-point exponent of a gradient may fall by one.
+	// Exponents fall slowly because a trained network has small gradients on most batches, but large ones on a few.
 	holdUpdates = 16
 	// maxSlack limits the precision that a too high gradient exponent can waste. If an exponent is more than this many
 	// bits above what the last step needed, it falls by one in every update.
@@ -68,7 +68,7 @@ func Exponent(x float32) int {
 	return max(e, LowestExponent)
 }
 
-// Reset sets all exponents to LowestExponent, as they are before the first step.
+// Reset sets the fixed-point exponents of all gradients to LowestExponent, as they are before the first step.
 func (g *Gradient) Reset() {
 	for j := range g.Exponents {
 		g.Exponents[j] = LowestExponent
@@ -99,8 +99,8 @@ func ProbeRecords(p *graph.Plan, records int) int {
 	return min(records, max((step+7)/8, minProbeRecords))
 }
 
-// Estimate chooses an exponent for each parameter that has none yet, from the gradient maxima that a probe has
-// measured.
+// Estimate chooses a fixed-point exponent for each parameter's gradient that has none yet. It uses the largest gradient
+// values that a trial run on a few records has measured.
 func (g *Gradient) Estimate(s *Stats) {
 	p := g.Plan
 	for _, j := range p.Order {
@@ -146,10 +146,11 @@ func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
 	return repeat
 }
 
-// fits reports whether the integer sums of parameter j are certain not to have overflowed.
+// fits reports whether the integer gradient sums of parameter j are certain not to have overflowed.
 //
-// With 32-bit sums only the total over all lanes must fit, so a lane with an unusual record can use the range that the
-// other lanes leave free. A quantized gradient is clipped lane by lane, so every lane must stay below 2^e.
+// With 32-bit sums only the total over all lanes (slices of the batch) must fit, so a lane with an unusual record can
+// use the range that the other lanes leave free. A quantized gradient is clipped lane by lane, so every lane must stay
+// below 2^e, where e is the parameter's fixed-point exponent.
 func (g *Gradient) fits(j int, s *Stats) bool {
 	p, e := g.Plan, int(g.Exponents[j])
 	if g.Quantizer != nil {
@@ -159,15 +160,17 @@ func (g *Gradient) fits(j int, s *Stats) bool {
 	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.FixedPoint().Shift(j)-e) <= capacity
 }
 
-// Follow predicts the exponents for the next step from the gradient maxima of the update that o has just made.
+// Follow predicts the fixed-point exponents of the gradients for the next step, from the largest gradient values of the
+// update that the optimizer has just made.
 func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 	p, probeAgain := g.Plan, startsTiny(g.Plan)
 	for _, j := range p.Order {
 		switch largest, _ := s.largest(j); {
 		case !p.Spec.Exact:
 		case largest == 0 && g.Exponents[j] == probed, probeAgain && o.updatesOf(g.net(j)) == 1:
-			// Forget the exponent, so that the next step begins with a probe. Either the parameter has had no gradient
-			// yet, or the first update has changed the size of its gradient greatly.
+			// Forget the gradient's exponent, so that the next step begins with a trial run that estimates it again.
+			// Either the parameter has had no gradient yet, or the first update has changed the size of its gradient
+			// greatly.
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
 			e, update := g.Exponents[j], o.updatesOf(g.net(j))

@@ -110,10 +110,11 @@ type Gradient struct {
 	// magnitude. The exponents are identical on all ranks, and are saved in checkpoints.
 	Exponents []int32
 
-	// Ints holds the dense sums in exact arithmetic, and Floats holds them in fast arithmetic.
+	// Ints and Floats hold the summed gradients of all parameters except sparse embedding tables. Ints is used if the
+	// job adds gradients as integers (exact arithmetic), and Floats otherwise.
 	Ints   []int32
 	Floats []float32
-	Zeroed bool        // true if all dense sums are known to be 0
+	Zeroed bool        // Zeroed is true if the summed gradients in Ints or Floats are known to be all 0.
 	Sparse *sparseSums // Sparse holds the gradients of large embedding tables. It is nil if no table has a sparse gradient.
 	// Views holds, for each parameter, its part of the sums and its scale. Layers add their gradients through these
 	// views. The views of frozen parameters are empty.
@@ -121,21 +122,22 @@ type Gradient struct {
 	// Maxima holds the largest absolute gradient, before scaling, of each parameter in each of this rank's lanes. It
 	// has one row of MaxLanes entries for each parameter. The ranks exchange these maxima to detect overflow and to
 	// choose the next exponents.
-	Maxima     []float32
-	meanFactor []float64 // per network: the factor that turns a sum into a mean
+	Maxima []float32
+	// meanFactor holds, for each network, the factor that turns its summed gradient into the mean gradient.
+	meanFactor []float64
 	Buckets    []Bucket
-	// Ends holds the offset in the dense sums at which each bucket ends. For the sparse bucket it holds Plan.Trained,
-	// so that this bucket is complete only after the whole backward pass.
+	// Ends holds the offset in the flat gradient array at which each all-reduce bucket ends. For the bucket of sparse
+	// embedding gradients it holds Plan.Trained, so that this bucket is complete only after the whole backward pass.
 	Ends []int
 	// Quantizer reduces the gradient of every step to fewer than 32 bits. It is nil if the job does not quantize each
 	// step.
 	Quantizer *quantizer
 }
 
-// skew returns the offset from the start of a cache line, in elements, at which the dense sums should begin. It picks
-// the offset that aligns the most gradient data with cache lines.
+// skew returns the offset from the start of a cache line, in elements, at which the flat gradient array should begin.
+// It picks the offset that aligns the most gradient data with cache lines.
 //
-// The bias of the last layer comes first in the sums. Without the offset, a bias of an odd size would misalign the
+// The bias of the last layer comes first in that array. Without the offset, a bias of an odd size would misalign the
 // gradients of all other layers, and their matrix products would read and write across cache lines.
 func skew(p *graph.Plan) int {
 	const line = 16
@@ -148,7 +150,8 @@ func skew(p *graph.Plan) int {
 	return slices.Index(aligned[:], slices.Max(aligned[:]))
 }
 
-// NewGradient allocates the sums for a rank that computes at most maxLanes lanes.
+// NewGradient allocates the gradient accumulators for a rank that computes at most maxLanes lanes (slices of the
+// batch).
 func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes int) *Gradient {
 	g := &Gradient{Eng: eng, Plan: p, MaxLanes: maxLanes, Exponents: make([]int32, len(p.Params)), Zeroed: true, Sparse: newSparseSums(p),
 		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), meanFactor: make([]float64, len(p.Nets))}
@@ -205,7 +208,7 @@ func bucketBits(p *graph.Plan) int {
 	return 0
 }
 
-// dense returns the part of the dense sums that belongs to parameter j.
+// dense returns the part of the flat gradient array that belongs to parameter j.
 func (g *Gradient) dense(j int) tensor.Grad {
 	prm := &g.Plan.Params[j]
 	if g.Plan.Spec.Exact {
@@ -214,11 +217,11 @@ func (g *Gradient) dense(j int) tensor.Grad {
 	return tensor.Grad{Float: g.Floats[prm.DenseAt:][:prm.Size()]}
 }
 
-// Begin prepares the gradient for the backward pass over batch b. It zeroes the sums, and sets the scale by which the
-// layers convert each parameter's gradient to integers.
+// Begin prepares the gradient for the backward pass over batch b. It zeroes the accumulated gradients, and sets the
+// scale by which the layers convert each parameter's gradient to integers.
 //
-// If some embedding tables have sparse gradients, the ranks must also agree on the rows that the batch looks up. Begin
-// uses share for that, which sums its argument over all ranks. With a single rank, share is nil.
+// If some embedding tables have sparse gradients, the ranks must also agree on the rows that the batch looks up. For
+// that, Begin calls the given function, which is an all-reduce. With a single rank, the function is nil.
 func (g *Gradient) Begin(b *record.Batch, share func(words []int32) error) error {
 	clear(g.Maxima)
 	// An update zeroes the sums as it reads them. They need clearing here only if the previous gradient was discarded,
@@ -299,8 +302,9 @@ func (g *Gradient) unit(j int) float32 {
 	return float32(math.Ldexp(g.meanFactor[g.net(j)], int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j)))
 }
 
-// take is like Mean, but it also multiplies the result by factor and zeroes the sums that it has read. Zeroing them
-// while they are in the CPU cache saves a pass over the gradient in the next step.
+// take stores the mean gradient of parameter j in dst, like [Gradient.Mean]. It also multiplies the result by the given
+// factor, and zeroes the gradient sums that it has read. Zeroing them while they are in the CPU cache saves a pass over
+// the gradient in the next step.
 func (g *Gradient) take(eng *tensor.Engine, dst []float32, j, from int, factor float32) {
 	if g.Plan.Spec.Exact {
 		eng.Drain(dst, g.Views[j].Int[from:], g.unit(j), factor)
@@ -314,8 +318,9 @@ func (g *Gradient) take(eng *tensor.Engine, dst []float32, j, from int, factor f
 	}
 }
 
-// touched finds the rows of sparse table j that the step has looked up among the table's elements [from, to). It
-// returns their range [first, end) in Views[j].Rows. Both from and to must lie on row boundaries.
+// touched finds the rows of embedding table j that the step has looked up, considering only the table's elements in
+// [from, to). It returns their range [first, end) in Views[j].Rows. Both ends of the element range must lie on row
+// boundaries.
 func (g *Gradient) touched(j, from, to int) (first, end int) {
 	rows, columns := g.Views[j].Rows, g.Plan.Params[j].Columns()
 	first, _ = slices.BinarySearch(rows, int32(from/columns))

@@ -50,8 +50,8 @@ func (m *Monitor) Reset() {
 	}
 }
 
-// Record processes the loss and the metrics of an evaluation of model. It may lower the learning rate, save model as
-// the best so far, or decide that training should stop.
+// Record processes the loss and the metrics from an evaluation of the given model. It may lower the learning rate, save
+// the model as the best so far, or decide that training should stop.
 func (m *Monitor) Record(loss float64, metrics []float64, model *graph.Store) (v Verdict) {
 	if w := m.plan.Slow; w != nil {
 		w.See(m.slowing, loss, metrics)
@@ -92,7 +92,8 @@ func (m *Monitor) Slowdown() float64 {
 	return m.plan.Plateau.AfterDrops(int(m.slowing[graph.WatchDrops]))
 }
 
-// Tensors returns the monitor's state for a checkpoint. If frozen is set, the best parameters include the frozen ones.
+// Tensors returns the monitor's state for a checkpoint, including the parameters with the best evaluation. Frozen
+// parameters are included only if the argument is true.
 func (m *Monitor) Tensors(frozen bool) (all []graph.Tensor) {
 	if m.slowing != nil {
 		all = append(all, graph.Tensor{Name: "schedule.plateau", Shape: []int{graph.WatchWords}, I32: m.slowing})

@@ -26,12 +26,18 @@ type Directions struct {
 	all    []*direction // all holds the updates of all parameters that Muon orthogonalizes, the most expensive first.
 	packed []int32
 	own    [][]*direction // own holds, for each rank, the updates that it computes, the most expensive first.
-	parts  [][]int32      // the part of packed that each rank fills
-	tasks  []*direction   // tasks holds the updates that the current call of Compute assigns to one thread each.
+	// parts holds, for each rank, the slice of the quantized Muon updates (the field packed) that this rank computes.
+	parts [][]int32
+	// tasks holds the Muon updates that are each computed by a single thread in the current call of Compute.
+	tasks []*direction
 
-	mu      sync.Mutex   // guards the fields below, and direction.done
-	pending []*direction // pending holds the updates of the current call of Compute, without the finished ones at the front.
-	final   int          // final is the number of int32s at the start of this rank's packed results that are complete.
+	mu sync.Mutex // guards the fields below, and direction.done
+	// pending lists the Muon updates that the current call of Compute must produce. Finished updates are removed from
+	// the front of the list.
+	pending []*direction
+	// final is the number of int32s at the start of this rank's Muon results that are complete, and so can be sent to
+	// other ranks.
+	final int
 }
 
 // direction is the orthogonalized update of one parameter under the Muon optimizer.
@@ -53,16 +59,16 @@ type direction struct {
 }
 
 const (
-	// directionShift is the power of two by which a direction is scaled before it is rounded to integers. The elements
-	// of a direction are below 2 in magnitude.
+	// directionShift sets the fixed-point scale of Muon's orthogonalized updates: they are multiplied by
+	// 2^directionShift before they are rounded to integers. Their elements are below 2 in magnitude.
 	directionShift = 28
-	// These constants estimate the synchronization overhead of computing one direction on several threads, in
-	// multiply-adds. The overhead is sharedWork, plus sharedWorkEach for each thread.
+	// These constants estimate the synchronization overhead of computing one parameter's Muon update on several
+	// threads, in multiply-adds. The overhead is sharedWork, plus sharedWorkEach for each thread.
 	sharedWork, sharedWorkEach = 1 << 22, 1 << 19
 )
 
-// newDirections allocates the directions of network n, and registers each of them in o.directionOf. It returns nil if
-// Muon updates none of the network's parameters.
+// newDirections allocates the orthogonalized updates that Muon computes for network n, and registers each of them in
+// o.directionOf. It returns nil if Muon updates none of the network's parameters.
 func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
 	d, words := &Directions{opt: o, plan: o.Plan.Directions(), net: n}, 0
 	for _, j := range d.plan.Of(n) {
@@ -90,8 +96,8 @@ func (o *Optimizer) Directions(n, ranks int) *Directions {
 	return d
 }
 
-// divide assigns the directions to the ranks, and lays out the packed results by rank. To balance the load, it gives
-// each direction in turn to the rank with the least work so far.
+// divide assigns the Muon update of each parameter to a rank, and lays out the packed results by rank. To balance the
+// load, it gives each update in turn to the rank with the least work so far.
 func (d *Directions) divide(ranks int) {
 	d.own, d.parts = make([][]*direction, ranks), make([][]int32, ranks)
 	work := make([]float64, ranks)
@@ -110,7 +116,7 @@ func (d *Directions) divide(ranks int) {
 	}
 }
 
-// Parts implements nn.Directions.
+// Parts implements nn.Directions. It returns, for each rank, the buffer for the Muon updates that the rank computes.
 func (d *Directions) Parts() [][]int32 { return d.parts }
 
 // Compute implements nn.Directions. Normally each thread computes whole parameters, which then stay in its CPU cache.
@@ -141,8 +147,8 @@ func (d *Directions) Compute(rank int) error {
 	return nil
 }
 
-// sharedCount returns how many of the leading directions all threads should compute together, in order to minimize the
-// estimated total time. The directions must be sorted by decreasing work.
+// sharedCount returns how many Muon updates, from the beginning of the list, all threads should compute together in
+// order to minimize the estimated total time. The list must be sorted by decreasing work.
 func sharedCount(some []*direction, threads int) (count int) {
 	left, n := 0.0, float64(threads)
 	for _, one := range some {
@@ -184,8 +190,8 @@ func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	d.finish(one)
 }
 
-// finish marks a direction as done. It then calls Optimizer.Computed with the number of leading words of this rank's
-// results that are complete, so that they can be sent while other directions are computed.
+// finish marks one parameter's Muon update as done. It then calls Optimizer.Computed with the number of int32s at the
+// start of this rank's results that are complete, so that they can be sent while other updates are computed.
 func (d *Directions) finish(one *direction) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -224,8 +230,8 @@ func (one *direction) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// unpack decodes one piece of the direction, and scales it for Muon.Update. The result is stored in scratch, which must
-// be twice as long as the piece.
+// unpack decodes one piece of a parameter's quantized Muon update, and scales it for Muon.Update. The result is stored
+// in the scratch buffer, which must be twice as long as the piece.
 func (one *direction) unpack(eng *tensor.Engine, plan *graph.Plan, p piece, scratch []float32) []float32 {
 	n, words := p.to-p.from, plan.Directions().PieceWords(p.param)
 	x, ints := scratch[:n], as[int32](scratch[n:][:n])

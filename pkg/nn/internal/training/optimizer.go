@@ -21,7 +21,8 @@ type Optimizer struct {
 	Updates []int32 // has one element, the number of updates so far
 	Length  int     // the number of updates that the schedules span; not saved in checkpoints
 	passes  *updater
-	clip    []float32 // per network: the factor by which clip_norm scales the current gradient
+	// clip holds, for each network, the factor by which gradient clipping (clip_norm) scales the current gradient.
+	clip []float32
 
 	slotsOf     [][][]float32 // slotsOf holds the optimizer's state arrays for each parameter. They are slices of Slots.
 	directions  []*Directions // per network: its Muon updates, or nil
@@ -31,8 +32,8 @@ type Optimizer struct {
 	// Progress, if not nil, is called with the argument 1 before Muon orthogonalizes a large matrix. If it returns an
 	// error, the step fails with that error.
 	Progress func(done float64) error
-	// Computed, if not nil, is called each time Muon has finished a parameter. Its argument is the number of leading
-	// words of this rank's results that are ready to be sent.
+	// Computed, if not nil, is called each time Muon has orthogonalized the update of a parameter. Its argument is the
+	// number of int32s at the start of this rank's results that are ready to be sent.
 	Computed func(words int)
 }
 
@@ -78,7 +79,8 @@ func (o *Optimizer) Reset() {
 	o.RestartAverage()
 	for _, slots := range o.Slots {
 		for _, s := range slots {
-			// Do not write to a slot that is already zero. Pages that were never written take no physical memory.
+			// Do not write to a state array that is already zero. Pages that were never written take no physical
+			// memory.
 			if !allZero(s) {
 				clear(s)
 			}
@@ -156,8 +158,9 @@ func (o *Optimizer) Measure(g *Gradient, s *Stats) (norm float64, err error) {
 	return norm, nil
 }
 
-// Apply is the second half of an update. It updates the parameters from the pending gradient, with the learning rate
-// multiplied by factor. If the job uses Muon, the Directions of all ranks must have been gathered first.
+// Apply is the second half of an update. It updates the parameters from the gradient that Measure has accepted, with
+// the learning rate multiplied by the given factor. If the job uses Muon, the Directions of all ranks must have been
+// gathered first.
 func (o *Optimizer) Apply(factor float64) {
 	g := o.Pending
 	for n := range o.Plan.Nets {
@@ -173,8 +176,8 @@ func (o *Optimizer) Apply(factor float64) {
 }
 
 // measure computes the factor by which clip_norm scales the gradient of network n. It returns the norm of the unclipped
-// gradient if wanted is set. In fast arithmetic it always returns the norm, because that is the only check that detects
-// a NaN.
+// gradient if the last argument is true. If gradients are added as floats, it always returns the norm, because that is
+// then the only check that detects a NaN.
 func (o *Optimizer) measure(g *Gradient, n int, wanted bool) (norm float64) {
 	net := &o.Plan.Nets[n]
 	s := &net.Training

@@ -18,7 +18,9 @@ import (
 type quantizer struct {
 	g        *Gradient
 	rounding []tensor.Rounding // the settings for the stochastic rounding of each parameter
-	streams  []philox.Stream   // the random numbers for stochastic rounding, per local lane
+	// streams holds the random streams for stochastic rounding, one for each of this rank's lanes (slices of the
+	// batch).
+	streams []philox.Stream
 	// excess holds, for each parameter, the number of bits by which its last gradient sums exceeded the job's bit
 	// width.
 	excess []float64
@@ -47,7 +49,8 @@ func (q *quantizer) begin(b *record.Batch) {
 	}
 }
 
-// direct selects the random streams of the local lanes [from, to) for the next backward pass.
+// direct selects the random streams that stochastic rounding uses in the next backward pass. They belong to this rank's
+// lanes (slices of the batch) in the range [from, to).
 func (q *quantizer) direct(from, to int) {
 	for j := range q.rounding {
 		q.rounding[j].Streams = q.streams[from:to]
@@ -68,7 +71,8 @@ func (q *quantizer) Finish() {
 // excessWork is the cost of quant.Excess for a typical parameter, measured in multiply-adds.
 const excessWork = 1 << 19
 
-// Run implements tensor.Tasks. Task i measures by how many bits the sums of one parameter are too wide.
+// Run implements tensor.Tasks. Each task measures, for one parameter, by how many bits its summed gradient exceeds the
+// job's bit width.
 func (q *quantizer) Run(_ *tensor.Engine, i int) {
 	p := q.g.Plan
 	q.excess[p.Order[i]] = quant.Excess(q.g.Views[p.Order[i]].Int, p.Spec.GradientBits, p.Spec.Lanes)

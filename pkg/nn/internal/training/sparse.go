@@ -27,8 +27,8 @@ type sparseSums struct {
 	ids    []int32
 	// The sums are resliced to the length that the current step needs. Their capacity is enough for the largest
 	// possible step.
-	ints   []int32   // the sums, if the job adds gradients as integers (exact arithmetic)
-	floats []float32 // the sums, if the job adds gradients as floats (fast arithmetic)
+	ints   []int32   // the summed gradient rows, if the job adds gradients as integers (exact arithmetic)
+	floats []float32 // the summed gradient rows, if the job adds gradients as floats (fast arithmetic)
 }
 
 // sparseTable is an embedding table whose gradient holds only the rows that a batch looks up.
@@ -38,7 +38,7 @@ type sparseTable struct {
 	// ids holds the ids that the batch looks up in this table, with a fixed number of entries for each lane (a slice of
 	// the batch). It is a part of sparseSums.ids.
 	ids  []int32
-	rows []int32 // the distinct rows that ids refers to, in ascending order
+	rows []int32 // rows lists the distinct rows of the table that the batch looks up, in ascending order.
 }
 
 // newSparseSums allocates the sparse gradients of a plan. It returns nil if no table has a sparse gradient.
@@ -73,8 +73,8 @@ func newSparseSums(p *graph.Plan) *sparseSums {
 	return s
 }
 
-// gather finds the rows of each table that any rank looks up in this step. share sums its argument over all ranks. If
-// share is nil, b is taken to be the whole batch.
+// gather finds the rows of each embedding table that any rank looks up in this step. The given function is an
+// all-reduce. If it is nil, b is taken to be the whole batch.
 func (s *sparseSums) gather(b *record.Batch, share func(words []int32) error) error {
 	clear(s.ids)
 	if err := s.collect(b, share); err != nil {
@@ -140,7 +140,8 @@ func (t *sparseTable) unite(size int) {
 	t.rows = slices.Compact(t.rows)
 }
 
-// layOut gives each table zeroed sums for the rows of this step, and points the table's entry in views at them.
+// layOut gives each embedding table a zeroed gradient buffer for the rows that this step looks up. It stores the buffer
+// in the table's entry of the given slice, through which layers add their gradients.
 func (s *sparseSums) layOut(views []tensor.Grad) {
 	at := 0
 	for _, t := range s.tables {
@@ -162,8 +163,8 @@ func (s *sparseSums) layOut(views []tensor.Grad) {
 	clear(s.floats)
 }
 
-// padded rounds n up by at most an eighth, so that the sparse bucket has only a few different lengths. That matters
-// because the all-reduce times its algorithms for every new length.
+// padded rounds n up by at most an eighth, so that the buffer of sparse gradients has only a few different lengths.
+// That matters because the all-reduce benchmarks its algorithms for every new length.
 func padded(n int) int {
 	unit := 1 << max(bits.Len(uint(n))-4, 0)
 	return (n + unit - 1) / unit * unit

@@ -18,8 +18,9 @@ import (
 type Stats struct {
 	graph.Accumulator
 	// Words holds the encoded statistics, as one row of Layout.Words int32s for each lane (a slice of the batch).
-	Words  []int32
-	pooled []float64 // the statistics of layers over the whole batch; see LayerPooled
+	Words []int32
+	// pooled holds the statistics that layers such as batch_norm compute over the whole batch. See LayerPooled.
+	pooled []float64
 	// Brief is a compact form of the statistics that saves traffic. It is nil if the ranks exchange the full
 	// statistics.
 	Brief       *briefStats

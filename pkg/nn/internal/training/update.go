@@ -23,7 +23,7 @@ type updater struct {
 	tasks  []updateTask // each task processes a contiguous range of the pieces
 
 	// The remaining fields are the arguments of the current pass.
-	measuring bool // if set, the pass only computes piece.squares, and updates nothing
+	measuring bool // measuring means that the pass only sums the squares of the gradient for its norm, and updates nothing.
 	grad      *Gradient
 	net       *graph.Network
 	clipValue float32 // the limit to which elements are clipped before the norm is taken; 0 for none
@@ -47,10 +47,13 @@ type updateTask struct {
 	index  int // the index of param in Plan.Params
 	param  *graph.Param
 	arrays [][]float32 // arrays holds the weights of the current parameter, followed by its optimizer state arrays.
-	parts  [][]float32 // parts holds the piece that is currently being updated, as one slice of each entry of arrays.
-	args   optim.Update
+	// parts holds the range of elements that is currently being updated. It has one slice of the weights, and one of
+	// each optimizer state array.
+	parts [][]float32
+	args  optim.Update
 
-	direction []float32 // the orthogonalized update of the current piece, if Muon updates it
+	// direction is Muon's orthogonalized update for the current range of elements, if Muon updates this parameter.
+	direction []float32
 }
 
 const (
@@ -85,15 +88,15 @@ func (u *updater) norm(g *Gradient, net *graph.Network, clipValue float64) float
 	return math.Sqrt(sum)
 }
 
-// update applies the optimizer to a network, and zeroes the network's dense gradient sums. number counts the updates of
-// this network, from 1.
+// update applies the optimizer to a network, and zeroes the network's accumulated gradient, apart from sparse embedding
+// tables. The third argument is the number of this update of the network, counted from 1.
 func (u *updater) update(g *Gradient, net *graph.Network, number int, lrFactor float64, clipScale float32) {
 	u.measuring, u.grad, u.net, u.number, u.lrFactor = false, g, net, number, lrFactor
 	u.clipScale = clipScale
 	u.pass()
 }
 
-// pass cuts the parameters of the current network into pieces, and processes the pieces in parallel.
+// pass cuts the parameters of the current network into ranges of elements (pieces), and processes these in parallel.
 func (u *updater) pass() {
 	p, total := u.opt.Plan, 0
 	u.pieces = u.pieces[:0]
@@ -112,7 +115,8 @@ func (u *updater) pass() {
 		total += n
 	}
 	n := min(len(u.tasks), len(u.pieces))
-	// A piece is a whole tensor here. Use one task, or every thread would need scratch memory for the largest tensor.
+	// This optimizer, like LAMB, updates each tensor as a whole. Use one task, or every thread would need scratch
+	// memory for the largest tensor.
 	if u.net.WholeTensors() {
 		n = 1
 	}
@@ -284,9 +288,9 @@ func addL1(g, w []float32, l1 float32) {
 	}
 }
 
-// LimitNorms implements max_norm. It scales down each row of w whose norm exceeds limit. w holds whole rows of prm, and
-// a row holds the weights of one output, as in an (Out, In) matrix. LimitNorms does nothing if limit is 0, or if the
-// parameter has a single axis, as a bias does.
+// LimitNorms implements max_norm. It scales down each row of w whose norm exceeds the given limit. w holds whole rows
+// of the parameter, and a row holds the weights of one output, as in an (Out, In) matrix. LimitNorms does nothing if
+// the limit is 0, or if the parameter has a single axis, as a bias does.
 func LimitNorms(eng *tensor.Engine, w []float32, prm *graph.Param, limit float64) {
 	if limit == 0 || len(prm.Shape) < 2 {
 		return
