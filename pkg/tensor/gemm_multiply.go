@@ -1,7 +1,7 @@
 package tensor
 
-// compute computes the rows [i0, i1) and columns [j0, j1) of C. If the operands were swapped, it also transposes that
-// block into the caller's matrix.
+// compute computes the rows [i0, i1) and columns [j0, j1) of the product C = A·B. If p was rewritten as the transposed
+// product Cᵀ = Bᵀ·Aᵀ, it also transposes that block back into the caller's matrix.
 func (w *worker) compute(p *product, i0, i1, j0, j1 int) {
 	w.multiply(p, i0, i1, j0, j1)
 	if p.to != nil {
@@ -9,8 +9,8 @@ func (w *worker) compute(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// computeAll computes all of p on the calling thread. If swap is set, it overwrites p with the transposed product and
-// computes that instead, with the same result.
+// computeAll computes the whole matrix product p on the calling thread. If the boolean argument is true, it overwrites
+// p with the transposed product Cᵀ = Bᵀ·Aᵀ and computes that instead, with the same result.
 func (w *worker) computeAll(p *product, swap bool) {
 	if swap {
 		w.spare = grow(w.spare, p.m*p.n)
@@ -55,8 +55,8 @@ func blocksOf(n, size int) int {
 	return (n + size - 1) / size
 }
 
-// depth sets up the kernel arguments for block b, when the k axis is split into the given number of blocks. It returns
-// the block's first index along k, and whether it is the last block.
+// depth sets up the kernel arguments for block b of a matrix product's inner dimension, which is split into the given
+// number of blocks. It returns the block's first index along that dimension, and whether it is the last block.
 func (w *worker) depth(p *product, b, blocks int) (k0 int, last bool) {
 	k0, last = p.k*b/blocks, b == blocks-1
 	w.t.k = p.k*(b+1)/blocks - k0
@@ -99,13 +99,14 @@ func (w *worker) aheadEvenly(s []float32, from, rows int) {
 // tileSteps is the number of steps of k that a matrix product kernel computes between two prefetches.
 const tileSteps = 4
 
-// group is a run of row panels of A that have the same height. first is its first row within a block, rows is the
-// height of each panel, and panels is their number.
+// group is a run of panels of the left matrix A that have the same height. A panel is the set of rows that a kernel
+// computes at once. The fields are the group's first row within a block of A, the height of each panel, and the number
+// of panels.
 type group struct{ first, rows, panels int }
 
 // groups splits a number of matrix rows into panels, as evenly as possible. A panel is the set of rows that a kernel
-// computes at once, and most is its maximum height. The first group holds the taller panels, and the second holds the
-// panels that have one row fewer.
+// computes at once, and the second argument is its maximum height. The first group holds the taller panels, and the
+// second holds the panels that have one row fewer.
 func groups(rows, most int) [2]group {
 	high, few := heights(rows, most)
 	return [2]group{{0, high, few}, {few * high, high - 1, blocksOf(rows, most) - few}}
@@ -122,8 +123,8 @@ func (k *kernels) blockOf(rows, b, blocks int) (from, n int) {
 	return from, min(panels*(b+1)/blocks*k.rows, rows) - from
 }
 
-// blocksOfRows returns the number of blocks to pass to blockOf so that no block has more than high rows. A block always
-// has at least one row panel, even if high is smaller.
+// blocksOfRows returns the number of blocks into which blockOf must split a matrix's rows, so that no block is taller
+// than the second argument. However, a block always has at least as many rows as one kernel call computes (a panel).
 func (k *kernels) blocksOfRows(rows, high int) int {
 	if rows <= high {
 		return 1
@@ -131,8 +132,9 @@ func (k *kernels) blocksOfRows(rows, high int) int {
 	return blocksOf(blocksOf(rows, k.rows), max(high/k.rows, 1))
 }
 
-// heights splits the given number of rows into panels, as evenly as possible. most is the maximum height of a panel. It
-// returns the height of the taller panels and their number. All other panels have one row fewer.
+// heights splits the given number of rows into panels, which are the sets of rows that a kernel computes at once. It
+// splits them as evenly as possible, and the second argument is the maximum height of a panel. It returns the height of
+// the taller panels and their number. All other panels have one row fewer.
 func heights(rows, most int) (high, few int) {
 	if rows <= most {
 		return rows, 1

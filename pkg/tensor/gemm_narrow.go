@@ -1,8 +1,8 @@
 package tensor
 
-// multiplyNarrow computes a block of a product whose B is stored transposed and has few columns. It reads both operands
-// in place, along k. If rows is not nil, it holds the byte offset of each stored row of B. Otherwise these rows are
-// p.bCol elements apart.
+// multiplyNarrow computes a block of a product whose right matrix B is stored transposed and has few columns. It reads
+// both operands in place, along the inner dimension. The slice argument optionally holds the byte offset of each stored
+// row of B. If it is nil, the stored rows are p.bCol elements apart.
 func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
 	w.setNarrow(p)
 	most, step := len(w.k.narrow), i1-i0
@@ -16,7 +16,8 @@ func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
 	}
 }
 
-// setNarrow sets the kernel arguments that stay the same for all calls of one narrow product.
+// setNarrow sets the kernel arguments that stay the same for all calls within one product with few columns (see
+// multiplyNarrow).
 func (w *worker) setNarrow(p *product) {
 	for j := range w.narrowAt {
 		w.narrowAt[j] = int64(4 * j * p.bCol)
@@ -31,10 +32,11 @@ func (w *worker) setNarrow(p *product) {
 
 // narrowRows computes the rows [i0, i1) and columns [j0, j1) of a product with few columns (see multiplyNarrow).
 //
-// The rows are processed in panels of two heights, the taller ones first. high is the height of the taller panels, and
-// few is their number. The remaining panels have one row fewer.
+// The rows are processed in panels of two heights, the taller ones first. The argument "high" is the height of the
+// taller panels, and "few" is their number. The remaining panels have one row fewer.
 //
-// If the left matrix is probably not in the caches, each group of columns prefetches some of its following rows.
+// If the left matrix is probably not in the caches, each group of columns prefetches some of that matrix's following
+// rows.
 func (w *worker) narrowRows(p *product, rows []int64, i0, i1, high, few, j0, j1 int) {
 	n := &w.narrow
 	wide, some := heights(j1-j0, len(w.k.narrow[high-1]))

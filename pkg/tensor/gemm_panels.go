@@ -2,8 +2,9 @@ package tensor
 
 import "unsafe"
 
-// readsAInPlace reports whether a block of a transposed A should be read in place, although the kernels are slower that
-// way. Repacking does not pay off for a single panel of rows or of columns, or for few steps of k.
+// readsAInPlace reports whether a block of a transposed left matrix A should be read in place, although the kernels are
+// slower on it than on a repacked copy. Repacking does not pay off for a single panel of rows or of columns, or for a
+// short inner dimension.
 func (p *product) readsAInPlace(k *kernels, rows, steps int) bool {
 	return rows <= k.rows || p.n <= k.panel() || steps <= k.skimmedDepth
 }
@@ -101,9 +102,9 @@ func (w *worker) packPanels(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// packWhole packs the given number of full panels from kn rows of a float32 B, starting at row k0 and column j0. It
-// uses kernels that fill many panels per call. It returns the number of columns that it packed, which is 0 if the
-// instruction set has no such kernel.
+// packWhole packs full panels of columns from kn rows of a float32 right matrix B, starting at row k0 and column j0.
+// The last argument is the number of panels. It uses kernels that fill many panels per call. It returns the number of
+// columns that it packed, which is 0 if the instruction set has no such kernel.
 func (w *worker) packWhole(p *product, dst []float32, k0, kn, j0, whole int) int {
 	panel := w.k.panel()
 	switch {
@@ -137,9 +138,9 @@ func (w *worker) packPanel(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// turn transposes a block of src into dst. The block has n rows of count floats each, and its rows are step elements
-// apart. wide is the row length of dst. turn may write up to 7 extra columns, which repeat the last one, and up to 7
-// extra rows.
+// turn transposes a block of src into dst. The block has n rows, which are step elements apart, and the last argument
+// is the length of a row. The argument "wide" is the row length of dst. turn may write up to 7 extra columns, which
+// repeat the last one, and up to 7 extra rows.
 func (w *worker) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	col := 0
 	if groups := n / 16; w.k.turn != nil && groups > 0 {
@@ -163,8 +164,8 @@ func (w *worker) turnGroups(dst []float32, wide, dstNext int, src []float32, ste
 	w.k.turn(&w.p)
 }
 
-// copyRows copies count rows of n floats from src to dst. The rows are step elements apart in src, and wide elements
-// apart in dst. It may write up to 7 zeros past the end of the last row.
+// copyRows copies rows of n floats from src to dst. Each slice is followed by its row stride in elements, and the last
+// argument is the number of rows. It may write up to 7 zeros past the end of the last row.
 func (w *worker) copyRows(dst []float32, wide int, src []float32, step, n, count int) {
 	vecs := (n + 7) / 8
 	w.p = pack{dst: pointer(dst, 0), dstStep: uintptr(4 * wide), src: pointer(src, 0), srcStep: uintptr(4 * step),
@@ -180,8 +181,9 @@ func (w *worker) transpose(dst []float32, wide, count int) {
 	w.k.transpose(&w.p)
 }
 
-// turnC transposes the rows [i0, i1) and columns [j0, j1) of p.c into the final destination p.to. The kernels get only
-// whole 8 x 8 blocks, so that they write nothing out of bounds. The remainder is copied element by element.
+// turnC copies a block of a product that was computed in transposed form to the caller's matrix, p.to, and transposes
+// it back on the way. The block has the rows [i0, i1) and columns [j0, j1) of p.c. The kernels get only whole 8 x 8
+// blocks, so that they write nothing out of bounds. The remainder is copied element by element.
 func (w *worker) turnC(p *product, i0, i1, j0, j1 int) {
 	i, j := i0+(i1-i0)/8*8, j0+(j1-j0)/8*8
 	if i > i0 && j > j0 {
@@ -193,7 +195,7 @@ func (w *worker) turnC(p *product, i0, i1, j0, j1 int) {
 	p.moveC(i, i1, j0, j1)
 }
 
-// moveC transposes a block of p.c into p.to, element by element.
+// moveC transposes a block of the computed result, p.c, into the caller's matrix, p.to. It copies element by element.
 func (p *product) moveC(i0, i1, j0, j1 int) {
 	for i := i0; i < i1; i++ {
 		for j, v := range p.c[i*p.cRow+j0 : i*p.cRow+j1] {

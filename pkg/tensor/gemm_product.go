@@ -55,8 +55,8 @@ type product struct {
 	// act is the activation that is applied after the product. For a ReLU, act is ActNone and the field relu is set
 	// instead, because the kernels apply a ReLU themselves.
 	act Act
-	// to is the caller's result matrix if the product is computed in transposed form, with its operands swapped. The
-	// result in c is then transposed into to.
+	// The "to" field is the caller's result matrix if the product is computed in transposed form, with its operands
+	// swapped. The result is then computed in c, and transposed into the caller's matrix afterwards.
 	to    []float32
 	toRow int
 	// taps is set only for a convolution. It describes how to read the padded image in b as an im2col matrix, which is
@@ -66,10 +66,13 @@ type product struct {
 	channels int
 	filters  []float32 // filters holds a convolution's weights A, packed by packFilters.
 	banded   bool      // banded means that a convolution may skip its zero padding.
-	packed   []float32 // packed is set if B was packed in advance. Each of its panels covers all of k.
-	bf16     []uint16  // bf16 is set if B is stored as bfloat16, and then replaces b.
-	narrow   bool      // narrow means that each element is summed in 16 strided partial sums.
-	far      bool      // far means that A is probably not in this core's caches, so a narrow product prefetches it.
+	// packed holds B if it was packed in advance. Each of its panels of columns covers the whole inner dimension.
+	packed []float32
+	bf16   []uint16 // bf16 is set if B is stored as bfloat16, and then replaces b.
+	narrow bool     // narrow means that each element is summed in 16 strided partial sums.
+	// far means that A is probably not in this core's caches, so the kernel for products with few columns prefetches
+	// it.
+	far bool
 
 	split split
 }
@@ -90,8 +93,8 @@ func (p *product) betterSwapped(k *kernels) bool {
 	return swapped.cost(k)+p.m*p.n/transposeCost < now-now/16
 }
 
-// swap returns the transposed product Cᵀ = Bᵀ·Aᵀ, which sums in the same order as p. It computes its result in spare,
-// from where it must be transposed into p.c.
+// swap returns the transposed product Cᵀ = Bᵀ·Aᵀ, which sums in the same order as p. That product writes its result to
+// the given scratch buffer, from where it must be transposed into p.c.
 func (p *product) swap(spare []float32) product {
 	return product{m: p.n, n: p.m, k: p.k, a: p.b, aRow: p.bCol, aCol: p.bRow, b: p.a, bRow: p.aCol, bCol: p.aRow,
 		c: spare, cRow: p.m, to: p.c, toRow: p.cRow, relu: p.relu, rowBias: p.colBias, act: p.act}

@@ -1,7 +1,7 @@
 package tensor
 
-// shallow reports whether k is so small that most of the time goes into writing C. C is then best written row by row,
-// as multiplyShallow does.
+// shallow reports whether the product's inner dimension is so short that most of the time goes into writing the result.
+// The result is then best written row by row, as multiplyShallow does.
 func (p *product) shallow(k *kernels, rows int) bool {
 	return (p.k <= k.shallowFew || p.k <= k.shallowDepth && p.bCol == 1 && rows > k.shallowRows) && p.n >= k.shallowPanels*k.panel() && p.taps == nil
 }

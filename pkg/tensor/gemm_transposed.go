@@ -56,7 +56,8 @@ func (w *worker) transposedA(p *product, i0, i1 int) source {
 	return source{a: p.a, at: i0 * p.aRow, row: p.aRow, col: 1}
 }
 
-// transposedTiles computes 32 columns of C, starting at column j, over the first steps elements of k. If B is large and
+// transposedTiles computes 32 columns of the product C = A·B, starting at column j, where B is stored transposed. It
+// sums over the leading elements of the inner dimension, and the last argument is their number. If B is large and
 // contiguous, the first tile also prefetches the next 32 columns.
 func (w *worker) transposedTiles(p *product, src source, i0, i1, j, steps int) {
 	t, kernels, at, next := &w.t, p.transposedKernels(w.k), j*p.bCol, (j+transposedColumns)*p.bCol

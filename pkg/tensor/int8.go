@@ -67,11 +67,12 @@ func bytesOf(f []float32) []byte { return unsafe.Slice((*byte)(start(f)), 4*len(
 // outlier. The signs form a bent function, whose Hadamard transform has the same magnitude everywhere.
 func bentSign(i int) float32 { return float32(1 - 2*(words.OnesCount(uint(i&(i>>3)&7))&1)) }
 
-// QuantizeInt8 quantizes src, which has the given number of rows and as many columns as w, and stores it in w starting
-// at row first.
+// QuantizeInt8 quantizes some rows of a matrix and stores them in w. src holds these rows, and has as many columns as
+// w. The last two arguments are the row of w at which the piece starts, and its number of rows.
 //
-// first must be a multiple of Int8Block. So must rows, unless the piece ends at the last row of w. The result does not
-// depend on how w is split into pieces, and different engines may fill different pieces concurrently.
+// The starting row must be a multiple of Int8Block. So must the number of rows, unless the piece ends at the last row
+// of w. The result does not depend on how w is split into pieces, and different engines may fill different pieces
+// concurrently.
 func (e *Engine) QuantizeInt8(w *Int8Matrix, src []float32, first, rows int) {
 	const op = "QuantizeInt8"
 	need(op, "src", len(src), volume(op, rows, w.cols))
@@ -114,9 +115,9 @@ func (f *int8Fill) part(w *worker, i int) {
 	}
 }
 
-// rowFactor returns the root mean square of row multiplied by sign, and the inverse of that factor. For a row of zeros
-// the factor is 0, and for a row that is not finite it is NaN. In both cases the inverse is 0, and the factor alone
-// represents the row.
+// rowFactor computes the factor by which a row of weights is divided before quantization: the row's root mean square
+// times the given sign. It returns the factor and its inverse. For a row of zeros the factor is 0, and for a row that
+// is not finite it is NaN. In both cases the inverse is 0, and the factor alone represents the row.
 func (w *worker) rowFactor(row []float32, sign float32) (factor, inverse float32) {
 	squares := w.sumSquares(row)
 	switch {

@@ -62,8 +62,8 @@ type int8Product struct {
 	// every row, and so on.
 	records   []byte
 	blockStep int // blockStep is the distance between consecutive blocks of a row, in bytes.
-	// in and out hold the scale factors of the weights b. The field in has one factor per column of the left matrix A,
-	// and out has one per column of the result.
+	// These fields hold the scale factors of the weight matrix. The "in" field has one factor per column of the left
+	// matrix A, and the "out" field has one per column of the result.
 	in, out       []float32
 	depth, across int // depth and across are the numbers of 64-element blocks along K and along N.
 	unitRows      int
@@ -100,7 +100,8 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	*p = int8Product{}
 }
 
-// split chooses the number of rows per unit of C, and the number of parallel parts.
+// split divides the result of an int8 product into blocks (units) and those among the threads. It chooses the number of
+// rows per unit and the number of parallel parts.
 func (p *int8Product) split(k *kernels, threads int) {
 	const streamRows = 4 // Reading b from memory takes as long as multiplying this many rows.
 	panel := len(p.form.multiply)
@@ -115,9 +116,10 @@ func (p *int8Product) panelsOf(part int) interval {
 	return interval{0, panels}.piece(part, p.parts)
 }
 
-// firstUnit returns the next block of the result that a thread should compute. run is the range of row panels that the
-// thread has left, and the block consists of those that lie in the same unit as the first (see int8Product). The
-// results are the block's first row, the index of its group of 64 columns, and its number of rows.
+// firstUnit returns the next block of the result that a thread should compute. The result is divided into units of 64
+// columns, and each unit into panels of rows (see int8Product). The argument is the range of panels that the thread has
+// left, and the block consists of those that lie in the same unit as the first. The results are the block's first row,
+// the index of its group of 64 columns, and its number of rows.
 func (p *int8Product) firstUnit(run interval) (i, j, rows int) {
 	panel := len(p.form.multiply)
 	// band is the number of row panels in all units that cover the same rows of the result.

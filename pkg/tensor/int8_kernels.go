@@ -30,10 +30,10 @@ type int8Kernels struct {
 	// the same two bytes of all even, or of all odd, 4-byte words.
 	plain, paired int8Form
 
-	// rotate applies the Hadamard rotation to n blocks and multiplies each of them by the same factors. It then adds
-	// the old contents of dst if load is set, and the bias. dst may equal src.
+	// rotate applies the Hadamard rotation to n blocks of 64 elements, and multiplies each block by the same factors.
+	// It then adds the old contents of dst if int8Rows.load is set, and finally the bias. dst may equal src.
 	rotate func(*int8Rows)
-	// transpose transposes the tile at src.
+	// transpose transposes the 64 x 64 tile of int8 weights at int8Rows.src.
 	transpose func(*int8Rows)
 
 	mixed mixedKernel
@@ -57,9 +57,9 @@ type int8Form struct {
 	quantize func(*int8Rows)
 	// multiply[r-1] multiplies panels of r rows by weight tiles, and adds the products to the sums.
 	multiply []func(*int8Tile)
-	// grouped is an optional, faster replacement for the last kernel of multiply. It sums groups of products in int16,
-	// so it works only on weight tiles in which no group has a norm above 237. The kernel excess checks this for the
-	// tile at src, and writes 0 to dst if the tile qualifies.
+	// grouped is an optional, faster replacement for the multiplication kernel with the most rows. It sums groups of
+	// products in int16, so it works only on weight tiles in which no group has a norm above 237. The kernel in the
+	// "excess" field checks this for the tile at src, and writes 0 to dst if the tile qualifies.
 	grouped func(*int8Tile)
 	excess  func(*int8Rows)
 }
@@ -116,8 +116,8 @@ type int8Tile struct {
 	// ahead and aheadStep locate the weight tiles of the next call, which the kernel prefetches. The addresses need not
 	// be valid.
 	ahead, aheadStep uintptr
-	// These fields locate the rows of C that will receive the sums, which the kernel prefetches. It may advance out as
-	// far as outEnd.
+	// These fields locate the rows of the result matrix that will receive the sums, so that the kernel can prefetch
+	// them. It may advance the prefetch address, "out", as far as outEnd.
 	out, outStep, outEnd uintptr
 }
 
@@ -125,8 +125,8 @@ type int8Tile struct {
 type int8Scratch struct {
 	tile int8Tile
 	rows int8Rows
-	// block and other are general-purpose buffers. Each can hold one 64 x 64 tile of float32 values, or int8Depth tiles
-	// of int8 values.
+	// These fields are general-purpose buffers. Each can hold one 64 x 64 tile of float32 values, or int8Depth tiles of
+	// int8 values.
 	block, other []float32
 	sums         []float32
 	scales       [int8Depth]float32

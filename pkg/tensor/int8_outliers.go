@@ -17,7 +17,7 @@ type Outliers struct {
 type outlierJobs struct {
 	channels []int // channels is nil if the product has no outliers.
 	// product is the float32 product for the outlier channels. With TransB, it writes directly to the result C.
-	// Otherwise it writes to the field values.
+	// Otherwise it writes to the "values" buffer below.
 	product product
 	wide    Strided // wide is the matrix that contains the outlier columns: A with TransB, and C without.
 	transB  bool
@@ -71,10 +71,10 @@ func (g *Gemm) checkOutliers(op string) {
 }
 
 // withOutliers runs a quantized matrix product whose outlier channels are computed in float32. It sets up the float32
-// product, adjusts g accordingly, and then calls the function quantized to run the quantized product.
+// product, adjusts g accordingly, and then invokes the callback, which runs the quantized product.
 //
-// weights holds the outlier columns of the weight matrix, with the shape (rows of B, channels). If transposed is set,
-// the two axes are swapped.
+// The weights argument holds the outlier columns of the weight matrix, with the shape (rows of B, channels). If the
+// boolean argument is true, its two axes are swapped.
 func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm, quantized func()) {
 	s, n := &e.outliers, len(g.outliers())
 	s.values = grow(s.values, g.M*n)
@@ -123,7 +123,8 @@ func (o *outlierPart) read(w *worker, rows interval) {
 	}
 }
 
-// begins reports whether begin has any work to do, which is the case if there are outliers and TransB is set.
+// begins reports whether the float32 product of the outlier channels must be stored before each tile of the result is
+// written (see [outlierPart.begin]). That is the case if there are outliers and TransB is set.
 func (o *outlierPart) begins() bool { return o.outlierJobs != nil && o.channels != nil && o.transB }
 
 // begin must be called before a tile of C is written. With TransB, it stores the float32 product of the outlier
@@ -197,8 +198,8 @@ func (j *columnGather) part(_ *worker, part int) {
 	gatherColumns(j.dst, j.x, j.channels, interval{0, j.rows}.piece(part, j.parts))
 }
 
-// gatherColumns copies the columns of x that are listed in channels to dst (rows, channels), for the given range of
-// rows.
+// gatherColumns copies the listed columns of x to dst, for the given range of rows. dst has one column for each listed
+// column.
 func gatherColumns(dst []float32, x Strided, channels []int, rows interval) {
 	for r := rows.from; r < rows.to; r++ {
 		wide, narrow := x.X[r*x.Step:], dst[r*len(channels):][:len(channels)]

@@ -95,12 +95,13 @@ type across struct {
 	lines       int
 	channels    int // channels is the number of valid output channels in the vectors.
 	relu        int // If relu is not 0, max(0, x) is applied at the end.
-	// If edge is not 0, the kernel checks whether any sum ends as -0, and then sets minus to a nonzero value. Skipping
-	// the zero padding may have changed such a sum.
+	// If edge is not 0, the kernel checks whether any sum ends as -0, because skipping the zero padding may have
+	// changed such a sum. It reports one by setting the "minus" field to a nonzero value.
 	edge  int
 	minus int
-	// left and right skip the zero padding for filters of width 3. If left is not 0, the first pixel skips the first
-	// tap of every three. If right is not 0, the last pixel skips the last tap of every three.
+	// These two flags make the kernel skip the zero padding for filters of width 3. If the left flag is not 0, the
+	// first pixel skips the first tap (filter position) of every three. If the right flag is not 0, the last pixel
+	// skips the last tap of every three.
 	left, right int
 	// If inner is not 0, the tile's first half ends an image row, and its second half starts the next row. The two
 	// pixels at that boundary then skip the filter taps that would read the padding.
@@ -164,17 +165,20 @@ type stencil struct {
 type pack struct {
 	dst, src         unsafe.Pointer
 	dstStep, srcStep uintptr
-	// The meaning of first and second depends on the kernel. For kernels.taps, both are byte offsets from src. For
-	// kernels.panels, first is the number of panels. For kernels.turn, first is the number of groups of 16 rows.
+	// The meaning of these two fields depends on the kernel. For kernels.taps, both are byte offsets from src. For
+	// kernels.panels, the first is the number of panels. For kernels.turn, the first is the number of groups of 16
+	// rows.
 	first, second int
-	// mask and mask2 select the columns that kernels.taps loads from the offsets first and second. Each points to 8
-	// int32 flags.
-	mask, mask2      unsafe.Pointer
-	rows             unsafe.Pointer // rows points to the 8 source pointers of the transpose kernel.
-	offsets          unsafe.Pointer // offsets points to one int32 byte offset per row, for the taps and gather kernels.
-	columns          unsafe.Pointer // columns points to 8 int32 byte offsets, for the gather kernel.
-	n                int
-	dstNext, srcNext uintptr // dstNext and srcNext are the distances between the turn kernel's groups of 16 columns.
+	// mask and mask2 select the columns that kernels.taps loads from the offsets pack.first and pack.second,
+	// respectively. Each points to 8 int32 flags.
+	mask, mask2 unsafe.Pointer
+	rows        unsafe.Pointer // rows points to the 8 source pointers of the transpose kernel.
+	offsets     unsafe.Pointer // offsets points to one int32 byte offset per row, for the taps and gather kernels.
+	columns     unsafe.Pointer // columns points to 8 int32 byte offsets, for the gather kernel.
+	n           int
+	// dstNext and srcNext are the distances between the groups of 16 columns that the transposing kernel, kernels.turn,
+	// processes.
+	dstNext, srcNext uintptr
 	// ahead is the address at which the transposing kernel, kernels.turn, prefetches. It prefetches 4 cache lines for
 	// every 8 rows.
 	ahead     uintptr
@@ -205,7 +209,7 @@ type vector struct {
 type vectorTile struct {
 	vector // The embedded vector holds the arguments for the first row.
 	rows   int
-	growth int // growth is added to the row length n after each row.
+	growth int // growth is the number of elements by which each row is longer than the previous one.
 
 	// These are the distances between rows, in bytes. A step of 0 makes all rows share the same input.
 	xStep, yStep, zStep, uStep, pStep uintptr
@@ -286,8 +290,8 @@ type kernels struct {
 	// turn transposes groups of 16 source rows, which are srcStep bytes apart, into columns of dst. It may be nil.
 	turn func(*pack)
 	// taps copies 8 columns of a convolution's im2col matrix from the image. It sets dst[k][j] =
-	// src[first+offsets[k]+4j] for the columns j that pack.mask selects. For the columns that pack.mask2 selects, it
-	// uses second instead of first. All other columns become +0.
+	// src[first+offsets[k]+4j] for the columns j that pack.mask selects. For the columns that pack.mask2 selects, the
+	// offset pack.second replaces pack.first. All other columns become +0.
 	taps func(*pack)
 	// line[v-1] copies v*8 columns of a convolution's im2col matrix that are contiguous in the image. It sets dst[k][j]
 	// = src[first+offsets[k]+4j], where the indexes into src are in bytes.

@@ -30,8 +30,8 @@ type eights struct {
 // L1.
 const eightsDeep = 64
 
-// load converts n rows of the right matrix B to float64. The first row starts at the address b + at, and the rows are
-// step bytes apart.
+// load converts n rows of the right matrix B to float64. The first row starts at the given byte offset from b, and the
+// rows are step bytes apart.
 func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
 	// least tracks the smallest nonzero magnitude, as 2*bits - 1. Doubling drops the sign, and subtracting 1 wraps zero
 	// around to the maximum.
@@ -55,15 +55,16 @@ func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
 }
 
 // chains multiplies each loaded row of the right matrix by one element of the left matrix, and adds the products to the
-// eight sums in s with fused multiply-adds. The first of these elements is at the address a + at, and they are step
-// bytes apart.
+// eight sums in s with fused multiply-adds. The first of these elements lies at the given byte offset from the pointer
+// a, and they are step bytes apart.
 func (e *eights) chains(s *[8]float32, a unsafe.Pointer, at, step uintptr) {
 	if !e.quick(s, a, at, step) {
 		e.exact(s, a, at, step)
 	}
 }
 
-// quick is the fast path of chains. If double rounding might have made any sum wrong, it returns false and leaves s
+// quick is the fast path of [eights.chains], which adds products to the eight sums in s. It computes in float64 and
+// then rounds to float32. If that double rounding might have made any sum wrong, it returns false and leaves s
 // unchanged.
 func (e *eights) quick(s *[8]float32, a unsafe.Pointer, at, step uintptr) bool {
 	s0, s1, s2, s3 := float64(s[0]), float64(s[1]), float64(s[2]), float64(s[3])
@@ -115,7 +116,8 @@ func round(p, z float64) (s float64, ok bool) {
 	return float64(float32(s)), true
 }
 
-// exact is the slow path of chains, which rounds correctly for all operands.
+// exact is the slow path of [eights.chains], which adds products to the eight sums in s. Unlike the fast path, it
+// rounds correctly for all operands.
 func (e *eights) exact(s *[8]float32, a unsafe.Pointer, at, step uintptr) {
 	for i := range e.rows[:e.n] {
 		x := float64(*at32(a, at+uintptr(i)*step))

@@ -18,8 +18,9 @@ type topsJob struct {
 	stride int // stride is the row length of maxima: the number of lanes, rounded up to whole cache lines.
 }
 
-// runLanes runs the parts 0 to n-1 of j, a job that computes gradients. It raises top[i] to the largest magnitude in
-// the gradient of lane i. top is empty if the job records no maxima.
+// runLanes runs the parts 0 to n-1 of j, a job that computes gradients. The last argument has one running maximum per
+// lane (slice of the batch), which runLanes raises to the largest magnitude in that lane's gradient. It is empty if the
+// job records no maxima.
 func (e *Engine) runLanes(j job, n int, top []float32) {
 	t, threads := &e.topsJob, len(e.pool.workers)
 	if t.job != nil { // The previous job panicked and may have left stale maxima behind.
@@ -58,7 +59,8 @@ func (t *topsJob) part(w *worker, i int) {
 	}
 }
 
-// maxima returns the first lanes elements of g.Max, or nil if g is not an integer gradient.
+// maxima returns the largest gradient magnitudes (g.Max) of the given number of leading lanes, which are slices of the
+// batch. It returns nil if g is not an integer gradient.
 func (g *Grad) maxima(lanes int) []float32 {
 	if g.Int == nil {
 		return nil

@@ -50,11 +50,12 @@ func (e *Engine) adder(dst *Grad) laneAdder {
 	return laneAdder{dst, e.roundTable}
 }
 
-// add quantizes g, a piece of one lane's gradient, and adds it to Int starting at index at. It returns the largest
-// magnitude in g as float32 bits, or top if that is greater.
+// add quantizes g, a piece of one lane's gradient, and adds it to the integer gradient Grad.Int. It returns the largest
+// magnitude in g as float32 bits, or the last argument if that is greater.
 //
-// origin is the index of g's first element within the whole parameter. The random numbers depend on origin instead of
-// at, so that a sparse gradient is rounded exactly like a dense one.
+// The argument "at" is the index in Grad.Int at which the piece starts, and "origin" is its index within the whole
+// parameter. The random numbers depend only on the latter, so that a sparse gradient is rounded exactly like a dense
+// one.
 func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32) uint32 {
 	switch {
 	case a.Round == nil:
@@ -77,16 +78,16 @@ func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32)
 type rounder struct {
 	laneAdder
 	lane int
-	// run records which gradient elements the field random was drawn for, as their index divided by roundRun. It is -1
-	// before the first draw.
+	// run identifies the gradient elements for which the current random number was drawn. It is their index divided by
+	// roundRun, or -1 before the first draw.
 	run    int
 	random [4]uint32
 }
 
 func (a laneAdder) rounder(lane int) rounder { return rounder{laneAdder: a, lane: lane, run: -1} }
 
-// round stochastically rounds the full-precision integers in fine, adds them to sums, and clears fine. at is the index
-// of fine's first element within the whole parameter.
+// round stochastically rounds the full-precision integers in the last slice, adds them to sums, and clears that slice.
+// The integer argument is the index of their first element within the whole parameter.
 func (r *rounder) round(w *worker, at int, sums, fine []int32) {
 	for len(fine) > 0 {
 		if r.run != at/roundRun {

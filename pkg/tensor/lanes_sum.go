@@ -27,8 +27,8 @@ func (z *zeroBuffer) take(n int) []float32 {
 func (z *zeroBuffer) giveBack() { z.taken = false }
 
 // sumLanes quantizes the float32 gradients of several consecutive lanes (slices of the batch), and adds them to dst.
-// first is the index of the first lane. The buffer gradients must have been taken from e.zeros, and sumLanes clears it
-// and gives it back.
+// The integer arguments are the index of the first lane and the number of lanes. The buffer that holds the gradients
+// must have been taken from e.zeros. sumLanes clears it and gives it back.
 func (e *Engine) sumLanes(dst *Grad, first, lanes int, gradients []float32) {
 	s := &e.laneSums
 	*s = laneSumJob{e.adder(dst), first, gradients, len(gradients) / lanes, threadsFor(len(gradients), e.k.eachPart, e.threads)}
@@ -67,9 +67,9 @@ type laneBlocks struct {
 	blocks int // blocks is the number of parallel parts per lane.
 }
 
-// divideLanes computes p with the lanes divided among the threads, if each thread then has to pack far less of the
-// operands. That is the case for a gradient with one short side, such as that of a LoRA adapter. It reports whether it
-// computed p.
+// divideLanes computes the gradient p with the lanes (slices of the batch) divided among the threads. It does so only
+// if each thread then has to pack far less of the operands than if the threads divided the gradient matrix. That is the
+// case for a gradient with one short side, such as that of a LoRA adapter. It reports whether it computed p.
 func (e *Engine) divideLanes(p *laneProduct, rows []int) bool {
 	lanes, j := len(p.sizes), &e.laneBlocks
 	if lanes < 2 || lanes > e.threads || lanes*p.m*p.n > maxLaneSums || p.m*p.n*p.rows < 2*e.k.workPart {

@@ -38,9 +38,10 @@ type mixedJobs struct {
 // mixedTerm is one quantized pair of operands A and B, in the layouts that mixedTile describes. Four int8 values form a
 // 32-bit word. The words are typed as float32, so that the float32 copy and transpose kernels can move them.
 type mixedTerm struct {
-	// words is the number of words along k, including padding. aRow is the distance between rows of a, in words.
+	// The first field is the length of the inner dimension in 32-bit words, including padding. aRow is the distance
+	// between rows of the left operand, in words.
 	words, aRow int
-	used        int // used is the number of words along k without padding.
+	used        int // used is the length of the inner dimension in 32-bit words, without padding.
 	// groups is the number of groups into which the inner dimension is divided. A group has at most groupWords words,
 	// and its products can be summed in an int16; see mixedKernel.
 	groups           int
@@ -104,8 +105,8 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 	*p = mixedProduct{terms: p.terms[:0]}
 }
 
-// placeTerms allocates the quantized operands of all terms, for a result with m rows and n columns. It pads the k axis
-// as the kernel requires.
+// placeTerms allocates the quantized operands of the engine's mixed-precision product, one pair per term (see
+// mixedTerm), for a result with m rows and n columns. It pads the inner dimension as the kernel requires.
 func (e *Engine) placeTerms(m, n int) {
 	k, s, sizeA, sizeB := &e.k.int8.mixed, &e.mixed, 0, 0
 	// Round up, because the kernels and transposes always process whole tiles.
@@ -132,8 +133,8 @@ func (e *Engine) placeTerms(m, n int) {
 	}
 }
 
-// multiplyTerms runs the multiplication of the quantized terms. It splits C into blocks of columns, so that the piece
-// of B for one block stays in L2.
+// multiplyTerms multiplies each pair of quantized operands of the engine's mixed-precision product. It splits the
+// result into blocks of columns, so that the piece of the right operand for one block stays in L2.
 func (e *Engine) multiplyTerms() {
 	k, p, words := e.k.int8, &e.mixed.product, 0
 	for i := range p.terms {

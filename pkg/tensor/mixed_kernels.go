@@ -39,22 +39,23 @@ const (
 	groupWords   = 8
 )
 
-// boundNorm returns the real magnitude that quantization maps to the integer 127. That is normally top, the largest
-// magnitude in the data. It is raised if necessary, so that the Euclidean norm of a group of quantized values does not
-// exceed the argument norm.
+// boundNorm returns the real magnitude that quantization maps to the integer 127. That is normally the first argument,
+// the largest magnitude in the data. It is raised if necessary, so that the Euclidean norm of a group of quantized
+// values does not exceed the last argument.
 //
-// squares is the group's sum of squares before quantization. The bound holds even if that sum has overflowed or
-// underflowed.
+// The second argument is the group's sum of squares before quantization. The bound holds even if that sum has
+// overflowed or underflowed.
 func boundNorm(top, squares, norm float32) float32 {
 	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
 }
 
-// setUnits computes the int8 quantization scales for several rows of A or columns of B. For each of them, it stores the
-// quantization step times gain in units, and the inverse of the step in inverses.
+// setUnits computes the int8 quantization scales for several rows of the left matrix A or columns of the right matrix
+// B. It fills two slices with one element per row or column: "units" gets the quantization step multiplied by the gain,
+// and "inverses" gets the inverse of the step.
 //
-// tops holds the largest magnitude of each row or column, and squares its largest sum of squares in any group. The
-// scale is NaN if the input is not finite. poison is added to tops, and is either 0 or NaN, so that the caller can
-// force all scales to NaN.
+// The input "tops" holds the largest magnitude of each row or column, and "squares" holds its largest sum of squares in
+// any group. The scale is NaN if the input is not finite. The value "poison" is added to the magnitudes. It is either 0
+// or NaN, so that the caller can force all scales to NaN.
 func (w *worker) setUnits(units, inverses, tops, squares []float32, gain, poison float32, ofB bool) {
 	v := w.resetVec(len(units))
 	v.p, v.q, v.x, v.y = start(units), start(inverses), start(tops), start(squares)

@@ -48,9 +48,9 @@ func (e *Engine) addRun(g, a, b []float32, m, n, rows int) {
 	e.multiplyTokens(a, b, m, n)
 }
 
-// addShortLanes adds the gradients of several short lanes, starting with lane first, to the integer gradient dst. It
-// takes as many lanes as fit in mixedRun rows, so that dst is read only once for all of them. It returns the index of
-// the first lane that it did not process.
+// addShortLanes adds the gradients of several short lanes (slices of the batch) to the integer gradient dst. The last
+// argument is the lane with which to start. It takes as many lanes as fit in mixedRun rows, so that dst is read only
+// once for all of them. It returns the index of the first lane that it did not process.
 func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
 	const leastRows = 64 // Count each lane as at least this many rows, because its padded operands take that much memory.
 	p, room := &e.mixed.product, mixedRun
@@ -66,8 +66,8 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 }
 
 // mixedTokens is the job that quantizes the operands a (tokens, m) and b (tokens, n) of a mixed-precision weight
-// gradient. A token is one row of both operands. Each term has its own scale for each column. Each parallel part covers
-// one block of columns of one term.
+// gradient. A token is one row of both operands. The tokens are divided into ranges, called terms, and each term has
+// its own scale for each column. Each parallel part covers one block of columns of one term.
 type mixedTokens struct {
 	a, b     []float32
 	m, n     int
@@ -138,9 +138,9 @@ func (q *mixedTokens) part(w *worker, part int) {
 	}
 }
 
-// quantizeColumns quantizes some columns of src, whose rows are step elements apart, into w.mixed.words. Each word
-// packs the values of four consecutive tokens. It sets units to the quantization scale of each column, and totals to
-// the sum of the column's bytes.
+// quantizeColumns quantizes some columns of src, whose rows are step elements apart, into w.mixed.words. Each 32-bit
+// word packs the values of four consecutive rows. It stores the quantization scale of each column in the "units" slice,
+// and the sum of the column's bytes in "totals".
 func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors, units []float32, totals []int32, ofB bool) {
 	s := &w.mixed
 	s.words = grow(s.words, (t.words+1)*mixedRow)
@@ -162,8 +162,8 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 	}
 }
 
-// scaleColumns computes the quantization scale of each column for quantizeColumns. It stores the scales in units and
-// their inverses in inverses.
+// scaleColumns computes the quantization scale of each column of src, for quantizeColumns. It stores the scales in the
+// "units" slice, and their reciprocals in "inverses".
 func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, units, inverses []float32, ofB bool) {
 	s, v, tops, poison := &w.mixed, w.resetVec(len(units)), w.k.opTopsOfA, float32(0)
 	if ofB {
@@ -187,7 +187,7 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 }
 
 // setTokens prepares a kernel call that processes four rows (tokens) of src at once. It points the kernel's inputs at
-// the first four rows in the range tokens, and sets its scalar arguments to the factors of these rows. If the range has
+// the first four rows of the given range, and sets its scalar arguments to the factors of these rows. If the range has
 // fewer rows, the last one is repeated with a factor of 0.
 //
 // It returns NaN if any factor is NaN, and 0 otherwise.

@@ -79,7 +79,8 @@ func (r *mixedRows) panel(w *worker, j, n int) {
 }
 
 // quantize applies the Hadamard rotation to len(units) rows of src, quantizes them, and writes the packed bytes to dst.
-// It sets units to the quantization scale of each row. For A, it also sets totals to the sum of each row's bytes.
+// It stores the quantization scale of each row in the "units" slice. For the left matrix A, it also stores the sum of
+// each row's bytes in "totals".
 func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int32) {
 	depth, gain := int8Blocks(r.k)*Int8Block, float32(1)
 	if !r.ofB {
@@ -163,8 +164,8 @@ func (w *worker) bentSigns(k int) []float32 {
 }
 
 // rotateRows returns n rows of src, each with k elements, after the Hadamard rotation. Before rotating, it multiplies
-// each row by the signs of bentSign, clears the elements listed in zeroed, and pads the row with zeros to a multiple of
-// Int8Block.
+// each row by fixed signs (see bentSign), clears the elements whose indexes the last argument lists, and pads the row
+// with zeros to a multiple of Int8Block.
 func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
 	s, depth := &w.mixed, int8Blocks(k)*Int8Block
 	signs := w.bentSigns(k)

@@ -28,8 +28,9 @@ func (r *mixedRows) strip(w *worker, j, n int) {
 	}
 }
 
-// rotateBlock applies the signs and the Hadamard rotation along k to Int8Block rows of B, starting at row first and
-// column j. It writes the result to block (Int8Block, n).
+// rotateBlock multiplies Int8Block rows of the right matrix B by fixed signs, and applies the Hadamard rotation down
+// each column. The last two arguments are the row and the column of B at which to start. The result is written to the
+// given slice, which has Int8Block rows.
 func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
 	const rowsAhead = 8 // rowsAhead is the prefetch distance, in rows.
 	n, signs := len(block)/Int8Block, w.bentSigns(Int8Block)

@@ -67,7 +67,8 @@ const (
 	columnRows  = 8
 )
 
-// sum adds the rows [r0, r1) of the input to sum. It covers len(sum) columns, starting at column from.
+// sum adds the rows [r0, r1) of the input matrix to the given slice of column sums. It covers as many columns as the
+// slice has elements, and the first integer argument is the first of these columns.
 func (j *columnJob) sum(w *worker, sum []float32, from, r0, r1 int) {
 	v, op, rows := w.resetVec(len(sum)), w.k.columns, r1-r0
 	if len(sum) > columnStrip {

@@ -42,9 +42,11 @@ func (j *gatherJob) part(w *worker, part int) {
 	}
 }
 
-// ScatterAddLanes accumulates the gradient of an embedding table, which has size elements in rows of dim. It adds row i
-// of dy to row ids[i] of dst. Lane l of the batch has the rows rows[l] to rows[l+1] of dy, which are added in ascending
-// order. The cost depends on the size of dy, not on the size of the table.
+// ScatterAddLanes accumulates the gradient of an embedding table. The table has size elements in total, and dim
+// elements per row. Row i of dy is added to row ids[i] of dst.
+//
+// The batch is divided into lanes (fixed slices). Lane l has the rows rows[l] to rows[l+1] of dy, which are added in
+// ascending order. The cost depends on the size of dy, not on the size of the table.
 func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size int, rows []int) {
 	last := laneRows("ScatterAddLanes", rows)
 	n := volume("ScatterAddLanes", last, dim)
@@ -69,8 +71,8 @@ func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size
 	*j = scatterJob{}
 }
 
-// row returns the index at which g stores the table row id. It returns false if g is sparse and does not contain that
-// row.
+// row returns the index at which the gradient g stores the embedding with the given id. It returns false if g is sparse
+// and does not contain that embedding's row.
 func (g *Grad) row(id int32) (int, bool) {
 	if g.Rows == nil {
 		return int(id), true

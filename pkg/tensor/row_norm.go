@@ -6,8 +6,8 @@ package tensor
 //	mean = sum(x)/cols    hat = (x - mean) * root    y = hat*w + b
 //	root = 1/sqrt(sum((x - mean)²)/cols + eps)
 //
-// y may be x. w and b have cols elements. RowNorm also stores hat (rows, cols) and root (rows), which RowNormBackward
-// needs.
+// y may be the same slice as x. w and b have cols elements. RowNorm also stores two results that RowNormBackward needs:
+// the normalized input, hat (rows, cols), and the inverse standard deviation of each row, root (rows).
 func (e *Engine) RowNorm(y, hat, root, x, w, b []float32, rows, cols int, eps float32) {
 	n := volume("RowNorm", rows, cols)
 	need2("RowNorm", n, len(x), len(y))

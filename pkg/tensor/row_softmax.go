@@ -15,8 +15,9 @@ type rowJob struct {
 	causal bool
 	prefix int // If prefix is not 0, row i uses only its first prefix+i elements. The other outputs become 0.
 
-	// stages, if set, is called instead of do, and processes a tile of several rows at once. first is the index of the
-	// tile's first row. t holds the kernel arguments for the tile, and its output pointer already points into dst.
+	// stages, if set, processes a tile of several rows at once, and replaces the function for single rows. Its last
+	// argument is the index of the tile's first row. t holds the kernel arguments for the tile, and its output pointer
+	// already points into dst.
 	stages func(j *rowJob, w *worker, t *vectorTile, first int)
 }
 
@@ -168,9 +169,8 @@ func logSumExpRow(j *rowJob, w *worker, r int) {
 	j.dst[r] = top + log32(sum)
 }
 
-// SoftmaxCrossEntropy sets loss to -log(softmax(x)[class]) for each row of x
-// (rows, cols) and dx to its gradient. dx may be nil
-// or x.
+// SoftmaxCrossEntropy computes the loss -log(softmax(x)[class]) for each row of x (rows, cols). It stores the gradient
+// of the loss with respect to x in dx, which may be nil or the same slice as x.
 func (e *Engine) SoftmaxCrossEntropy(dx, loss, x []float32, classes []int32, rows, cols int) {
 	n := volume("SoftmaxCrossEntropy", rows, cols)
 	need("SoftmaxCrossEntropy", "x", len(x), n)

@@ -47,8 +47,8 @@ func (v *vector) pointers() [9]*unsafe.Pointer {
 	return [...]*unsafe.Pointer{&v.x, &v.y, &v.z, &v.u, &v.a, &v.b, &v.p, &v.q, &v.r}
 }
 
-// args sets the operands for the next elementwise kernel that e.each runs. p is the output, x is the first input, and
-// more holds up to three further inputs. It returns the kernel arguments, so that the caller can also set scalars.
+// args sets the operands for the next elementwise kernel that e.each runs. p is the output and x is the first input. Up
+// to three further inputs may follow. It returns the kernel arguments, so that the caller can also set scalars.
 func (e *Engine) args(p, x []float32, more ...[]float32) *vector {
 	v := &e.eachJob.v
 	v.n, v.p, v.x = len(p), start(p), start(x)

@@ -76,7 +76,7 @@ func (e *Engine) AddInt(dst, q []int32) {
 	e.each(e.k.opAddInt)
 }
 
-// AddRows adds row, of cols elements, to every row of x (rows, cols).
+// AddRows adds one vector of cols elements to every row of the matrix x (rows, cols).
 func (e *Engine) AddRows(x, row []float32, rows, cols int) {
 	n := volume("AddRows", rows, cols)
 	need("AddRows", "x", len(x), n)

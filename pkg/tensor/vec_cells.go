@@ -28,9 +28,10 @@ func checkRows(op string, rows, n int, args ...Strided) {
 
 // cellJob runs an elementwise kernel on each row of several strided matrices. Threads divide the rows.
 type cellJob struct {
-	op    func(*vector)
-	v     vector     // v holds the kernel arguments for row 0.
-	next  [9]uintptr // next holds the row strides of x, y, z, u, a, b, p, q and r, in bytes.
+	op func(*vector)
+	v  vector // v holds the kernel arguments for row 0.
+	// next holds the row stride, in bytes, of each of the kernel's nine operands: x, y, z, u, a, b, p, q and r.
+	next  [9]uintptr
 	rows  int
 	chunk int
 }
@@ -88,9 +89,9 @@ func (e *Engine) ScaleStrided(dst Strided, alpha float32, rows, n int) {
 	e.cells(e.k.opScale, rows, n, alpha, [9]Strided{0: dst, 6: dst})
 }
 
-// LSTMForward computes the elementwise part of one LSTM time step, for a batch of rows sequences with n hidden units.
-// before is the previous cell state. Each row of gates holds the pre-activations of i, f, g and o, and is overwritten
-// with their activations:
+// LSTMForward computes the elementwise part of one LSTM time step. Each row of the matrices belongs to one sequence of
+// the batch, and n is the number of hidden units. The last argument, "before", is the previous cell state. Each row of
+// gates holds the pre-activations of i, f, g and o, and is overwritten with their activations:
 //
 //	i, f, o = sigmoid(…), g = tanh(…)
 //	c = f*before + i*g    t = tanh(c)    h = o*t
@@ -111,14 +112,15 @@ func (e *Engine) LSTMBackward(rows, n int, gates, dh, dc, before, t Strided) {
 	e.cells(e.k.opLSTMBack, rows, n, 0, [9]Strided{gates, gates.From(n), gates.From(2 * n), gates.From(3 * n), before, t, dh, dc, Strided{}})
 }
 
-// GRUForward computes the elementwise part of one GRU time step, for a batch of rows sequences with n hidden units.
-// before is the previous hidden state. Each row of gates holds the three projections of the input, and each row of
-// hidden the three projections of before:
+// GRUForward computes the elementwise part of one GRU time step. Each row of the matrices belongs to one sequence of
+// the batch, and n is the number of hidden units. The last argument, "before", is the previous hidden state. Each row
+// of "gates" holds the three projections of the input, and each row of "hidden" holds the three projections of the
+// previous hidden state:
 //
 //	r, z = sigmoid(gates + hidden)    n = tanh(gates + r*hidden)
 //	h = n + z*(before - n)
 //
-// gates is overwritten with r, z and n, and hidden is left unchanged.
+// "gates" is overwritten with the activations r, z and n of these formulas, and "hidden" is left unchanged.
 func (e *Engine) GRUForward(rows, n int, h, gates, hidden, before Strided) {
 	gates.check("GRUForward", "gates", rows, 3*n)
 	hidden.check("GRUForward", "hidden", rows, 3*n)
@@ -126,8 +128,9 @@ func (e *Engine) GRUForward(rows, n int, h, gates, hidden, before Strided) {
 	e.cells(e.k.opGRU, rows, n, 0, [9]Strided{gates, gates.From(n), gates.From(2 * n), hidden.From(2 * n), before, Strided{}, hidden, hidden.From(n), h})
 }
 
-// GRUBackward is the backward pass of GRUForward. It overwrites gates and hidden with their gradients. On entry, dh is
-// the gradient with respect to h. On return, it is the gradient with respect to before, the previous hidden state.
+// GRUBackward is the backward pass of GRUForward. It overwrites the arguments "gates" and "hidden" with their
+// gradients. On entry, dh is the gradient with respect to the new hidden state. On return, it is the gradient with
+// respect to the previous hidden state.
 func (e *Engine) GRUBackward(rows, n int, gates, hidden, dh, before Strided) {
 	gates.check("GRUBackward", "gates", rows, 3*n)
 	hidden.check("GRUBackward", "hidden", rows, 3*n)

@@ -2,8 +2,9 @@ package tensor
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/philox"
 
-// DropoutMask fills dst with a dropout mask, in which each element is 1/keep with probability keep, and 0 otherwise.
-// Element i is kept if word base+i of the random stream, read as a 24-bit fraction in [0, 1), is less than keep.
+// DropoutMask fills dst with a dropout mask. The argument "keep" is the probability that an element is kept. Kept
+// elements are 1/keep, and the others are 0. Element i is kept if word base+i of the random stream, read as a 24-bit
+// fraction in [0, 1), is less than that probability.
 func (e *Engine) DropoutMask(dst []float32, keep float32, s philox.Stream, base uint64) {
 	j := &e.maskJob
 	*j = maskJob{dst: dst, keep: keep, stream: s, base: base}
@@ -73,7 +74,8 @@ func (w *worker) randomArgs(dst []float32, s philox.Stream, base uint64) *vector
 	return v
 }
 
-// words returns the n words of the random stream that start at index base. The result is valid until the next call.
+// words returns n consecutive 32-bit words of the random stream s, starting at the given index. The result is valid
+// until the next call.
 func (w *worker) words(n int, s philox.Stream, base uint64) []uint32 {
 	const each = 32 // One round of the kernel generates 8 blocks of 4 words.
 	skip := int(base % 4)
