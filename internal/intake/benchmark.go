@@ -37,7 +37,8 @@ func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Copy the descriptions of the data and the starting model, because FitOutline does not read either.
+	// Copy the descriptions of the data and the starting model from the full job. FitOutline reads no files, so it has
+	// not filled them in.
 	short.Data, short.Start = j.Data, j.Start
 	return short, nil
 }

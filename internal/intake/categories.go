@@ -12,8 +12,8 @@ import (
 )
 
 // categoriesOverride returns an override that sets the type "category" for the columns that the client marked as
-// categorical in the uploaded training table. It skips the columns whose type the job determines, and returns "" if
-// none remain.
+// categorical in the uploaded training table. It skips a column if the job already dictates its type, and returns "" if
+// no column remains.
 func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	at := slices.IndexFunc(u.Files, func(f *pb.UploadFile) bool { return path.Clean(f.Path) == path.Clean(spec.Data.Train.Path) })
 	if at < 0 {
@@ -22,8 +22,8 @@ func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	return AsCategories(spec, u.Files[at].Categories)
 }
 
-// AsCategories returns a data.columns override that sets the type "category" for the given columns. It skips the
-// columns whose type the job determines, and returns "" if none remain.
+// AsCategories returns a data.columns override that sets the type "category" for the given columns. It skips a column
+// if the job already dictates its type, and returns "" if no column remains.
 func AsCategories(spec *job.Spec, columns []string) string {
 	if !slices.Contains([]string{"csv", "series"}, spec.Data.Format) {
 		return ""

@@ -34,8 +34,8 @@ import (
 // Files describes which files a child process may read. It is the serializable form of a pathscope.Scope. The zero
 // value allows no files.
 type Files struct {
-	// Tree and List are the Dir and List fields of the blobstore.Tree that holds the files uploaded with the job. If
-	// List is empty, the files' digests have to be computed.
+	// Tree is the directory that holds the files uploaded with the job. List refers to the list of those files with
+	// their digests (see blobstore.Tree). If List is empty, the digests have to be computed.
 	Tree, List string
 	// Local allows reading this machine's own files. Access is limited to the directories in Roots, unless that list is
 	// empty, and never includes the paths in Private.
@@ -43,7 +43,8 @@ type Files struct {
 	Roots, Private []string
 }
 
-// scope builds the pathscope.Scope, which looks up known file digests in the given data cache directory.
+// scope builds the pathscope.Scope that restricts file access as f describes. The scope looks up known file digests in
+// the given data cache directory.
 func (f Files) scope(cache string) (*pathscope.Scope, error) {
 	switch {
 	case f.Tree != "" && f.List == "":
@@ -61,12 +62,13 @@ func (f Files) scope(cache string) (*pathscope.Scope, error) {
 	return s.WithIndex(digest.Index(cache)), nil
 }
 
-// Checked is the result of Check. It must survive gob encoding.
+// Checked is the result of validating a submitted job with Intake.Check. It comes from a child process, so it must be
+// gob-encodable.
 type Checked struct {
 	// Submit is the Raft command that queues the job.
 	cluster.Submit
-	// StartWarnings holds the warnings about the model that the job starts from. A hyperparameter search of the job
-	// shows them too.
+	// StartWarnings holds the warnings about the model that the job starts from. They are also shown if the job is used
+	// for a hyperparameter search.
 	StartWarnings []string
 }
 
@@ -75,9 +77,9 @@ func (in *Intake) Check(ctx context.Context, r Request) (Checked, error) {
 	return checkStep().call(ctx, in, in.checks, r)
 }
 
-// CompareFiles is a quick check that returns a *MissingData error if this machine lacks files whose digests the request
-// lists. It does not queue behind calls of Check. All other errors are left to Check, including files that exist but
-// differ, because hashing them takes long.
+// CompareFiles is a quick check that this machine has the files for which the request lists digests. It returns a
+// *MissingData error if some are absent, and does not queue behind calls of Check. All other errors are left to Check.
+// That includes files that exist with other content, because hashing them takes long.
 func (in *Intake) CompareFiles(ctx context.Context, r Request) error {
 	_, err := compareStep().call(ctx, in, in.long, r)
 	if _, missing := errors.AsType[*MissingData](err); missing {
@@ -107,7 +109,8 @@ func compare(ctx context.Context, reader job.Reader, r Request) (ok bool, err er
 	return true, nil
 }
 
-// SelfTest returns an error if this build might encode data into different records than other builds do.
+// SelfTest checks that this build encodes data into exactly the same records as all other builds, and returns an error
+// if it might not.
 func SelfTest() error { return selftest.Run() }
 
 // WithWorkers returns a context in which Check lets other machines decode images and tokenize texts.
@@ -146,8 +149,8 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	return c, err
 }
 
-// pooledSubmission calls submission with a pool of remote workers to encode the data. If a worker returns a wrong
-// result, it repeats the call without the pool.
+// pooledSubmission validates a submitted job (see submission), and lets a pool of remote workers encode its data. If a
+// worker returns a wrong result, it repeats the validation without the pool.
 func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r Request) (*Checked, error) {
 	pooled := offload.With(ctx, pool)
 	op, err := submission(pooled, reader, r.Job, r.Cluster)

@@ -27,8 +27,8 @@ func describeStep() step[*pb.DescribeUploadResponse] {
 	return step[*pb.DescribeUploadResponse]{"describe", describeUpload}
 }
 
-// uploaded holds the state for generating a job from uploaded files, in the same way as for a command without a job
-// file.
+// uploaded holds the state for generating a job file from uploaded files. The job is generated in the same way as for a
+// command such as `lockstep train data.csv`.
 type uploaded struct {
 	autojob.Command
 	tree   string

@@ -30,13 +30,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Request is the input of every step: a submitted job, and the extra fields that individual steps need. It must be
-// gob-encodable.
+// Request is the input of the Intake methods. It holds a submitted job, and the extra fields that individual methods
+// need. It is sent to a child process, so it must be gob-encodable.
 type Request struct {
 	Job *pb.SubmitRequest
 
-	// Dataset describes the named dataset that the job uses, for Read. It is nil until the coordinator has looked it
-	// up.
+	// Dataset describes the named dataset that the job uses. It is an input of Intake.Read, and is nil until the
+	// coordinator has looked the dataset up.
 	Dataset *Dataset
 
 	// DataFiles and DataBytes are the number and total size of the job's data files. ShardBytes uses them.
@@ -50,11 +50,12 @@ type Request struct {
 
 	// Files determines which files Check may read.
 	Files Files
-	// Cache is the data cache directory for Check, and Threads is its number of decoding threads.
+	// Cache is the directory in which Intake.Check caches encoded data, and Threads is the number of threads with which
+	// it decodes files.
 	Cache   string
 	Threads int
-	// Cluster describes the available workers, and may be nil. Check uses it for its notes, and Read for
-	// Head.ScaleOverride.
+	// Cluster describes the available workers, and may be nil. Intake.Check uses it to tell the user how well the job
+	// suits them, and Intake.Read uses it to expand "scale.machines: all".
 	Cluster *survey.Cluster
 
 	// Search and Resolved are the inputs of Intake.Search: the request for a hyperparameter search, and the fully
@@ -63,7 +64,7 @@ type Request struct {
 	Resolved []byte
 	// Before07 is true if the hyperparameter search was started by a release before 0.7.
 	Before07 bool
-	// Settings holds the overrides of one search trial, for IsBaseline.
+	// Settings holds the overrides of one trial in a hyperparameter search. It is an input of Intake.IsBaseline.
 	Settings []string
 }
 
@@ -76,7 +77,8 @@ func decode(reader job.Reader, r *pb.SubmitRequest) (*job.Spec, error) {
 // MissingData is the error for a job whose files the coordinators do not have. The user can fix it by uploading them.
 type MissingData struct {
 	Reason string
-	// Paths lists what to upload, if the request had an empty upload.
+	// Paths lists the files and folders that the client must upload. It is set if the request came with an empty list
+	// of uploaded files.
 	Paths []string
 }
 
@@ -107,7 +109,7 @@ func Tasks(kinds nn.Kinds) []child.Handler {
 		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), shardBytesStep().task(reader), describeStep().task(reader)}
 }
 
-// step is a named function that runs in a child process.
+// step is one of the operations on a submitted job, such as Read or Check, in a form that can run in a child process.
 type step[T any] struct {
 	name string
 	do   func(context.Context, job.Reader, Request) (T, error)

@@ -32,8 +32,9 @@ type Examined struct {
 // maxField is the number of bytes after which a displayed field value is truncated.
 const maxField = 2000
 
-// Locate completes an examination from the original data files. For each of the worst predictions it adds the file, the
-// line and the row's field values, which the encoded shards do not contain.
+// Locate completes a model's error analysis from the original data files. For each of the worst predictions it adds the
+// file, the line and the row's field values. The worker that computed the analysis saw only encoded records, which lack
+// this information.
 func (in *Intake) Locate(ctx context.Context, e Examined) ([]byte, error) {
 	return locateTask(in.reader).Call(ctx, in.long, e)
 }
@@ -55,8 +56,8 @@ func locateTask(reader job.Reader) child.Task[Examined, []byte] {
 	}}
 }
 
-// stream opens the examined split in the original data files. For a table, the records keep the raw values of the
-// columns that the model reads.
+// stream opens the original data files of the dataset split on which the error analysis was computed. For a table, the
+// records keep the raw values of the columns that the model reads.
 func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	reader.Decoding = dataset.Decoding{Cache: e.Cache, Threads: e.Threads}
 	if reader.Scope, err = e.Files.scope(e.Cache); err != nil {
@@ -82,7 +83,8 @@ func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	return records, err
 }
 
-// locate fills in the source location and field values of each case. It stops reading after the last case.
+// locate reads the records, and fills in the file, line and field values for each of the given predictions. It stops
+// reading once it has found them all.
 func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) error {
 	wanted := map[int64]*model.Case{}
 	for i := range cases {
@@ -90,7 +92,8 @@ func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) er
 	}
 	number := int64(-1)
 	err := records.Each(ctx, func(r *dataset.Record) error {
-		if r.Err != nil { // Do not count a broken image, because the shards omit it too.
+		// Do not count a broken image. It was dropped when the data were encoded, so it has no record number.
+		if r.Err != nil {
 			return nil
 		}
 		number++

@@ -42,12 +42,13 @@ func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
 	if 2*frozen >= size {
 		base = baseOf(j)
 	}
-	// The base's files may hold more tensors than the job uses, or fewer. Count any excess.
+	// The pretrained files that the model builds on may hold more tensors than the job uses, or fewer. Count any
+	// excess.
 	if base.Bytes > 0 {
 		size += max(base.Bytes-frozen, 0)
 	}
-	// Allow for the manifest of a model that is stored as a delta, and for held-out results. Both grow with the size of
-	// the header.
+	// Allow for the evaluation results in the model file, and for the manifest of a model that is stored as a delta
+	// from its pretrained files. Both grow with the size of the safetensors header.
 	if frozen > 0 || j.Validation != nil || j.Test != nil {
 		header *= 3
 	}

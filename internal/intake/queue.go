@@ -56,7 +56,8 @@ type turn struct {
 	restarts  int
 }
 
-// Run waits for a slot and calls prepare. If the call is preempted, Run waits again and repeats it.
+// Run waits for a free slot in the queue, and then calls the given function to prepare the job's data. If another job
+// preempts that call, Run waits for a slot again and repeats the call.
 func (q *Queue) Run(ctx context.Context, c Claim, prepare func(context.Context) error) error {
 	t := &turn{Claim: c, start: make(chan struct{}, 1)}
 	defer q.change(func() { q.turns = slices.DeleteFunc(q.turns, func(other *turn) bool { return other == t }) })

@@ -32,8 +32,8 @@ type Head struct {
 	Data []string
 	// Weights lists the weight files and pretrained models that the job starts from, keyed by job field.
 	Weights map[string]string
-	// Text and Overrides are set if the request has an Upload message. They replace the request's job file and
-	// overrides.
+	// Text and Overrides are the job file and overrides to use instead of those in the request. They are set only if
+	// the request lists its files in a pb.Upload message, in which case Read rewrites the job.
 	Text      []byte
 	Overrides []string
 	// AllMachines is true if the job sets scale.machines to "all". If Request.Cluster is set too, ScaleOverride is the
@@ -67,8 +67,8 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	if h.AllMachines && r.Cluster != nil {
 		h.ScaleOverride, h.ScaleNote = resolve.ExpandMachines(spec, *r.Cluster)
 	}
-	// Skip an upload that refers to a stored file list. The coordinator expands the list before it needs the rewritten
-	// job.
+	// Do not rewrite the job yet if the upload only refers to a stored list of its files. The coordinator replaces that
+	// reference with the list itself before it needs the rewritten job.
 	if r.Job.Upload != nil && r.Job.Upload.List == nil {
 		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
 			return Head{}, err
@@ -116,7 +116,8 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 	return spec.Explain(errors.Join(wrong...))
 }
 
-// withFolders returns the first thousand or so file names, together with their top-level folders.
+// withFolders returns roughly the first thousand of the given file names, together with their top-level folders. They
+// are the candidates for a "did you mean" suggestion.
 func withFolders(names []string) (all []string) {
 	const maxNames = 1000 // Limits the candidates for a "did you mean" suggestion.
 	for _, name := range names {

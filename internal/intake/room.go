@@ -11,8 +11,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ShardBytes estimates the size of the shards that a job will produce from a subset of its uploaded files, without
-// reading them. It returns 0 for an invalid job, whose errors Check reports.
+// ShardBytes estimates the disk space that a job's data will take once they are encoded into shards, without reading
+// any data. It counts only the files in the first list, which is a subset of the whole upload in the second. It returns
+// 0 for an invalid job, whose errors Check reports.
 func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, whole *blobstore.List) int64 {
 	if len(j.JobYaml) == 0 {
 		return 0

@@ -19,11 +19,12 @@ type Search struct {
 	// Epochs and EarlyStop have the same meaning as in tune.Study.
 	Epochs    int
 	EarlyStop bool
-	// JobYAML is the job file for the trials. It pins the version of the defaults that the baseline trial got.
+	// JobYAML is the job file from which the trials are derived. It states a version of the job defaults, so that all
+	// trials get the same defaults as the baseline (the unchanged job).
 	JobYAML []byte
 }
 
-// Search reads the search section of r.Search, and checks it against r.Job.
+// Search parses the hyperparameter search in r.Search, and checks that it is valid for the job in r.Job.
 func (in *Intake) Search(ctx context.Context, r Request) (Search, error) {
 	return searchStep().call(ctx, in, in.quick, r)
 }

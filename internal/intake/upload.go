@@ -17,8 +17,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// withUpload rewrites a job that lists its files in an Upload message into the form that package client would have
-// sent. It marks categorical columns, and pins each pretrained model to the uploaded commit.
+// withUpload rewrites a job that lists its files in a pb.Upload message, so that it matches what package client would
+// have sent for the same files. It marks categorical columns, and fixes each pretrained model at the commit that was
+// uploaded.
 func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []byte, overrides []string, err error) {
 	if paths := pathsOf(spec); len(r.Upload.Files) == 0 && len(paths) > 0 {
 		return nil, nil, &MissingData{"the upload has no files, but the job needs " + suggest.Shortened(pathscope.RedactAll(paths)), paths}
@@ -39,7 +40,8 @@ func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []
 	return resolve.Text(spec), nil, nil
 }
 
-// pathsOf returns the files, folders and models that a job names, except those of a named dataset.
+// pathsOf returns the files, folders and models that a job refers to. It omits the files that come from a named dataset
+// on the cluster.
 func pathsOf(spec *job.Spec) (paths []string) {
 	if spec.Data.Name == "" {
 		paths = spec.Data.Named()
@@ -90,7 +92,8 @@ func Abridged(u *pb.Upload) *pb.Upload {
 	return short
 }
 
-// Entries returns the files of an upload at the paths where jobs look for them.
+// Entries converts the files of an upload to blob store entries. A file of a Hugging Face model, whose path begins with
+// hf://, gets the path under which a job looks for that model's files.
 func Entries(u *pb.Upload) []blobstore.Entry {
 	entries := make([]blobstore.Entry, len(u.GetFiles()))
 	for i, f := range u.GetFiles() {

@@ -16,7 +16,7 @@ import (
 )
 
 // openBase locates the base model if the source is a PEFT adapter, and adds the base model's files to the source. The
-// adapter's configuration has the name of the base model. A non-empty argument given overrides that name.
+// base model's name comes from the last argument or, if that is empty, from the adapter's configuration.
 func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	name, revision, err := pretrained.BaseOf(s.own)
 	switch {
@@ -55,8 +55,8 @@ func (s *source) withTokenizer() *source {
 	return s.base
 }
 
-// continueAdapter handles a pretrained entry whose folder contains a PEFT adapter. It copies the adapter's LoRA options
-// to the entry, except for options that the job specifies.
+// continueAdapter handles a job's pretrained model whose folder contains a PEFT adapter. It copies the adapter's LoRA
+// options to the model's entry in the job, except for options that the job specifies.
 func (p *pinner) continueAdapter(e *finetune.Entry) {
 	o, ok := e.Folder.AdapterOptions()
 	if !ok || e.Tie != "" {
@@ -75,15 +75,16 @@ func (p *pinner) continueAdapter(e *finetune.Entry) {
 	}
 }
 
-// loraFields returns the fields of a pretrained entry that apply only to LoRA.
+// loraFields returns the names of the options of a pretrained model that apply only to LoRA.
 func loraFields() []string { return []string{"rank", "alpha", "target_modules", "lora_dropout"} }
 
-// asksForLoRA reports whether the job specifies any LoRA option for the pretrained entry at the given path.
+// asksForLoRA reports whether the job specifies any LoRA option for the pretrained model at the given field path.
 func asksForLoRA(spec *job.Spec, path string) bool {
 	return slices.ContainsFunc(loraFields(), func(field string) bool { return spec.Has(path + "." + field) })
 }
 
-// LoRAWarnings returns a warning for each pretrained entry that has LoRA options although its mode is not lora.
+// LoRAWarnings returns a warning for each of the job's pretrained models that has LoRA options although its fine-tuning
+// mode is not "lora".
 func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 	for _, p := range spec.Pretrained {
 		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !spec.Has(p.Path + "." + field) })
@@ -95,7 +96,7 @@ func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 	return warnings
 }
 
-// setLoRA writes the entry's LoRA options into the job.
+// setLoRA writes the LoRA options of one pretrained model into the job.
 func (p *pinner) setLoRA(e *finetune.Entry) {
 	p.Set(e.Path+".rank", e.Rank)
 	p.Set(e.Path+".alpha", e.Alpha)

@@ -19,9 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// adopt handles a job whose field model is a trained model file ("model: FILE"). It returns the job with that model's
-// whole network and data settings. The splits and the training settings are copied from a second job, the argument
-// training, which may be nil.
+// adopt handles a job that names a trained model file as its model ("model: FILE"). It returns the job with that
+// model's whole network and data settings. The dataset splits and the training settings are copied from the job in the
+// argument, which may be nil.
 func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	old := h.old.Job
 	if old == nil {
@@ -51,8 +51,8 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	return h.Apply()
 }
 
-// adoptPrecision copies the start model's precision. The exception is int8, which applies to frozen weights: it is not
-// copied if the new job may train those weights.
+// adoptPrecision copies the precision of the model that the job continues. The exception is int8, which applies to
+// frozen weights: it is not copied if the new job may train those weights.
 func (h *heir) adoptPrecision() {
 	old := h.old.Job
 	frozen := len(old.Pretrained) == 0 && !h.Has("groups")
@@ -74,7 +74,8 @@ func (h *heir) adoptColumns() {
 	own, given := h.Value("data.columns").(object)
 	named := old.Has("data.inputs")
 	if old.Has("data.other_columns") {
-		named = len(h.Start.Skip) == 0 // readData uses the start model's columns unless the job skips some tensors.
+		// Unless the job skips some of the old model's tensors, readData uses that model's input columns.
+		named = len(h.Start.Skip) == 0
 	}
 	// A contrastive job keeps its columns of type "ignore", because in such a job that type silences a warning.
 	dropsIgnored := types != nil && named && !old.Contrastive()
@@ -98,8 +99,9 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 	return all
 }
 
-// adoptStart replaces the layers that were chosen for an automatic job with the layers of its start model, if both
-// solve the same task. Automatically chosen layers depend on the data, so they might not match the start weights.
+// adoptStart handles a job with "model: auto" that continues a trained model on the same task. It replaces the
+// automatically chosen layers with that model's layers. Automatically chosen layers depend on the data, so they might
+// not match the trained weights.
 func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 	spec, completed := r.automatic, r.spec
 	if spec == nil || spec.Start.Weights == "" {
@@ -121,7 +123,8 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Keep the settings that the task chose for the new data, and take everything else from the start model.
+	// Keep these settings as they were chosen for the new data. Everything else comes from the model that the job
+	// continues.
 	h.copy(completed, "checkpoint", "calibrate", "data.refit")
 	// The new file may use a different CSV dialect or date format than the old one.
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} {
@@ -136,14 +139,14 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
 		}))
 	}
-	// Take the forecast horizon from the job as its task has filled it in. There, a single number has been expanded to
-	// all steps up to that number.
+	// Take the forecast horizon from the job as it is after its defaults have been filled in. In that form, a single
+	// number has been expanded to the list of all steps up to that number.
 	if spec.Has("data.horizon") {
 		h.Settings = append(h.Settings, completed.Copy("data.horizon"))
 	}
 	if levels := completed.Net.Quantiles(); len(levels) > 0 && slices.Equal(levels, old.Job.Net.Quantiles()) && spec.Net.Loss.Fields["mean"] == nil {
-		// Use the start model's quantile loss, because it also lists the median and the mean if that model's layers
-		// predict them.
+		// Use the quantile loss of the model that the job continues. If that model also predicts the median and the
+		// mean, its loss lists them, as its layers require.
 		h.Settings = append(h.Settings, old.Job.Copy("loss"))
 	}
 	return h.adopt(completed)
@@ -169,9 +172,9 @@ func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error 
 	return nil
 }
 
-// isModelOf reports whether name refers to the same model as a pinned pretrained entry. If the names cannot settle the
-// question, it compares the checksums of the weights. That is needed because model files do not record folder names,
-// and because a branch on the Hub may have moved.
+// isModelOf reports whether the given model name refers to the same model as an entry in a job's list of pretrained
+// models. If the names cannot settle the question, it compares the checksums of the weights. That is needed because
+// model files do not record folder names, and because a branch on the Hugging Face Hub may have moved.
 func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretrained) (bool, error) {
 	repo, _, _ := strings.Cut(name, "@")
 	if pinned, _, _ := strings.Cut(entry.Model, "@"); hub.IsRef(name) && hub.IsRef(entry.Model) && (repo != pinned || name == repo || name == entry.Model) {
@@ -218,8 +221,8 @@ func (h *heir) adoptLayers() error {
 	return h.adoptTokenizers()
 }
 
-// adoptTokenizers sets data.tokenizers to the pretrained tokenizers that the start model's file records with its
-// preprocessing.
+// adoptTokenizers sets data.tokenizers to the pretrained tokenizers of the model that the job continues. The model file
+// stores them among its preprocessing parameters.
 func (h *heir) adoptTokenizers() error {
 	entries := h.old.Job.Pretrained
 	var all list
@@ -273,8 +276,8 @@ func (h *heir) adoptTraining(from *job.Spec) {
 			h.copy(from, "calibrate")
 		}
 		h.copy(from, "drop_last")
-		// Inherit a fixed record order, unless the old training set held several epochs back to back (the field draws).
-		// In that case resolver.draws decides later, when the new data have been read.
+		// Inherit the setting that turns off shuffling, unless the old training set held several epochs back to back
+		// (the job field "draws"). In that case resolver.draws decides later, when the new data have been read.
 		if from.InOrder && from.Draws <= 1 {
 			h.copy(from, "shuffle")
 		}

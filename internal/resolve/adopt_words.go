@@ -10,11 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// adoptWordGroups sets the parameter groups for the word embeddings of a table's text columns, so that they match the
-// adopted layers and the job's optimizer. It reports whether it has handled the job's groups.
+// adoptWordGroups sets the optimizer's parameter groups for the word embeddings of a table's text columns, in a job
+// that continues a trained model. The groups must match that model's layers and the job's optimizer. It reports whether
+// it has handled the job's groups.
 //
-// Only embeddings that had a group in the start model get one. The group is taken from the job whose training is
-// adopted (from) if that job has one, and otherwise from the start model.
+// An embedding gets a group only if it had one when the model was trained. The group is copied from the job in the
+// argument if that job has one, and otherwise from the trained model.
 func (h *heir) adoptWordGroups(from *job.Spec) bool {
 	trained := cmp.Or(h.old.Training, h.old.Job)
 	if h.Has("groups") || !h.Defaults().RegularizesTexts || !hasOnlyWordGroups(from) && !hasOnlyWordGroups(trained) {
@@ -39,7 +40,7 @@ func (h *heir) adoptWordGroups(from *job.Spec) bool {
 }
 
 // fitWordGroup adjusts the parameter group of a word embedding to the optimizer that the job will use. That is the
-// job's own optimizer if it specifies one, and otherwise the adopted optimizer.
+// job's own optimizer if it specifies one, and otherwise the inherited optimizer in the second argument.
 func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
 	optimizer := adopted
 	if h.Has("optimizer") {

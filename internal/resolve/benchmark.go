@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// minBenchmarkRounds is the minimum number of rounds in the benchmark of a job with local steps. The first rounds are
-// slow, so some more are needed for the measurement.
+// minBenchmarkRounds is the minimum number of synchronization rounds in the benchmark of a job that uses local SGD. The
+// first rounds are slow, so some more are needed for the measurement.
 const minBenchmarkRounds = 4
 
 // Benchmark returns a variant of a resolved job that runs only its first steps, without checkpoints, verification,

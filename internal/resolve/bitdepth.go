@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Summary reads and describes the data of a job in the same way as resolving does, but without building the network.
+// Summary reads and describes the data of a job. It reads them in the same way as [Job] does, but does not build the
+// network.
 func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary, error) {
 	spec, err := withReadingSettings(ctx, spec, root)
 	if err != nil {

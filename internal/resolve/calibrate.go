@@ -22,8 +22,9 @@ func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// calibrationForLoss removes the default calibration from a completed automatic job that inherits a modified
-// cross-entropy loss, such as label smoothing, from its start model. Calibration would undo the effect of that loss.
+// calibrationForLoss removes the default temperature calibration from a job with "model: auto" if the job continues a
+// model that was trained with a modified cross-entropy loss, such as label smoothing. The job inherits that loss, and
+// calibration would undo its effect.
 func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
 	old := draft.Draft{Spec: h.old.Job}
 	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {

@@ -20,8 +20,8 @@ import (
 // a token costs 2.1 times as much at length 4,096 as at 1,024, and 3.1 times as much at 8,192.
 const maxChatLength = 4096
 
-// pinnedLength is the field that holds the effective token limit. Pinning a pretrained model copies data.length into
-// it.
+// pinnedLength is the path of the job field that holds the effective token limit. The user's data.length is copied into
+// it when the settings of a pretrained model are written into the job.
 const pinnedLength = "data.tokenizers[0].length"
 
 // chats sets the version of the parsing rules (data.rules) and the token limit (data.length) that the conversations of
@@ -79,8 +79,9 @@ func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// withPinnedLength extends warnings that advise changing data.length. That field has no effect in a resolved job of a
-// version before 0.9, so the warning then also mentions the tokenizer's length field (pinnedLength).
+// withPinnedLength extends the warnings that advise changing data.length, so that they also mention the tokenizer's own
+// length field (pinnedLength). It does so for a fully configured job of a version before 0.9, in which data.length has
+// no effect.
 func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.Warning {
 	mark := markOf(given)
 	if _, ok := given.Data.Options.(*dataset.Language); !ok || !mark.Resolved || mark.Version.Table().MeasuresChats {
@@ -96,8 +97,8 @@ func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.War
 	return warnings
 }
 
-// withReadingSettings adds the settings that a pinned job needs to read its conversations or its image labels. Jobs
-// with other data formats are returned unchanged.
+// withReadingSettings adds the settings that a job needs to read its conversations or its image labels. The job's
+// pretrained models must already be pinned to exact versions. Jobs with other data formats are returned unchanged.
 func withReadingSettings(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	if spec.Data.Format != "language" && spec.Data.Format != "images" {
 		return spec, nil

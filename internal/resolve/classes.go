@@ -18,8 +18,9 @@ import (
 // the start model's set of classes. If the job turns out not to match its data, it is resolved again without those
 // settings.
 
-// resolveGrowing calls resolve on the job. If that fails, it retries without the inherited settings that depend on the
-// number of classes. A successful retry counts only if the data really have more classes than the start model.
+// resolveGrowing fills in a job's defaults by calling the given function, and allows for data with more classes than
+// the model that the job continues. If the call fails, it retries without the inherited settings that depend on the
+// number of classes. A successful retry counts only if the data really have more classes than that model.
 func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.Spec) (*Result, error)) (*Result, error) {
 	j, err := resolve(spec)
 	if err == nil || start.Job == nil {
@@ -47,8 +48,8 @@ func countClasses(m *shard.Manifest) (n int) {
 	return n
 }
 
-// forMoreClasses returns the changes that remove or replace each setting which the job inherited from its start model
-// and which depends on the number of classes.
+// forMoreClasses prepares a job for data with more classes than the model that it continues. It returns changes that
+// remove or replace every inherited setting that depends on the number of classes.
 func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Setting) {
 	if _, output := start.Keeps(&spec.Start); !output {
 		return nil

@@ -61,7 +61,7 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", found, remedy.Set("scale", remedy.Verbatim(value)))
 }
 
-// formatScale formats a value for the job's field scale as one line of YAML.
+// formatScale formats the "scale" section of a job, which describes a cluster, as one line of YAML.
 func formatScale(s job.Scale) string {
 	value := fmt.Sprintf("{machines: %d, network: %s, cores: %d", s.Machines, bitrate.Rate(s.BitsPerSecond), s.Cores)
 	if len(s.Speeds) > 0 {
@@ -76,7 +76,7 @@ func formatScale(s job.Scale) string {
 	return value + "}"
 }
 
-// scaleOf describes a cluster as a value for the job's field scale. It includes only as many machines as the job
+// scaleOf describes a real cluster in the form of a job's "scale" section. It includes only as many machines as the job
 // allows.
 func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	s := job.Scale{Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
@@ -88,8 +88,8 @@ func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	s.Machines = min(max(c.Useful(), given.Workers.Min), most)
 
 	version := defaults.Of(given).Version
-	// Guess the job's version of the defaults only if it has the field scale. A job with neither that field nor a
-	// stated version could be mistaken for a resolved job of an old release.
+	// Guess the job's version of the defaults only if the job has a "scale" section. A job with neither that section
+	// nor a stated version could be mistaken for a fully configured job of an old release.
 	if given.Scale != nil {
 		version = markOf(given).Version
 	}
@@ -105,7 +105,8 @@ type Resolution struct {
 	plan Scaling
 }
 
-// Resolution returns the part of the result that [ClusterNotes] needs. A type implements [Resolved] by embedding it.
+// Resolution returns the part of the result that [ClusterNotes] needs. Another type can implement [Resolved] by
+// embedding the returned value.
 func (r *Result) Resolution() Resolution { return Resolution{r.Fitted, r.Scaling} }
 
 // Resolved is implemented by types that embed a [Resolution], such as prepare.Job.
@@ -113,8 +114,9 @@ type Resolved interface {
 	clusterNotes(given *job.Spec, c survey.Cluster) []string
 }
 
-// ClusterNotes returns notes for the user on how well a resolved job suits the workers that may run it, including
-// estimated training times. given is the job as the user wrote it. There are no notes if workers is nil.
+// ClusterNotes returns notes for the user on how well a fully configured job suits the workers that may run it,
+// including estimated training times. The second argument is the job as the user wrote it. There are no notes if the
+// workers are nil.
 func ClusterNotes(j Resolved, given *job.Spec, workers *survey.Cluster) []string {
 	if workers == nil {
 		return nil
@@ -135,8 +137,8 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 	return append(notes, j.timeNotes(r.plan, c, s)...)
 }
 
-// differenceNotes returns a note if the job's field scale does not match the real cluster. actual is the value of scale
-// that would describe that cluster.
+// differenceNotes returns a note if the job's "scale" section does not match the real cluster. The last argument is the
+// section that would describe that cluster correctly.
 func (j *Fitted) differenceNotes(given *job.Spec, c survey.Cluster, actual job.Scale) []string {
 	s := j.Spec.Scale
 	if s == nil {
@@ -188,11 +190,11 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 		machines(planned), need/1e9, enough, c.Workers())}
 }
 
-// timeNotes returns notes with the job's estimated training time and number of machines, both with and without a plan
-// for the cluster. It also suggests LoRA if that would be much faster.
+// timeNotes returns notes with the job's estimated training time and number of machines, both as it is and with its
+// settings adapted to the cluster. It also suggests LoRA if that would be much faster.
 //
-// All times are estimated with the workers' measured speeds. The search for a plan to suggest instead uses the argument
-// planned, which is the value that "machines: all" would give the field scale.
+// All times are estimated with the workers' measured speeds. The suggested settings, however, are chosen for the
+// cluster description in the last argument, which is what "machines: all" would expand to.
 func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []string {
 	const hardlySooner = 0.95
 	s := planned
@@ -204,7 +206,8 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	case plan.choice != nil:
 		base = plan.choice.base
 		note += "; without scale, " + base.estimateUnchanged(s).duration() + j.earlyStopNote()
-	// Either the job was planned earlier, so there is nothing to compare, or it is too short to gain much from a plan.
+	// Suggest no plan for the cluster in two cases. A job with a "scale" section already has a plan, and a short job
+	// would gain little from one.
 	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds:
 		return []string{note}
 	default:
@@ -255,8 +258,8 @@ func (c choice) duration() string {
 	return numberfmt.Roughly(c.seconds) + " on " + machines(c.machines)
 }
 
-// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning. seconds is the estimated time of full
-// fine-tuning. Only language models get this note, because LoRA's quality was measured only for them. A small text
+// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, whose estimated time is the last
+// argument. Only language models get this note, because LoRA's quality was measured only for them. A small text
 // classifier lost 8 points in a cluster plan with LoRA.
 func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 	models := j.Spec.Pretrained

@@ -86,8 +86,8 @@ func attributeEncoders(d *draft.Draft, given *job.Spec) {
 // maxExplainedColumns limits the number of columns for which the reason for the inferred type is recorded.
 const maxExplainedColumns = 200
 
-// claim lets each task inspect the job's data and take the job over. A task may also reject a job whose layers would
-// misinterpret the data.
+// claim lets each kind of task (see package task) inspect the job's data, and take the job over if the data call for
+// that task. A task may also reject a job whose layers would misinterpret the data.
 func (r *resolver) claim(ctx context.Context) (*job.Spec, error) {
 	return tasks.Claim(ctx, r.spec, r.root)
 }

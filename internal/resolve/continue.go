@@ -16,8 +16,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// ReadData reads the data of a pinned job and returns their manifests. If the job continues a model, the manifests keep
-// that model's classes, vocabulary and scales.
+// ReadData reads the data of a job and returns the manifest of each split. The job's pretrained models must already be
+// pinned to exact versions (see [Pin]). If the job continues a model, the manifests keep that model's classes,
+// vocabulary and scales.
 func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
 	read, err := readData(ctx, spec, root)
 	return read.manifests, err
@@ -112,12 +113,13 @@ func withAnyTraining(spec *job.Spec, m *shard.Manifest) *job.Spec {
 	if !spec.Has("loss") && !spec.Has("outputs") {
 		settings = append(settings, job.Setting{Path: "loss", Value: tasks.Of(spec).Finetune(spec.Pretrained[0].Network.Kind).Objective(spec, m).Loss})
 	}
-	complete, _ := spec.With(settings...) // Ignore the error: resolving reports it later.
+	// Ignore the error. It occurs again, and is reported, when the job's real settings are filled in.
+	complete, _ := spec.With(settings...)
 	return cmp.Or(complete, spec)
 }
 
-// dropCategories removes the categories found in the new data from the input columns, so that only the start model's
-// categories remain. Layers that read named inputs can take new categories only with start.grow.
+// dropCategories clears the categories that the new data have in their input columns, so that only those of the
+// continued model remain. Layers that read named inputs can take new categories only with start.grow.
 func dropCategories(m *shard.Manifest) {
 	m.Fit.Columns = slices.Clone(m.Fit.Columns)
 	for i := range m.Fit.Columns {

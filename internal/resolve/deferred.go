@@ -39,8 +39,8 @@ func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// checkDeferred returns an error if a resolved job still has deferred overrides. This happens if no stage has written
-// the setting that an override was meant to change.
+// checkDeferred returns an error if an override is still unapplied after all defaults have been filled in. An override
+// of part of a setting waits until that setting gets its default, so this happens if the setting was never written.
 func checkDeferred(spec *job.Spec) (err error) {
 	for _, path := range deferred(spec) {
 		section, _, isList := strings.Cut(path, "[")

@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// differences returns a warning for each setting that makes a resolved job compute something different from its start
-// model.
+// differences returns a warning for each setting that makes a job compute something different from the trained model
+// that it continues.
 func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
 	h := &heir{draft.Draft{Spec: spec}, old}
 	compare := func(path string, now, then any) {
@@ -58,9 +58,9 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 	return all
 }
 
-// unreadColumns warns about columns of the training table that the job does not read because it inherited the start
-// model's list of inputs. The warning is not limited to new columns, because a model file cannot distinguish them from
-// columns that the old job did not mention.
+// unreadColumns warns about columns of the training table that the job does not read, because it inherited its list of
+// inputs from the model that it continues. The warning is not limited to new columns, because a model file does not
+// show whether an unlisted column existed in the old data.
 func unreadColumns(spec *job.Spec, old *startmodel.Model, train *dataset.Part) []dataset.Warning {
 	now, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || old.Job == nil || len(now.Inputs) == 0 || now.Target == "" || len(spec.Pretrained) > 0 && !spec.Start.Standalone {

@@ -20,8 +20,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// ModelFiles lists the model files that must be uploaded with a pinned job: the files of its pretrained models, and the
-// base files of start weights that are stored as a delta. It maps each file's path in the upload to its local path.
+// ModelFiles lists the model files that must be uploaded with a job, once [Pin] has downloaded them. These are the
+// files of its pretrained models and, if its starting weights are stored as a delta, the files that the delta builds
+// on. It maps each file's path in the upload to its local path.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
 	if start := spec.Start; start.Weights != "" {
@@ -58,8 +59,9 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	return all, nil
 }
 
-// modelFiles returns the names of a pretrained model's files that training reads. If text is true, the tokenizer files
-// are included. own is the folder that provides the tokenizer.
+// modelFiles returns the names of a pretrained model's files that training reads. The first argument holds all of the
+// model's files, and the second is the folder that provides the tokenizer. The tokenizer files are included only if the
+// last argument is true.
 func modelFiles(files, own fs.FS, text bool) ([]string, error) {
 	folder, err := pretrained.Open(files)
 	if err != nil {
@@ -87,8 +89,8 @@ func modelFiles(files, own fs.FS, text bool) ([]string, error) {
 	return found, nil
 }
 
-// AnnounceWeights reports as progress that the job's pretrained models and start weights are about to be read. The
-// message lists each model or file once, without its revision or credentials.
+// AnnounceWeights sends a progress report that the job's pretrained models and starting weights are about to be read.
+// The message lists each model or file once, without its revision or credentials.
 func AnnounceWeights(ctx context.Context, spec *job.Spec) {
 	var names []string
 	for _, fields := range []iter.Seq2[string, string]{spec.Models(), spec.Start.Fields()} {

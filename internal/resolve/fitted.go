@@ -13,7 +13,8 @@ import (
 // provides the implementation.
 type Fit func(*job.Spec, dataset.Manifests) (*Fitted, error)
 
-// Fitted is a job whose network has been built for its data, with the facts about it that the stages of resolving need.
+// Fitted is a job whose network has been built for its data. It also holds the facts about the network and the data
+// that are needed to choose the job's default settings.
 type Fitted struct {
 	Spec    *job.Spec
 	Plan    *nn.Plan
@@ -28,7 +29,7 @@ type Fitted struct {
 	MeanLengths map[string]float64
 	// Uneven is true if the training records differ in length.
 	Uneven bool
-	// Fit builds the networks of variants of the job.
+	// Fit builds the network for a modified copy of the job, so that alternative settings can be compared.
 	Fit Fit
 }
 
@@ -40,7 +41,7 @@ type Estimates interface {
 
 func (r *resolver) fitted() (*Fitted, error) { return r.fit(r.spec, r.data) }
 
-// variant applies the settings of a draft, and builds the resulting job's network for the same data.
+// variant applies the pending changes in a draft to the job, and builds the resulting job's network for the same data.
 func (j *Fitted) variant(d *draft.Draft) (*Fitted, error) {
 	spec, err := d.Apply()
 	if err != nil {

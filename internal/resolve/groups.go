@@ -66,9 +66,9 @@ func (r *resolver) headFactor() float64 {
 	return max(math.Round(head/lr), 1)
 }
 
-// groups returns the default parameter groups for fine-tuning. New layers get headFactor times the learning rate.
-// Vectors (biases and the scales of norms) get no weight decay. Pretrained batch normalization is frozen if the batch
-// is too small for reliable statistics.
+// groups returns the optimizer's default parameter groups for fine-tuning. The last argument is the factor by which new
+// layers get a higher learning rate. Vectors (biases and the scales of norms) get no weight decay. Pretrained batch
+// normalization is frozen if the batch is too small for reliable statistics.
 func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	var newVectors, newMatrices, vectors, frozen []string
 	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)

@@ -20,16 +20,17 @@ type newValues struct {
 	canGrow bool // true if the network can take additional input features
 }
 
-// newValuesOf finds the columns with values that are new to the start model. m is the manifest of the new data, before
-// it is adapted to that model. The result is empty if the job already specifies start.grow.
+// newValuesOf finds the table columns with values that the model being continued has never seen. The manifest must
+// describe the new data before they are adapted to that model. The result is empty if the job already specifies
+// start.grow.
 func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValues {
 	if old == nil || spec.Has("start.grow") || spec.Start.Vocabulary != "" {
 		return newValues{}
 	}
 	columns := spec.Data.NewValues(m, old.Data)
 	hasGrown := slices.ContainsFunc(old.Data.Fit.Columns, func(c shard.Column) bool { return len(c.Extensions) > 0 })
-	// Older releases cannot read a model whose inputs have grown before. A job that continues such a model therefore
-	// gets start.grow even if its data have no new values.
+	// Older releases cannot read a model whose inputs were once extended with start.grow. A job that continues such a
+	// model therefore gets start.grow even if its data have no new values.
 	if len(columns) == 0 && !hasGrown {
 		return newValues{}
 	}
@@ -51,9 +52,9 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 	return newValues{columns: columns}
 }
 
-// withGrowth sets start.grow if the job needs it. The caller must then read the data again. A job that does not need
-// the field is returned unchanged, so that older workers can still run it. So is a job to which resolving may not add
-// the field.
+// withGrowth sets start.grow if the job must extend the inputs of the model that it continues, to cover new values in
+// the data. The caller must then read the data again. A job that does not need the field is returned unchanged, so that
+// older workers can still run it. A job that may not get this default is also returned unchanged.
 func (n newValues) withGrowth(spec *job.Spec) (*job.Spec, error) {
 	mark := markOf(spec)
 	if !n.canGrow || !mark.Version.Table().GrowsInputs || mark.EndsDefaults() || spec.Has("edition") && spec.Edition == edition.First {

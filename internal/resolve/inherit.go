@@ -24,8 +24,8 @@ type heir struct {
 	old *startmodel.Model
 }
 
-// inherit copies the settings of the start model (start.weights) into the job. The options of pretrained entries are
-// inherited later, by the pin stage.
+// inherit copies into the job the settings of the model that it continues (start.weights). The options of pretrained
+// models are inherited later, by resolver.pin.
 func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 	spec := r.spec
 	old, err := startmodel.Read(spec, r.root)
@@ -52,8 +52,8 @@ func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 		h.inheritLoss()
 	}
 	if len(h.Settings) > 0 {
-		// If the job contradicts the inherited settings, leave it unchanged. The function differences warns about them
-		// later.
+		// If the inherited settings conflict with the job's own, inherit nothing. The user gets a warning about the
+		// mismatch later, from differences().
 		if with, err := h.Apply(); err == nil {
 			spec = with
 		}
@@ -65,7 +65,8 @@ func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 // the current job.
 func (h *heir) sameFormat() bool {
 	format := func(s *job.Spec) string {
-		// Pinning will change the format of such a job to "language".
+		// The data format of such a job will become "language" when its pretrained model is opened, so compare that
+		// format.
 		if len(s.Pretrained) > 0 && finetune.PredictsTokens(s) {
 			return "language"
 		}
@@ -84,13 +85,14 @@ func (h *heir) sameTask() bool {
 // encodingFields returns the fields of the data section that control how records are encoded as numbers, and on which
 // the loaded start weights depend. Every field counts as an encoding field unless the list below excludes it.
 func (h *heir) encodingFields() (fields []nn.Field) {
-	// selection of records
+	// These fields select the records.
 	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "stride", "season", "broken",
-		// file syntax
+		// These fields describe the syntax of the files.
 		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce",
-		// choice of columns
+		// These fields choose the columns.
 		"target", "columns", "inputs", "other_columns", "other_type", "compact", "weight", "time", "by", "regular", "negatives", "max_negatives", "prompt", "answer",
-		// kept by the fitted preprocessing or by pinning
+		// These fields are carried over in other ways: with the model's preprocessing parameters or its pretrained
+		// models.
 		"positive", "normalise_target", "tokenizer", "decoder", "tokenizers"}
 	input, _ := h.old.Keeps(&h.Start)
 	for _, e := range dataset.Catalogue() {
@@ -187,8 +189,9 @@ func (h *heir) inheritLoss() {
 	}
 }
 
-// inheritOptions fills in the unspecified options of a pretrained entry from the same entry in the start model. The
-// fine-tuning mode is not inherited, because it controls how the job trains and not what the model computes.
+// inheritOptions fills in the unspecified options of one of the job's pretrained models. It takes them from the
+// matching pretrained model inside the trained model that the job continues. The fine-tuning mode is not inherited,
+// because it controls how the job trains and not what the model computes.
 func (p *pinner) inheritOptions(e *finetune.Entry) {
 	h := &heir{p.Draft, p.Old}
 	old := h.entryOf(e.Pretrained)
@@ -229,8 +232,8 @@ func (p *pinner) inheritOptions(e *finetune.Entry) {
 	}
 }
 
-// asHead maps the output Labels (a published classifier) to Head, because both have the same layers. Other outputs are
-// returned unchanged.
+// asHead treats the two kinds of classifier output as one, because both have the same layers. It maps pretrained.Labels
+// (a published classifier) to pretrained.Head, and returns other outputs unchanged.
 func asHead(o pretrained.Output) pretrained.Output {
 	if o == pretrained.Labels {
 		return pretrained.Head
@@ -238,7 +241,8 @@ func asHead(o pretrained.Output) pretrained.Output {
 	return o
 }
 
-// entryOf returns the start model's pretrained entry with the same name as p, or nil if there is none.
+// entryOf looks in the trained model that the job continues for a pretrained model with the same name as p. It returns
+// nil if there is none.
 func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	if h.old == nil || h.old.Job == nil {
 		return nil
@@ -250,8 +254,8 @@ func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	return nil
 }
 
-// keepsLayersOnTop reports whether the layers on top of a pretrained entry's backbone are also loaded from the start
-// model. old is the matching entry of that model.
+// keepsLayersOnTop reports whether the layers on top of a pretrained backbone are also loaded from the trained model
+// that the job continues. The arguments describe that backbone in the new job and in the trained model.
 func (h *heir) keepsLayersOnTop(p, old job.Pretrained) bool {
 	return p.Last == old.Last && (!p.Last || h.sameTask())
 }

@@ -26,9 +26,9 @@ func (r *resolver) splitter(context.Context) (*job.Spec, error) {
 	return spec, nil
 }
 
-// draws inherits the fields draws and shuffle from the start model, but only if the job has the same training records.
-// The field draws is the number of epochs that the training set holds back to back, so it describes one particular
-// dataset.
+// draws copies the job fields "draws" and "shuffle" from the model that the job continues, but only if the training
+// records are the same. The field "draws" is the number of epochs that the training set holds back to back, so it
+// describes one particular dataset.
 func (r *resolver) draws(context.Context) (*job.Spec, error) {
 	spec, start := r.spec, r.start
 	old := start.Training
@@ -40,8 +40,8 @@ func (r *resolver) draws(context.Context) (*job.Spec, error) {
 	return h.Apply()
 }
 
-// drawRecords returns the number of training records per epoch. That is less than all records if the training set holds
-// several epochs back to back (the field draws).
+// drawRecords returns the number of training records per epoch. That is less than the total if the training set holds
+// several epochs back to back, as the job field "draws" indicates.
 func drawRecords(spec *job.Spec, all int64) int { return max(int(all)/max(spec.Draws, 1), 1) }
 
 // InTrainingFile reports whether a split has no files of its own, so that any records it has are held out of the

@@ -18,8 +18,9 @@ import (
 const (
 	// A job with fewer than shortRun steps gets shortMomentum as its momentum.
 	shortRun, shortMomentum = 5000, 0.8
-	// muonWidth is the largest network width at which maxMuonRate was measured. The spectral norm of an update grows
-	// with the square root of the width, so the default learning rate of wider networks is reduced by the same factor.
+	// muonWidth is the largest network width for which Muon's default learning rate, maxMuonRate, was measured. The
+	// spectral norm of an update grows with the square root of the width, so the default rate of wider networks is
+	// reduced by the same factor.
 	muonWidth = 128
 )
 
@@ -40,8 +41,8 @@ func leavesMuonOpen(s *job.Spec) bool {
 // muon fills in the tuned settings for a job that selects the Muon optimizer without a learning rate. Cluster plans use
 // the same settings.
 func (r *resolver) muon(context.Context) (*job.Spec, error) {
-	// A job with the field scale gets a note from its cluster plan, so it needs no note about missing Muon settings
-	// here.
+	// A job with a "scale" section is adapted to its cluster later, and gets a note then. It needs no note here about
+	// missing Muon settings.
 	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) {
 		return r.spec, nil
 	}

@@ -60,8 +60,9 @@ func (r *resolver) respell() error {
 	return nil
 }
 
-// normalize converts a resolved job to its normal form. The normal form omits every field that has its default value,
-// unless resolving the job again would then fill in that field, for example from the start model.
+// normalize converts a fully configured job to its normal form, in which equal settings have the same text. That form
+// omits every field that has its default value, unless filling in the defaults again would then set the field, for
+// example from the model that the job continues.
 func (r *resolver) normalize(ctx context.Context, training []stage, seen *dataset.Summary) error {
 	if !r.normalizes() {
 		return nil
@@ -74,7 +75,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 		return err
 	}
 
-	// To find the fields that must stay, remove the defaults from a copy of the job, and run the stages on that copy.
+	// Find the fields that must stay. Remove the default values from a copy of the job, and see which fields the stages
+	// fill in again.
 	trial := resolver{root: r.root, fit: r.fit, data: r.data}
 	if trial.spec, err = full.Normalized(isStated); err != nil {
 		return err
@@ -100,7 +102,7 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 
 	record := defaults.Of(normal)
 	record.Settings = Settings(r.spec)
-	// If resolving has changed nothing, the job was resolved before and misses no default. Drop the notes that this run
+	// If the job has not changed, it was fully configured already and lacks no default. Drop the notes that this run
 	// has added.
 	if bytes.Equal(File(normal), File(r.given)) {
 		record.Notes = defaults.Of(r.given).Notes
@@ -109,8 +111,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 	return nil
 }
 
-// withNeededEdition keeps or sets the field edition (the version of the numerics) if it has an effect, and removes it
-// otherwise. trial is the same job, resolved without the field.
+// withNeededEdition keeps or sets the job field "edition" (the version of the numerics) if it has an effect, and
+// removes it otherwise. The second argument is the same job with its defaults filled in after that field was removed.
 func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
 	switch {
 	// The job opts out of a newer edition that it would otherwise get.
@@ -147,9 +149,9 @@ func stateEssentials(spec *job.Spec) (full *job.Spec, isStated func(path string)
 	return full, func(path string) bool { return values[path] != nil }, err
 }
 
-// preprocessing returns the data fields that a pretrained model would choose if they were absent, together with their
-// schema defaults. They must be stated explicitly, because a job that later continues the model inherits only stated
-// fields.
+// preprocessing returns the data fields that a pretrained model would fill in if the job omitted them. Each is mapped
+// to its default value in the job schema. A job must state these fields explicitly, because a later job that continues
+// its model inherits only stated fields.
 func preprocessing(spec *job.Spec) object {
 	values := object{}
 	for _, section := range []string{"data.", "data.image."} {
@@ -175,8 +177,8 @@ func without(spec *job.Spec, path string) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// sameSetting reports whether spec specifies the field at a path, and has the same value there as the other job. If
-// spec's version has a normal form, different spellings of a value count as equal.
+// sameSetting reports whether the first job sets the field at the given path, and to the same value as the second job.
+// If the first job is of version 0.9 or later, different spellings of a value count as equal.
 func sameSetting(spec, other *job.Spec, path string) bool {
 	value := func(s *job.Spec) any {
 		if defaults.Of(spec).Version.Table().NormalForm {
@@ -204,7 +206,8 @@ func Respelled(spec *job.Spec) *job.Spec {
 // trained model, so this is useful for comparing jobs.
 func OnAnyWorkers(spec *job.Spec) (*job.Spec, error) {
 	return spec.With(
-		job.Setting{Path: "lanes", Value: spec.Lanes}, // Fix the lanes, because their default depends on the bounds.
+		// State the number of batch slices, whose default depends on the worker limits.
+		job.Setting{Path: "lanes", Value: spec.Lanes},
 		job.Setting{Path: "workers.min", Value: 1},
 		job.Setting{Path: "workers.max", Value: spec.Lanes},
 		job.Setting{Path: "workers.prefer", Value: 1},

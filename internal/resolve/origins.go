@@ -28,14 +28,14 @@ func Settings(spec *job.Spec) []defaults.Setting {
 	return all
 }
 
-// chose reports whether a stage of resolving, and not the user, has set the field at a path.
+// chose reports whether the job field at the given path was filled in automatically, and not set by the user.
 func chose(spec *job.Spec, path string) bool {
 	_, ok := defaults.Of(spec).Chosen[path]
 	return ok
 }
 
-// record compares a job before and after the stage. It returns the later job, with the origin and reason of each
-// changed field added to its record.
+// record compares a job before and after this stage has filled in defaults. It returns the later job, annotated with
+// who chose each changed field and why.
 func (s stage) record(before, after *job.Spec) *job.Spec {
 	old := map[string]string{}
 	for _, field := range fieldsOf(before) {

@@ -86,8 +86,8 @@ func (e fieldError) FieldPath() (path, message string) { return e.path, e.Error(
 type pinner struct {
 	finetune.Pinner
 	downloads Downloads
-	opened    map[string]*source   // keyed by the names of the model and its base model
-	chosen    []pretrained.Options // options of the entries that have been pinned so far
+	opened    map[string]*source   // the models opened so far, keyed by the names of the model and its base model
+	chosen    []pretrained.Options // the options of the job's pretrained models that have been handled so far
 }
 
 func newPinner(spec *job.Spec, root string, downloads Downloads) *pinner {
@@ -98,7 +98,7 @@ func newPinner(spec *job.Spec, root string, downloads Downloads) *pinner {
 type source struct {
 	*pretrained.Folder
 	files  fs.FS   // all files of the model; opening a file downloads it if needed
-	own    fs.FS   // like files, but without the base model's files
+	own    fs.FS   // the model's own files, without those of its base model
 	base   *source // base model of a PEFT adapter; nil for other models
 	name   string  // name of the model, including the commit if it is from the Hub
 	sha256 string  // checksum of the weights; empty until hashWeights has run
@@ -114,7 +114,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if s.base != nil {
 		p.Replace(given.Path+".base", s.base.name)
 	}
-	// An entry that is already pinned only needs its files to be present.
+	// If the job already records this model's exact version and network, only its files need to be present.
 	if given.Network != nil {
 		p.chosen = append(p.chosen, given.Options)
 		return s.fetch(given.Network.Kind)
@@ -149,7 +149,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	return err
 }
 
-// chooseOptions fills in the options of a pretrained entry that the job does not specify.
+// chooseOptions fills in the options of one pretrained model that the job does not specify.
 func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	kind, err := pretrained.KindOf(e.Folder.Config)
 	if err != nil {
@@ -191,8 +191,8 @@ func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	return nil
 }
 
-// open reads the configuration of a pretrained model, and caches the result. If the model is an adapter, a non-empty
-// base overrides the name of its base model.
+// open reads the configuration of a pretrained model, and caches the result. If the model is an adapter, the last
+// argument may name a base model to use instead of the one in the adapter's configuration.
 func (p *pinner) open(ctx context.Context, model, base string) (s *source, err error) {
 	key := model + "\x00" + base
 	s = p.opened[key]
@@ -256,7 +256,7 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	return err
 }
 
-// fetch makes sure that the files which training reads are on this machine.
+// fetch downloads the model files that training reads, unless they are already on this machine.
 func (s *source) fetch(kind pretrained.Kind) error {
 	_, err := modelFiles(s.files, s.withTokenizer().own, kind != pretrained.ImageModel)
 	return err
@@ -314,7 +314,8 @@ func (p *pinner) trainsLanguageModel(ctx context.Context) bool {
 		return false
 	}
 	s, err := p.open(ctx, p.Pretrained[0].Model, p.Pretrained[0].Base)
-	if err != nil { // The error is reported when the entry is pinned.
+	// Ignore the error here. It is reported when the model is opened again to write its settings into the job.
+	if err != nil {
 		return true
 	}
 	kind, _ := pretrained.KindOf(s.Config)

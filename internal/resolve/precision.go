@@ -26,7 +26,7 @@ const (
 // already be pinned, which means that their configurations have been written into the job.
 func leavesPrecisionOpen(spec *job.Spec) bool {
 	switch {
-	// A job with start weights continues a trained model or a PyTorch module, so its precision is left alone.
+	// A job with starting weights continues a trained model or a PyTorch module, so its precision is left alone.
 	case spec.Has("precision"), spec.Start.Weights != "":
 		return false
 	case len(spec.Pretrained) == 0:
@@ -117,7 +117,8 @@ func (j *Fitted) attention() (width int, tokens float64) {
 	return width, tokens
 }
 
-// RefusedMixed reports whether resolving chose float32 because int8 products would distort the job's gradient.
+// RefusedMixed reports whether the job was given float32 as its default precision because the int8 products of mixed
+// precision would distort its gradient.
 func RefusedMixed(spec *job.Spec) bool {
 	chosen := defaults.Of(spec).Chosen["precision"]
 	return chosen.Origin == defaults.Default && chosen.Value == "float32"

@@ -27,8 +27,8 @@ func limitsMixed(spec *job.Spec) bool {
 	return defaults.Of(spec).Version.Table().LimitsMixed || spec.Has("edition") && !edition.OutlierChannels.In(spec.Edition)
 }
 
-// withinLimitsOf07 reports whether release 0.7 would have chosen mixed precision for the job. mixed is the same job
-// with mixed precision.
+// withinLimitsOf07 reports whether release 0.7 would have chosen mixed precision for the job. The argument is the same
+// job with mixed precision turned on.
 func (j *Fitted) withinLimitsOf07(mixed *Fitted) bool {
 	models := j.Spec.Pretrained
 	families := []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}

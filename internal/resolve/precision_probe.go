@@ -25,7 +25,8 @@ func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64,
 			return 0, context.Cause(ctx)
 		}
 		if err != nil {
-			// If the weight files are damaged, prefer the error from Outline, which includes a remedy.
+			// If the weight files are damaged, prefer the error from weights.Outline, which tells the user how to fix
+			// the problem.
 			if _, _, damaged := weights.Outline(j.Spec, r.root, j.Plan, j.Data.Train); damaged != nil {
 				return 0, r.spec.Explain(damaged)
 			}

@@ -14,8 +14,9 @@ import (
 // of its encoded records. Package dataset therefore decides while it writes the shards, and a later stage records the
 // decision in the job.
 
-// Data returns the job's data section as resolving reads it. If the job leaves the field preshuffle to its default, the
-// result lets package dataset preshuffle large datasets.
+// Data returns the job's data section in the form in which this package passes it to package dataset. Unless the job
+// sets the field "preshuffle", the result allows the records of a large dataset to be shuffled once before they are
+// stored.
 func Data(spec *job.Spec, root string) dataset.Spec {
 	data := spec.Data
 	if !leavesPreshuffleOpen(spec) {

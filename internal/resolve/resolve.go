@@ -60,9 +60,9 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).calibrate, defaults.Default, "a new head on a pretrained model tends to be overconfident"},
 		{(*resolver).muon, defaults.Default, "tuned for Muon, where the job names no rate"},
 		{(*resolver).precision, defaults.Default, "this network is wide enough to gain from int8 products"},
-		edition, // The edition must be known first, because it affects a plan's cost estimates.
+		edition, // The version of the numerics must be known first, because it affects the cost estimates for a cluster.
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
-		edition, // Check again: with the planned, larger batch, more layers may be quantized.
+		edition, // Check the version of the numerics again: a larger batch for the cluster may let more layers be quantized.
 		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
 	}
 	return completing, pinning, reading, training
@@ -76,13 +76,13 @@ type resolver struct {
 	fit       Fit
 
 	given     *job.Spec         // the job before any stage has run
-	automatic *job.Spec         // the job before the complete stage; nil unless it had "model: auto"
+	automatic *job.Spec         // the job before "model: auto" was expanded; nil if it has another model
 	table     *profile.Table    // inferred column types; set by the complete stage
 	start     *startmodel.Model // the model to continue from; set by the inherit stage
-	data      dataset.Manifests // set by finish, before the training stages run
+	data      dataset.Manifests // the manifest of each dataset split; set by finish
 	usual     draft.Training    // training defaults; set by the objective stage
 	batch     draft.Size        // batch size and lanes; set by the size stage
-	ungrouped *Fitted           // the job before its default parameter groups are added; nil without pretrained models
+	ungrouped *Fitted           // the job before it got default optimizer parameter groups; nil without pretrained models
 	choice    *choice           // the chosen cluster plan; set by the plan stage
 }
 
@@ -114,8 +114,9 @@ func (r *resolver) run(ctx context.Context, stages []stage) error {
 	return nil
 }
 
-// runEarly runs stages on the user's machine, before the job is submitted. If the job's layers are already known, it
-// does not rewrite the job in the canonical spelling, so that the user's file can be sent to a coordinator unchanged.
+// runEarly runs the given stages, which fill in defaults, on the user's machine before the job is submitted. If the
+// job's layers are already known, it does not rewrite the job in the canonical spelling, so that the user's file can be
+// sent to a coordinator unchanged.
 func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
 	if err := RefuseAllMachines(r.spec); err != nil {
 		return err
@@ -165,7 +166,7 @@ type Result struct {
 	// Table holds the inferred column types if the job had "model: auto" and reads a table. Otherwise it is nil.
 	Table *profile.Table
 	Start *startmodel.Model
-	// Scaling describes the cluster plan that was chosen for the job's field scale.
+	// Scaling describes how the job's settings were adapted to the cluster in its "scale" section.
 	Scaling Scaling
 }
 
@@ -203,7 +204,8 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, er
 	})
 }
 
-// finish reads the data of a pinned job, and runs the stages that depend on them.
+// finish reads the job's data, and fills in the settings that depend on those data. The job's pretrained models must
+// already be pinned to exact versions.
 func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error) {
 	read, err := readData(ctx, r.spec, r.root)
 	if err != nil {
@@ -251,8 +253,8 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}}, nil
 }
 
-// NeedsData reports whether a completed and pinned job may still have settings that can only be chosen by reading its
-// data.
+// NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be
+// chosen by reading its data.
 func NeedsData(spec *job.Spec) bool {
 	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec)
 }

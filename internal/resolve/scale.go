@@ -18,15 +18,15 @@ import (
 // scale_quality.go, scale_muon.go and scale_finetune.go estimate what a variant needs to reach the same model quality.
 // This file turns a variant into job settings. docs/reference/defaults.md states the rules.
 
-// namedSettings reports, for each setting that a plan can adjust (job.AdjustableSettings), whether the job specifies
-// it.
+// namedSettings reports which of the settings in job.AdjustableSettings the job specifies. These are the settings that
+// may be changed to adapt a job to a cluster.
 func namedSettings(spec *job.Spec) map[string]bool {
 	return map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
 		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
 }
 
-// openSettings returns the settings that a plan may change. These are the adjustable settings that the job either does
-// not specify or lists in scale.adjust.
+// openSettings returns the settings that may be changed to adapt the job to a cluster. These are the adjustable
+// settings that the job either does not specify or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {
 	named := namedSettings(spec)
 	return slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool {
@@ -36,9 +36,9 @@ func openSettings(spec *job.Spec) []string {
 
 func (r *resolver) adjustable(context.Context) (*job.Spec, error) { return listAdjustable(r.spec) }
 
-// listAdjustable writes the settings that a plan may change into scale.adjust. A coordinator needs this list, because
-// it sees only the completed job, where defaults look like the user's values. Settings that a job takes from the model
-// that it continues are not listed, because they may already be the result of a plan.
+// listAdjustable records in scale.adjust which settings may be changed to adapt the job to a cluster. A coordinator
+// needs this list, because it sees the job only with its defaults filled in, where they look like the user's values.
+// Settings inherited from a continued model are not listed, because they may already have been adapted to a cluster.
 func listAdjustable(spec *job.Spec) (*job.Spec, error) {
 	open := openSettings(spec)
 	if !spec.NeedsPlan() || spec.TakesStartModel() || len(open) == 0 {
@@ -49,8 +49,9 @@ func listAdjustable(spec *job.Spec) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// TrimAdjust removes from scale.adjust all settings that a completed job does not specify. This does not change the
-// job's plan. It ensures that the plan will respect such a setting if the user later adds it to the job file.
+// TrimAdjust shortens scale.adjust, the list of settings that may be changed to adapt the job to a cluster. It removes
+// the settings that the job does not specify, which may be changed anyway. If the user later adds such a setting to the
+// job file, it is then respected.
 func TrimAdjust(spec *job.Spec) (*job.Spec, error) {
 	if !spec.Has("scale.adjust") {
 		return spec, nil
@@ -67,7 +68,8 @@ type variant struct {
 	machines, lanes int
 	// growth is the factor by which the batch is larger than in the one-machine job.
 	growth int
-	// gradients is the value of the job's field gradients, such as "int8". If it is empty, the field is left unchanged.
+	// gradients is the format in which gradients are sent, such as "int8". If it is empty, the job's own format is
+	// kept.
 	gradients string
 	// local is true if the variant uses local steps, in which workers take several optimizer steps between
 	// synchronizations.
@@ -96,7 +98,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	if base.Has("workers.max") && base.Workers.Max > v.lanes {
 		d.Replace("workers.max", v.lanes)
 	}
-	// A larger batch must train on more records to reach the same quality. stretch is that factor.
+	// A larger batch must train on more records to reach the same quality. Work out by which factor.
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
 	stretch, rateGrowth, lane := p.stretch(growth), growth, (batch+v.lanes-1)/v.lanes
 	// With local steps, each lane updates its parameters from its own records only, so the learning rate does not grow.
@@ -122,8 +124,8 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 }
 
 // setNorm makes batch_norm compute its statistics per lane (slice of the batch) if a lane has enough records, which
-// avoids communication. It returns false if the job already normalizes per lane, and the variant's lanes are too small
-// for that.
+// avoids communication. The last argument is the number of records in a lane. It returns false if the job already
+// normalizes per lane, and that number is too small.
 func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	base := p.base.Spec
 	if !p.base.normalizesBatch() {
@@ -161,9 +163,9 @@ func (p *planner) stepsPerEpoch(batch int) int {
 	return (records + batch - 1) / batch
 }
 
-// setLength sets the variant's epochs or steps. The argument stretch is the factor by which it must train on more
-// records than the one-machine job. setLength returns the total number of steps. ok is false if the length would have
-// to change, but the plan may not change it.
+// setLength sets the number of epochs or steps for the given batch size, and returns the total number of steps. The
+// last argument is the factor by which the job must train on more records than on one machine. The second result is
+// false if the length would have to change, but the planner may not change it.
 func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
 	perEpoch := p.stepsPerEpoch(batch)
 	if !p.open("epochs") || max(stretch, 1/stretch) <= freeStretch && !d.Has("steps") {
@@ -192,7 +194,8 @@ func (j *Fitted) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeB
 // leaves the plan no trade-off to make.
 func isPrimarySetting(setting string) bool { return setting != "lanes" && setting != "warmup" }
 
-// plan replaces the one-machine job with the variant that trains fastest on the cluster described by its field scale.
+// plan adapts the job to the cluster that its "scale" section describes. It replaces the one-machine job with the
+// variant that trains fastest there.
 func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if r.spec.Has("scale.planned") && r.spec.Has("scale.speeds") {
 		return r.spec.With(job.Setting{Path: "scale.speeds"})

@@ -12,8 +12,8 @@ import (
 // or epochs. scale_rate.go adjusts the warm-up, the schedule and the moving average, and this file adjusts the other
 // fields. TestEveryCounterHasARule lists all of them.
 
-// minNormSpans sets the minimum length of a plan with batch_norm, which is minNormSpans/momentum steps. The running
-// statistics average over about 1/momentum steps, so they are then renewed this many times.
+// minNormSpans ensures that a job with batch_norm keeps enough steps when its batch is enlarged for a cluster. The
+// running statistics average over about 1/momentum steps, and the job must last at least this many times as long.
 const minNormSpans = 10
 
 // setCounters adjusts the fields that count steps or epochs, such as patience and lr_decay, to a larger batch and the

@@ -16,8 +16,8 @@ const (
 	// When fine-tuning with Muon, the batch grows by a factor of at most maxTuningGrowth, and the job keeps at least
 	// minMuonTuningSteps steps.
 	maxTuningGrowth, minMuonTuningSteps = 16, 100
-	// muonOverTuning is the ratio of Muon's learning rate to Adam's in fine-tuning. Parameters that Muon leaves to
-	// AdamW keep their original rate.
+	// muonOverTuning is the ratio of Muon's learning rate to Adam's in fine-tuning. Parameters that the Muon optimizer
+	// updates with AdamW instead keep their original rate.
 	muonOverTuning = 2
 )
 
@@ -51,7 +51,8 @@ func tunesWellWithMuon(s *job.Spec) bool {
 // replacing the job's optimizer would not update.
 func hasOwnOptimizerOrSchedule(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" }
 
-// withMuonForTuning implements withMuon for a job that fine-tunes a pretrained model.
+// withMuonForTuning returns a planner for the same fine-tuning job with Muon as its optimizer. It returns false if the
+// job does not allow that.
 func (p *planner) withMuonForTuning() (*planner, bool) {
 	old := p.base.Spec.Net.Optimizer
 	if !tunesWellWithMuon(p.base.Spec) || !p.suitsLargeBatches() || p.hasMuon() || !p.open("optimizer") {

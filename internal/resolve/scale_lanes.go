@@ -15,10 +15,10 @@ const (
 	minUnequalLane = 4
 )
 
-// withMoreLanes gives each machine of a plan more lanes (slices of the batch) if that shortens the expected time, given
-// that a machine is sometimes missing. The number of machines and the gradient format stay the same, and the batch size
-// is only rounded. A per-lane batch_norm stays per lane. It then covers fewer records, but no fewer than setNorm
-// allows.
+// withMoreLanes divides the batch of a cluster plan into more slices (lanes) per machine if that shortens the expected
+// training time. More lanes are easier to redistribute when a machine is missing. The number of machines and the
+// gradient format stay the same, and the batch size is only rounded. A batch_norm that computes its statistics per lane
+// still does so, over fewer records, but no fewer than setNorm allows.
 func (p *planner) withMoreLanes(c choice) choice {
 	if !p.open("lanes") || c.machines == 1 || c.local || !markOf(p.base.Spec).Version.Table().PlansLanes {
 		return c

@@ -9,7 +9,7 @@ import (
 // bench/quality/README.md has the runs from which they were chosen.
 const (
 	// muonRecords is the amount of training that Muon needs to reach the quality of Adam or SGD at the same batch size.
-	// It is a fraction of the number of records that those optimizers process.
+	// It is a fraction of the number of records that Adam or SGD would process.
 	muonRecords = 0.6
 	// muonOverAdam and muonOverSGD are the factors that convert a learning rate for Adam or SGD to one for Muon. The
 	// result is capped at maxMuonRate.
@@ -18,8 +18,8 @@ const (
 	// such rounds.
 	localSteps, minRounds = 16, 40
 	outerMomentum         = 0.6
-	// lanesPerStretch sets how much longer a job with local steps must train: it needs 1 + lanes/lanesPerStretch times
-	// as many records.
+	// lanesPerStretch sets how much longer a job must train if it uses local SGD. With L lanes (slices of the batch),
+	// it needs 1 + L/lanesPerStretch times as many records.
 	lanesPerStretch = 8
 )
 
@@ -60,9 +60,9 @@ func fieldsForMuon(old nn.Node) object {
 	return fields
 }
 
-// switchToMuon returns a planner for the job with Muon and the given optimizer fields. records is the fraction of the
-// original training that Muon is expected to need. It returns false if the network has no weight matrix that Muon would
-// update.
+// switchToMuon returns a planner for the job with Muon as its optimizer, configured by the given fields. The last
+// argument is the fraction of the original training that Muon is expected to need. It returns false if the network has
+// no weight matrix that Muon would update.
 func (p *planner) switchToMuon(fields object, records float64) (*planner, bool) {
 	j, err := p.base.variant(p.base.tunedMuon(fields))
 	return &planner{base: j, scale: p.scale, records: records, switched: true}, err == nil && j.Cost().Divided > 0
@@ -72,8 +72,8 @@ func (p *planner) suitsMuon() bool { return measuredWithMuon(p.base.Spec) }
 
 func (p *planner) hasMuon() bool { return p.base.Spec.Net.Optimizer.Kind == "muon" }
 
-// setLocalSteps turns on local steps for a variant. steps is the variant's total number of steps, and lane is its
-// number of records per lane. It returns false if either is too small for local steps.
+// setLocalSteps turns on local SGD in a draft of the job. The arguments are the job's total number of steps, and its
+// number of records per lane (slice of the batch). It returns false if either is too small for local SGD.
 func (p *planner) setLocalSteps(d *draft.Draft, steps, lane int) bool {
 	d.Set("local_steps", object{"steps": localSteps, "optimizer_state": "restart", "outer_momentum": outerMomentum})
 	batch := p.base.Spec.GlobalBatch // The learning rate was chosen for this batch size.

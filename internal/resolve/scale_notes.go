@@ -31,8 +31,8 @@ func (p Scaling) Warnings() []dataset.Warning {
 	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings())
 }
 
-// Note returns a line that describes the settings which the plan has chosen. It is empty if the job has no plan, was
-// planned earlier, or is left unchanged on one machine.
+// Note returns a line that describes how the job's settings were adapted to its cluster. It is empty if the job
+// describes no cluster, was adapted earlier, or is left unchanged on one machine.
 func (p Scaling) Note() string {
 	c, j := p.choice, p.job
 	if c == nil || c.job == c.base && c.machines == 1 {
@@ -103,7 +103,8 @@ func (c *choice) caveat() string {
 	return c.muonNote()
 }
 
-// changedFields returns "name value" for each of the given fields whose value the plan has changed.
+// changedFields compares the given fields of a setting, such as the optimizer, before and after the job was adapted to
+// a cluster. It returns "name value" for each field that has changed.
 func changedFields(old, planned nn.Node, names ...string) (changed []string) {
 	for _, name := range names {
 		if value := planned.Fields[name]; value != old.Fields[name] {
@@ -160,8 +161,9 @@ func machines(n int) string {
 	return fmt.Sprint(n, " machines")
 }
 
-// SuggestScale returns a note that suggests a value for the field scale, if a plan would finish the job much sooner on
-// the cluster. Otherwise it returns nil. given is the job as the user wrote it, and cluster may be nil.
+// SuggestScale returns a note that suggests adding a "scale" section to the job, if adapting the job to the cluster
+// would finish it much sooner. Otherwise it returns nil. The first argument is the job as the user wrote it. The
+// cluster may be nil.
 func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if cluster == nil || j.Spec.Scale != nil {
 		return nil

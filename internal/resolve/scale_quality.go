@@ -22,8 +22,9 @@ const (
 	// A job that takes S steps on one machine needs at least c·√S steps however large its batch becomes. These are the
 	// values of c for the different kinds of training.
 	criticalScratch, criticalSGD, criticalAdam, criticalMuon, criticalFineTuning = 9, 7, 4, 3, 2
-	// A job whose batch has grown gets these values for Adam's betas, and for the fraction of a cosine schedule that
-	// stays at the full learning rate. criticalAdam is valid only with them.
+	// A job whose batch is enlarged for a cluster gets these values for Adam's two betas, and for the fraction of a
+	// cosine schedule that stays at the full learning rate. The estimate of the minimum steps for Adam (criticalAdam)
+	// is valid only with these values.
 	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, draft.Hold
 	// freeStretch is a tolerance for the training length. If a larger batch would need at most this many times as many
 	// records, the job is not lengthened, because it loses very little quality.
@@ -42,8 +43,8 @@ const (
 	minTuningSteps, minMuonSteps, minShallowSteps = 250, 400, 4000
 )
 
-// stretch returns the factor by which a variant must train on more records if its batch is growth times as large. It is
-// the planner's counterpart of draft.Size.stretch.
+// stretch returns how many times as many records a job must train on to keep its quality when its batch is enlarged by
+// the given factor. It is the planner's counterpart of draft.Size.stretch.
 //
 // Steps and records trade off as in McCandlish et al. (2018): steps = minSteps + (smallBatchSteps - minSteps) / growth.
 // The critical batch size, at which twice as many records are needed, grows with the square root of the job's length,
@@ -60,8 +61,8 @@ func (p *planner) stretch(growth float64) float64 {
 		critical = criticalFineTuning
 	case p.hasMuon() && p.suitsMuon():
 		critical = criticalMuon
-	// criticalAdam includes the gain from holding the learning rate. A job that already holds its rate cannot gain that
-	// again, so it does not qualify.
+	// The estimate for Adam (criticalAdam) includes the gain from holding the learning rate constant before it decays.
+	// A job that already does so cannot gain that again, so it does not qualify.
 	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil:
 		critical = criticalAdam
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":
@@ -74,8 +75,8 @@ func (p *planner) stretch(growth float64) float64 {
 }
 
 // maxRateGrowth returns the largest batch growth factor for which the learning rate is still scaled up. The limit is
-// lower for jobs that train from scratch and hold their rate. A held rate is higher on average, and such jobs are often
-// tuned close to the highest stable rate.
+// lower for jobs that train from scratch and hold their rate constant before decaying it. Such a rate is higher on
+// average, and is often tuned close to the highest stable rate.
 func (p *planner) maxRateGrowth() float64 {
 	if p.tunesWithMuon() {
 		return maxTuningGrowth
@@ -86,9 +87,10 @@ func (p *planner) maxRateGrowth() float64 {
 	return 8
 }
 
-// suitsLargeBatches reports whether the plan can apply the settings for large batches: lower betas and a held learning
-// rate. That requires Adam or Muon with a cosine schedule. Values that the job specifies are kept, so they must be at
-// least as suitable as the plan's.
+// suitsLargeBatches reports whether the job can use the optimizer settings for large batches: lower betas, and a
+// learning rate that is held constant before it decays. That requires Adam or Muon with a cosine schedule. If the job
+// specifies these settings itself, they are kept, so they must suit large batches at least as well as the planner's
+// values.
 func (p *planner) suitsLargeBatches() bool {
 	optimizer, schedule := p.base.Spec.Net.Optimizer, p.base.Spec.Net.Schedule
 	atMost := func(beta string, limit float64) bool {
@@ -104,8 +106,9 @@ func (p *planner) fineTunes() bool {
 	return slices.ContainsFunc(p.base.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode != pretrained.Frozen })
 }
 
-// fewestSteps returns the minimum number of steps for a variant with the given batch size. A job from scratch that the
-// plan has switched to Muon has no minimum, because it only has to match the quality of its original optimizer.
+// fewestSteps returns the minimum number of steps that the job needs with the given batch size. There is no minimum if
+// the job trains from scratch and the planner has switched it to Muon, because it then only has to match the quality of
+// its original optimizer.
 func (p *planner) fewestSteps(batch int) int {
 	switch {
 	case p.tunesWithMuon():

@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// setOptimizer adapts the optimizer to a batch that is growth times as large. It raises the learning rate and lowers
-// Adam's betas. It also adjusts the moving average of the parameters (ema) to cover the same fraction of the steps as
-// before.
+// setOptimizer adapts the optimizer to a batch that has been enlarged by the given factor. It raises the learning rate
+// and lowers Adam's betas. It also adjusts the moving average of the parameters (ema) to cover the same fraction of the
+// steps as before.
 func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	optimizer, changed := d.Net.Optimizer, object{}
 	if p.raisesRate() {
@@ -41,8 +41,9 @@ func (p *planner) canCompensateSummedLoss(growth float64) bool {
 	return growth == 1 || !p.sumsLoss() || p.base.Spec.Net.Optimizer.Kind != "sgd" || p.raisesRate()
 }
 
-// undoGrowthOfSum compensates for a summed loss, whose gradient grows with the batch. It adds values to changed that
-// make the optimizer behave as if the gradient had not grown.
+// undoGrowthOfSum compensates for a loss that is summed over the batch, whose gradient grows when the batch is
+// enlarged. It updates the given map of optimizer settings, so that the optimizer behaves as if the gradient had not
+// grown.
 func undoGrowthOfSum(optimizer nn.Node, changed object, growth float64) {
 	if rate, ok := changed["lr"].(float64); ok && optimizer.Kind == "sgd" {
 		changed["lr"] = rate / growth
@@ -102,8 +103,8 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	return ok
 }
 
-// replaceFields overwrites some fields of the job's optimizer or schedule, and keeps its other fields. n is the current
-// value at the path.
+// replaceFields overwrites some fields of the job's optimizer or schedule, and keeps its other fields. The path selects
+// the setting, and the node is its current value.
 func replaceFields(d *draft.Draft, path string, n nn.Node, changed object) {
 	if len(changed) > 0 {
 		fields := object{}
@@ -121,7 +122,7 @@ func roundedPower(x, y float64) float64 {
 func learningRate(optimizer nn.Node) float64 { return number("optimizer", optimizer, "lr") }
 
 // number returns the value of a numeric field of an optimizer or a schedule, or the field's default if it is not set.
-// class is "optimizer" or "schedule".
+// The first argument is "optimizer" or "schedule".
 func number(class string, n nn.Node, name string) float64 {
 	if value := n.Fields[name]; value != nil {
 		return draft.Number(value)

@@ -17,14 +17,15 @@ const (
 	mixedSpeedup = 2
 	// minGain is the speed-up that a variant needs in order to be preferred over a simpler variant.
 	minGain = 1.03
-	// minLocalGain is the speed-up that local steps need in order to be preferred on the same number of machines. It is
-	// higher than minGain, because their model quality is less certain.
+	// minLocalGain is the speed-up that a plan with local SGD needs in order to be preferred over another plan for the
+	// same number of machines. It is higher than the usual threshold, minGain, because local SGD makes the model's
+	// quality less certain.
 	minLocalGain = 1.25
 	// A faster alternative is suggested to the user only if it is at least muchSooner times as fast, and the job takes
 	// at least minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
-	// A variant must still be able to run on one machine. It may use 1.1 times the memory of the one-machine job, or
-	// smallMemory bytes if that is more.
+	// smallMemory is part of the memory limit for a job that is adapted to a cluster, which must still be able to run
+	// on one machine. The job may use 1.1 times its original memory, or this many bytes if that is more.
 	smallMemory = 4 << 30
 )
 
@@ -72,8 +73,8 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
 	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
-	// If the field scale describes a single machine, there is no network. In a larger cluster, even a plan that uses
-	// only one machine fetches its records over the network.
+	// If the job's "scale" section describes a single machine, there is no network. In a larger cluster, even a plan
+	// that uses only one machine fetches its records over the network.
 	if p.scale.Machines <= 1 {
 		link = cost.Link{}
 	}
@@ -151,9 +152,9 @@ func (p *planner) machineCounts() []int {
 	return slices.Compact(counts)
 }
 
-// lanes returns the numbers of lanes (slices of the batch) to try for a number of machines. The first is one lane per
-// machine. Four per machine help to balance records of unequal length. The one-machine job's number is tried too,
-// because fewer and larger lanes may not fit in memory.
+// lanes returns the numbers of lanes (slices of the batch) that the planner tries for the given number of machines. The
+// first candidate is one lane per machine. Four lanes per machine help to balance records of unequal length. The job's
+// original number of lanes is tried too, because fewer and larger lanes may not fit in memory.
 func (p *planner) lanes(machines int) []int {
 	base := p.base.Spec
 	if !p.open("lanes") {
@@ -208,7 +209,8 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 			continue
 		}
 		c := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
-		// Tolerate a small slowdown, because the next doubling may allow a batch_norm that needs no communication.
+		// Keep searching after a small slowdown. Doubling the batch again may give each worker enough records for
+		// batch_norm to need no communication.
 		if best.job != nil && c.seconds > 1.25*best.seconds {
 			break
 		}
@@ -219,7 +221,8 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 	return best
 }
 
-// fit builds the job for a variant. It returns false if the variant is not valid or needs too much memory.
+// fit applies one candidate set of cluster settings to the job, and builds its network. It returns false if the
+// resulting job is not valid or needs too much memory.
 func (p *planner) fit(v variant) (*Fitted, bool) {
 	d, ok := p.settings(v)
 	if !ok {

@@ -33,7 +33,7 @@ func (p *planner) orUnchanged(c choice) choice {
 	return c
 }
 
-// speedsOf returns the relative speed of each machine that the field scale describes, in descending order.
+// speedsOf returns the relative speed of each machine in a job's "scale" section, in descending order.
 func speedsOf(s job.Scale) []float64 {
 	speeds := slices.Repeat([]float64{1}, max(s.Machines, len(s.Speeds)))
 	for i := 0; i < len(speeds) && len(s.Speeds) > 0; i++ {

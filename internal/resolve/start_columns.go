@@ -18,9 +18,9 @@ import (
 // A job that continues a model keeps that model's input columns. This file produces warnings for cases in which the new
 // data would call for different columns.
 
-// stillIgnored warns about columns that the start model ignores but a new model would learn from, such as a column that
-// used to be constant. A model file does not record why a column is ignored. If it is intentional, the user silences
-// the warning by listing the column in the job.
+// stillIgnored warns about columns that are ignored because the continued model ignored them, although a new model
+// would learn from them. An example is a column that used to be constant. A model file does not record why a column is
+// ignored. If it is intentional, the user silences the warning by listing the column in the job.
 func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []dataset.Warning {
 	old := r.start
 	if old.Job == nil || !r.spec.Has("data.target") || old.Splits[shard.Train].SHA256 == startmodel.Digest(r.data.Train) {

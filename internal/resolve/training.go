@@ -17,8 +17,8 @@ import (
 // the user's own layers, which may omit those settings only if they have the field scale. A job with "model: auto" has
 // already received its training settings from its task.
 
-// objective gets the usual training settings for the job's pretrained models from its task, and sets the default loss
-// and metrics.
+// objective sets the job's default loss and metrics. It also asks the job's task for the usual training settings of its
+// pretrained models, which later stages use.
 func (r *resolver) objective(context.Context) (*job.Spec, error) {
 	if len(r.spec.Pretrained) == 0 {
 		r.usual = draft.Training{LR: 1e-3, Epochs: 5, MaxEpochs: 60, MinSteps: 3000}
@@ -103,9 +103,9 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// choseBatchForOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which
-// it does only if the job has the field scale. A job that specifies its batch size is assumed to be tuned for one
-// machine, and gets no notes about defaults that it misses.
+// choseBatchForOwnLayers reports whether the batch size was chosen automatically for a job without pretrained models.
+// That happens only if the job has a "scale" section. A job that specifies its batch size is assumed to be tuned for
+// one machine, and gets no notes about defaults that it misses.
 func (r *resolver) choseBatchForOwnLayers() bool { return r.batch.Lanes > 0 }
 
 // maxFeatureCache is the largest default size of the feature cache (workers.features), in MiB.

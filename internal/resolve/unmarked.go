@@ -37,9 +37,10 @@ func namesTraining(spec *job.Spec) bool {
 	return spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
 }
 
-// recognizeByGroups marks a job as resolved if it specifies its groups, optimizer, batch size and lanes. It affects
-// only jobs with the defaults of old releases. Release 0.7 made this guess after pinning a job's pretrained models, and
-// the trials of its hyperparameter searches must still resolve in the same way.
+// recognizeByGroups marks a job as needing no further defaults if it specifies its parameter groups, optimizer, batch
+// size and number of lanes (batch slices). It affects only jobs with the defaults of old releases. Release 0.7 made
+// this guess after pinning a job's pretrained models, and the trials of its hyperparameter searches must still get the
+// same settings.
 func recognizeByGroups(spec *job.Spec) *job.Spec {
 	record := defaults.Of(spec)
 	if record.Version.Table().GroupsEndDefaults && namesTraining(spec) {
@@ -49,8 +50,8 @@ func recognizeByGroups(spec *job.Spec) *job.Spec {
 }
 
 // SearchVersions returns the versions of the defaults with which a stored hyperparameter search may have started, the
-// most likely first. stated is the version that the search records, or 0. before07 is true if the search is known to be
-// older than release 0.7.
+// most likely first. The first argument is the version that the search records, or 0. The second is true if the search
+// is known to be older than release 0.7.
 func SearchVersions(stated defaults.Version, before07 bool) []defaults.Version {
 	switch {
 	case stated != 0:

@@ -63,7 +63,8 @@ func markOf(spec *job.Spec) defaults.Mark {
 func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	implied, wanted := d.Data.Rules(), int(d.Defaults().DataRules)
-	// Do not raise the rules of a continued model, whose weights were trained on data parsed by the older rules.
+	// If the job continues a model, do not move it to newer parsing rules. The model's weights were trained on data
+	// parsed by the older rules.
 	if d.Start.Weights != "" && (r.start == nil || wanted > implied) {
 		return r.spec, nil
 	}
@@ -74,8 +75,8 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	// Workers of release 0.7 reject jobs with newer rules, so use those rules only if the data need them.
 	if wanted > int(rules.Default) {
 		needed := dataset.NeededRules(ctx, d.Data, r.root)
-		// If the data need rules that are newer than the job's version allows, the versions in between would change
-		// nothing for them. Use the default rules then.
+		// The data may need newer parsing rules than the job's version allows. The newest allowed rules would then read
+		// these data just like the default rules, so use the default.
 		if needed > wanted {
 			needed = int(rules.Default)
 		}
@@ -85,16 +86,16 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	if limited {
 		wanted = int(rules.Default)
 	}
-	// State the rules explicitly if the first edition has limited them. Normalizing the job may drop the field edition,
-	// and the limit would then be lost.
+	// Write the version of the parsing rules into the job if it was capped because the job asks for the oldest numerics
+	// (edition.First). Normalizing the job may drop the field "edition", and the cap would then be lost.
 	if implied != wanted || limited && d.Defaults().NormalForm {
 		d.Set("data.rules", wanted)
 	}
 	return d.Apply()
 }
 
-// edition sets the job's edition (the version of the numerics) to the default for its version. It does so only if an
-// older edition would compute a different result, so that other jobs can still run on older workers.
+// edition sets the job field "edition", the version of the numerics, to the default of the job's release. It does so
+// only if older numerics would compute a different result, so that other jobs can still run on older workers.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
 	if r.spec.Has("edition") || r.spec.Edition > edition.OutlierChannels.Since() || !r.spec.Net.Int8 && !r.spec.Net.Mixed {
 		return r.spec, nil
@@ -137,8 +138,9 @@ func (r *resolver) noteOldNumerics() *job.Spec {
 	return d.Spec
 }
 
-// unnameFirstEdition removes the field edition if it selects the first edition, as release 0.8 did. Jobs of later
-// versions are left to normalize, which keeps the field where it has an effect.
+// unnameFirstEdition removes the job field "edition" if it selects the oldest supported version of the numerics, as
+// release 0.8 did. For jobs of later releases, resolver.normalize decides instead, and keeps the field where it has an
+// effect.
 func (r *resolver) unnameFirstEdition(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if !d.Has("edition") || d.Edition != edition.First || r.defaults().NormalForm {

@@ -28,8 +28,8 @@ type Job struct {
 	File      string // for error messages
 	Text      []byte
 	Overrides []string
-	// Resolved is the job without any trial's settings, and with the defaults that depend on its data and models filled
-	// in.
+	// Resolved is the job with all of its defaults filled in, including those that depend on its data and models. No
+	// trial's settings have been applied to it.
 	Resolved *job.Spec
 }
 
@@ -84,8 +84,8 @@ func (j *Job) task() tune.Task {
 		HeldOut: scored.Path == "" && scored.Images == ""}
 }
 
-// StartWarnings selects the warnings about a job's start model, for example that the model may have been trained on the
-// records that rank the trials.
+// StartWarnings selects the warnings about the trained model that a job starts from. An example is that the model may
+// have been trained on the records by which the trials are ranked.
 func StartWarnings(all []dataset.Warning) (lines []string) {
 	for _, w := range all {
 		if w.Kind == finding.StartModel {

@@ -30,7 +30,7 @@ const (
 	// residentInterval is the time between two measurements of the child's resident set size, which takes far longer to
 	// read than the Go runtime's memory statistics.
 	residentInterval = 50 * time.Millisecond
-	// reportInterval is the minimum time between two reports of the same activity.
+	// reportInterval is the minimum time between two progress reports to the parent that describe the same activity.
 	reportInterval = 50 * time.Millisecond
 	// maxResult is the maximum size of a result in bytes. It is limited because the parent must hold the result in
 	// memory.
@@ -127,7 +127,7 @@ func SharedTempDir() string {
 	return os.TempDir()
 }
 
-// server is the child's end of the pipes.
+// server holds the child process's state for communicating with its parent over standard input and output.
 type server struct {
 	out       *sender
 	lastID    atomic.Int64
@@ -135,8 +135,8 @@ type server struct {
 
 	mu       sync.Mutex
 	doing    string
-	reported time.Time // when the last progress report with an activity was sent
-	advanced time.Time // when the last progress report without an activity was sent
+	reported time.Time // when the last progress report with a description of the activity was sent
+	advanced time.Time // when the last progress report without a description was sent
 }
 
 // listen passes the parent's answers to the goroutines that wait for them. It exits the process when the parent is

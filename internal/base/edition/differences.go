@@ -4,7 +4,7 @@ package edition
 // stored.
 type Difference int
 
-// The differences are listed from oldest to newest. The function table describes each of them.
+// These are the changes to the numerics, from oldest to newest. Each has a description in table().
 const (
 	GradientScales Difference = iota
 	ConversationsAsInPython
@@ -21,11 +21,11 @@ const (
 	count
 )
 
-// row describes a Difference.
+// row describes one change to the numerics: when it was made, and which jobs it affects.
 type row struct {
 	release string // the first release with the new behavior
-	until   int    // the last edition whose models may have been computed with the old behavior
-	kept    bool   // whether jobs of editions up to until still get the old behavior
+	until   int    // the last version of the numerics (edition) that may have had the old behavior
+	kept    bool   // whether jobs of that edition and earlier ones still get the old behavior
 	records bool   // whether the change affects the encoding of records rather than the arithmetic
 	change  string
 	touches func(Job) bool

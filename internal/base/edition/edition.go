@@ -24,8 +24,8 @@
 package edition
 
 const (
-	// First is the oldest numerics edition that this program supports. It is also assumed for a resolved job that
-	// states no edition.
+	// First is the oldest edition (version of the numerics) that this program supports. It is also assumed for a fully
+	// configured job that states no edition.
 	First = 9
 	// Newest is the newest numerics edition that this program supports.
 	Newest = 12
@@ -57,7 +57,7 @@ type Job struct {
 	SingleRecordBatch bool
 }
 
-// In reports whether jobs of the given edition get the new behavior that this difference introduced.
+// In reports whether this change to the numerics is in effect for jobs of the given edition (version of the numerics).
 func (d Difference) In(edition int) bool {
 	row := table()[d]
 	return !row.kept || edition > row.until
@@ -66,15 +66,16 @@ func (d Difference) In(edition int) bool {
 // Since returns the first numerics edition in which every model was computed with this change in effect.
 func (d Difference) Since() int { return table()[d].until + 1 }
 
-// Touches reports whether the difference can change the result of a job.
+// Touches reports whether this change to the numerics can affect the result of the given job.
 func (d Difference) Touches(j Job) bool { return table()[d].touches(j) }
 
-// Reasons explains why this program may compute different weights for a job than an earlier release did with the given
-// edition. It returns one sentence for each relevant change.
+// Reasons explains why this program may train a job to different weights than an earlier release did. The first
+// argument is the version of the numerics that the earlier release used. Reasons returns one sentence for each relevant
+// change.
 func Reasons(edition int, j Job) []string { return reasons(edition, j, false) }
 
-// RecordReasons explains why this program may encode a job's data files into different records than an earlier release
-// did with the given edition.
+// RecordReasons is like Reasons, but explains why this program may encode a job's data files into different records
+// than the earlier release did.
 func RecordReasons(edition int, j Job) []string { return reasons(edition, j, true) }
 
 func reasons(edition int, j Job, records bool) (texts []string) {

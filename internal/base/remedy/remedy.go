@@ -29,8 +29,8 @@ func Set(path string, value any) string {
 	return "`--set " + posixWord(path+"="+format(value)) + "`"
 }
 
-// SetInEdition is like [Set], for a field that requires a newer numerics edition. It also advises raising the edition,
-// because the field would conflict with a job that states edition 9.
+// SetInEdition is like [Set], for a job field that exists only from the given edition (version of the numerics) on. It
+// also advises raising the job's edition, because the field would be rejected in a job that states edition 9.
 func SetInEdition(path string, value any, edition int) string {
 	return Set(path, value) + ", with " + Set("edition", edition) + " if the job states edition 9"
 }
@@ -48,8 +48,8 @@ const adjust = "repeat the command with `--machines %v --adjust`"
 
 var adjustHint = regexp.MustCompile(fmt.Sprintf(adjust, `\d+`))
 
-// Adjust returns the advice to repeat the command with --adjust, which allows the planner to change settings that the
-// job states explicitly.
+// Adjust returns the advice to repeat the command with --adjust. That flag allows the planner, which adapts a job to a
+// cluster, to change even the settings that the job states explicitly.
 func Adjust(machines int) string { return fmt.Sprintf(adjust, machines) }
 
 // SpellAdjust replaces the advice that [Adjust] has put into a message with the given text.

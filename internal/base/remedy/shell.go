@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Shell returns the Way whose quoting suits the shell of this operating system.
+// Shell returns the syntax in which to recommend command-line flags on this operating system, so that their quoting
+// suits its shell.
 func Shell() Way {
 	if runtime.GOOS == "windows" {
 		return Cmd

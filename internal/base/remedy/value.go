@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Verbatim is a value that is already YAML in flow style. A word in capitals, such as N, is a
-// placeholder for the user to fill in.
+// Verbatim is a recommended value that is already formatted as one-line (flow style) YAML, and is printed as it is. A
+// word in capitals, such as N, is a placeholder for the user to fill in.
 type Verbatim string
 
 // plainText matches the strings that need no quotes, apart from YAML's keywords.

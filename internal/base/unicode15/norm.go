@@ -95,12 +95,14 @@ func cutUnassigned(s string) (before, unassigned, after string) {
 	return s, "", ""
 }
 
-// mapAssigned applies f to each run of assigned characters.
+// mapAssigned applies f to each run of characters that exist in Unicode 15.0, and leaves the other code points
+// unchanged.
 func mapAssigned(f func(string) string, s string) string {
 	return mapRuns(s, f, unchanged)
 }
 
-// mask replaces each unassigned code point by a character of as many bytes that normalization ignores.
+// mask hides the code points that are unassigned in Unicode 15.0. It replaces each with a placeholder that has the same
+// length in bytes and is not affected by normalization.
 func mask(s string) string {
 	return mapRuns(s, unchanged, func(unassigned string) string {
 		return [...]string{2: "×", 3: "\uffff", 4: "\U0010ffff"}[len(unassigned)]
@@ -109,7 +111,8 @@ func mask(s string) string {
 
 func unchanged(s string) string { return s }
 
-// mapRuns applies one function to each run of assigned characters, and another to each code point between them.
+// mapRuns transforms a string with two functions. The first is applied to each run of characters that exist in Unicode
+// 15.0, and the second to each code point that is unassigned in that version.
 func mapRuns(s string, assigned, unassigned func(string) string) string {
 	var out strings.Builder
 	for {
@@ -146,8 +149,8 @@ func (r *formReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// runReader reads up to the next unassigned code point. It then returns io.EOF until the caller clears the unassigned
-// field.
+// runReader reads text up to the next code point that is unassigned in Unicode 15.0. It stores that code point in the
+// field "unassigned", and returns io.EOF until the caller clears the field.
 type runReader struct {
 	source                *bufio.Reader
 	run, unassigned, rest string // consecutive pieces of text that were read from source but not yet returned

@@ -3,7 +3,8 @@
 // that a dataset.Record can carry them to the scoring code without an exported field.
 package drift
 
-// Change describes a column whose values differ from the training set in most records of a stream.
+// Change describes drift in a table column: most records of the new data have values that differ from those in the
+// training set.
 type Change struct {
 	Column string
 	// Example is one of the column's new values. It is "" if the values are missing, or if Later is true.
@@ -17,17 +18,19 @@ type Change struct {
 // IsMissing reports whether the change is that the values are missing.
 func (c Change) IsMissing() bool { return c.Example == "" && !c.Later }
 
-// Changes holds the column changes that are attached to one record. It is embedded in the record's type.
+// Changes lists the table columns that have drifted from the training set. It is embedded in a record's type, to attach
+// that information to the record.
 type Changes struct{ shared, reported []Change }
 
-// New returns the column changes to attach to a record. The list shared holds the changes that this record itself
-// shows. The list reported is set on the first valid record of a stream, and holds all changes of the stream, whether
-// or not that record shows them.
+// New returns the drifted columns to attach to a record. The first argument lists the drift that this record itself
+// shows. The second lists all drift in the input stream, whether or not this record shows it, and is set only for the
+// stream's first valid record.
 func New(shared, reported []Change) Changes { return Changes{shared, reported} }
 
 func (c Changes) lists() (shared, reported []Change) { return c.shared, c.reported }
 
-// Of returns the two lists of column changes that were attached to a record with New.
+// Of returns the drifted columns that are attached to a record: first the drift that the record itself shows, and then
+// the drift of the whole input stream (see New).
 func Of(record interface{ lists() (_, _ []Change) }) (shared, reported []Change) {
 	return record.lists()
 }

@@ -61,13 +61,13 @@ func Spans(sentence []Tag) (spans []Span) {
 	return spans
 }
 
-// Counter counts actual, predicted and correct entities word by word, in constant memory. A predicted entity is correct
-// if its type, first word and last word all match an actual entity.
+// Counter counts the true, the predicted and the correctly predicted named entities, word by word and in constant
+// memory. A predicted entity is correct if its type, first word and last word all match a true entity.
 type Counter struct {
 	Actual, Predicted, Correct int
 
 	actual, predicted Tag  // the tags of the previous word
-	agree             bool // whether the previous word is in an actual and a predicted entity with the same type and start
+	agree             bool // whether the true and the predicted entity at the previous word have the same type and start
 }
 
 // Add adds the next word.

@@ -23,7 +23,8 @@ const (
 	RowNumbers Kind = "row_numbers"
 )
 
-// These are the kinds of warnings. In addition, each note about how a file was read has a kind of its own.
+// These are the kinds of warnings about a job or its data. The list is not complete: each note about how a file was
+// read also has its own kind.
 const (
 	Leak       Kind = "leak"
 	Suspect    Kind = "suspect" // The column should perhaps be ignored.
@@ -36,7 +37,7 @@ const (
 	NoTarget   Kind = "no_target"   // Some rows have no target value.
 	StartModel Kind = "start_model" // The model that the job starts from may spoil its results.
 	NewGap     Kind = "new_gap"     // A new record lacks a value that every training record had.
-	Emptied    Kind = "emptied"     // Nearly all new records so far lack a value that training records may have lacked too.
+	Emptied    Kind = "emptied"     // Nearly all new records so far lack a column's value. Training records may have lacked it too.
 	Empty      Kind = "empty"       // An input column is empty in all training rows.
 	Useless    Kind = "useless"     // An input column carries no information, and should be ignored.
 )
@@ -54,8 +55,8 @@ type Place struct {
 	Column string
 }
 
-// At returns the Place for the path of a job field. It derives the column or split from the path, if the path contains
-// one.
+// At returns the location of a warning or error about the job field with the given path. If the path contains the name
+// of a column or a dataset split, that is filled in too.
 func At(field string) Place {
 	p := Place{Field: field}
 	if column, ok := strings.CutPrefix(field, "data.columns."); ok {

@@ -4,7 +4,8 @@ package reasoning
 
 import "strings"
 
-// Marks delimit a thinking block.
+// Marks holds the markers with which a language model opens and closes the reasoning before its answer, such as <think>
+// and </think>.
 type Marks struct {
 	Start, End string
 	Gap        string // the text between the End marker and the answer

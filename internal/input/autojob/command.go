@@ -39,7 +39,8 @@ type Command struct {
 	Path      string // the path of the data, as it is written in the job
 	Name      string // the name of the job
 	Overrides []string
-	// IsFolder is true if Path is a folder or an archive. Contents then holds its splits. Contents is never nil.
+	// IsFolder is true if the data path is a folder or an archive. The next field, Contents, then describes the train,
+	// validation and test splits in it. Contents is never nil.
 	IsFolder bool
 	Contents *inventory.Contents
 	// Columns lists the table's column names, if they are known. A flag value that equals a column name is not split at
@@ -100,7 +101,8 @@ func (c *Command) TrainPath() string {
 	return c.Path
 }
 
-// IsImages reports whether Path is a folder or an archive, and not known to hold tables.
+// IsImages reports whether the command's data are assumed to be images. That is the case for any folder or archive that
+// is not known to hold tables.
 func (c *Command) IsImages() bool { return c.IsFolder && !c.Contents.Tables }
 
 // HasLabels reports whether the data have something to predict: a target column, word tags, or image classes.
@@ -120,8 +122,8 @@ func (c *Command) DropReplacedSplits(local func(string) string) {
 	}
 	drop(inventory.Test, c.Test != "")
 	drop(inventory.Validation, c.Group+c.SplitTime != "" && c.Split(inventory.Test) != nil)
-	// If --test names the folder's validation data, do not validate on them. The test set must not influence model
-	// selection.
+	// If --test names the files that were detected as the folder's validation split, do not also validate on them. The
+	// test set must not influence model selection.
 	if c.Test != "" && sameFile(local(c.Test), local(inventory.Within(c.Path, splits[inventory.Validation]))) {
 		delete(splits, inventory.Validation)
 	}

@@ -18,8 +18,8 @@ import (
 // choose one.
 var ErrNoTarget = errors.New("--target must name the column to predict")
 
-// scoredAnswers is the value of score_answers when --model fine-tunes a language model. It equals the number of answers
-// that the eval command scores.
+// scoredAnswers is the number of generated answers that are scored (the job field score_answers) when --model
+// fine-tunes a language model. The eval command scores the same number.
 const scoredAnswers = 100
 
 // JobFile returns the text of a job file that is equivalent to the command.
@@ -83,7 +83,8 @@ func (a *Flags) checkRecommender() error {
 	return nil
 }
 
-// HasOnly reports whether the flags equal the allowed ones. It ignores Model, Prompt and Answer.
+// HasOnly reports whether the user has set exactly the same flags as in the given Flags value. It ignores Model, Prompt
+// and Answer.
 func (a *Flags) HasOnly(allowed Flags) bool {
 	allowed.Model = a.Model
 	job := func(flags Flags) []byte {

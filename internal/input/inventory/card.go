@@ -20,7 +20,8 @@ import (
 // cardName is the file name of a Hugging Face dataset card. The card's YAML header can list the files of each split.
 const cardName = "README.md"
 
-// config is one of the configs of a dataset card.
+// config describes one configuration (subset) of a Hugging Face dataset, as listed in the YAML header of the dataset's
+// README.
 type config struct {
 	Name    string
 	Default bool
@@ -28,7 +29,8 @@ type config struct {
 	Files   any    // the card's data_files field: file patterns, or splits with their patterns
 }
 
-// readCard returns the configs in a folder's dataset card, if there are any.
+// readCard returns the dataset configurations that a folder's Hugging Face README (its dataset card) lists, if there
+// are any.
 func readCard(root string) ([]config, error) {
 	const maxHeader = 4 << 20
 	name := filepath.Join(root, cardName)
@@ -79,8 +81,8 @@ func listOf(value any) []any {
 	return []any{value}
 }
 
-// splits groups the files that belong to the config by the name of their split. Files that the config lists without a
-// split are under "".
+// splits groups the files of this dataset configuration by split name, such as "train". Files that the configuration
+// lists without a split are under "".
 func (c config) splits(all []string) map[string][]string {
 	patterns := map[string][]any{}
 	for _, item := range listOf(c.Files) {
@@ -105,8 +107,9 @@ func (c config) splits(all []string) map[string][]string {
 	return splits
 }
 
-// splitsOf assigns the given files of the folder to splits. It follows the dataset card if there is one, and otherwise
-// goes by the file names. The second result reports whether the card decided.
+// splitsOf assigns the given files of the folder to splits, such as train and test. It follows the folder's Hugging
+// Face README (dataset card) if there is one, and otherwise goes by the file names. The second result is true if the
+// README determined the splits.
 func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	l = byNames("", files)
 	configs, err := readCard(f.root)
@@ -144,8 +147,8 @@ func hasHeldOut(splits map[string][]string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(splits)), isHeldOut) || len(byNames("", splits[""]).Splits) > 1
 }
 
-// ofConfig returns the Layout for one config of a dataset card, given the config's files by split name and all files of
-// the folder.
+// ofConfig returns the location of each split for one configuration of a Hugging Face dataset. The arguments are the
+// configuration's files by split name, and all files of the folder.
 func ofConfig(splits map[string][]string, all []string) (l Layout) {
 	if files := splits[""]; len(splits) == 1 && files != nil {
 		l = byNames("", files)

@@ -20,10 +20,10 @@ import (
 
 // Hints holds the parts of a user's command that affect how a data folder is read.
 type Hints struct {
-	Column     bool // A flag names a target column or a user column.
+	Column     bool // A command-line flag names the target column, or the column of user IDs for a recommender.
 	SetsTarget bool // An override sets data.target.
 	NoImages   bool // The task does not read images from archives or Parquet files.
-	Language   bool // A language model reads the data, unless they are images or tagged words.
+	Language   bool // The data are for a language model, unless they turn out to be images or tagged words.
 	Ordered    bool // The task holds out the newest rows, as forecasting and recommendation do.
 }
 

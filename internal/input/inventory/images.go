@@ -28,10 +28,10 @@ func (f *Folder) unwrapped(known []string) *Folder {
 	}
 }
 
-// Images detects the splits of a folder of images. The name "train" alone does not make a subfolder the training split,
-// because it could be a class of vehicles. The subfolder must also contain class folders, and must either lie beside
-// another split or be the only subfolder. If label files give the classes, it needs no class folders, provided that all
-// of its siblings are splits.
+// Images detects the train, validation and test splits of a folder of images. The name "train" alone does not make a
+// subfolder the training split, because it could be a class of vehicles. The subfolder must also contain class folders,
+// and must either lie beside another split or be the only subfolder. If the images have label files, the subfolder
+// needs no class folders, provided that all of its siblings are named like splits.
 func (f *Folder) Images() Layout {
 	// Within a single archive, class folders take precedence over label files.
 	return f.images(func(split *Folder) bool { return split.hasLabelFiles && len(split.classes()) == 0 })
@@ -68,8 +68,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	case several && len(trains) > 1:
 		return severalTrains(trains)
 	case onlySplits, mostlySplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
-		// Reject the folder only if the names belong together. Unrelated names such as train_station and test_tube may
-		// be classes, and only cause a warning.
+		// Reject the folder only if the subfolders' names suggest splits of one dataset. Unrelated names such as
+		// train_station and test_tube may be classes, and only cause a warning.
 		related, _ := belongingTo(groups[Train], heldOut, path.Base, false)
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
@@ -128,8 +128,8 @@ func (f *Folder) noteCopies(l *Layout) {
 	}
 }
 
-// ruleOfSplits returns the function that maps this folder's subfolder names to splits. Loose names such as train_imgs
-// and test_imgs always count as splits if the two folders have a class in common.
+// ruleOfSplits returns the function that maps this folder's subfolder names to splits. Names that merely contain a
+// split keyword, such as train_imgs and test_imgs, always count as splits if the two folders have a class in common.
 func (f *Folder) ruleOfSplits() func(string) string {
 	groups := bySplit(f.classes(), SplitOf)
 	if slices.ContainsFunc(groups[Train], func(train string) bool { return f.shareClass(train, slices.Concat(groups[Validation], groups[Test])) }) {
@@ -138,8 +138,8 @@ func (f *Folder) ruleOfSplits() func(string) string {
 	return AmongClasses(f.classes())
 }
 
-// shareClass reports whether the given training subfolder has several classes, and one of the other subfolders has at
-// least one of these classes too.
+// shareClass reports whether the given training subfolder has several class folders, and at least one of those classes
+// also occurs in one of the other given subfolders.
 func (f *Folder) shareClass(train string, others []string) bool {
 	classes := f.folders[train].unwrapped(nil).classes()
 	return len(classes) > 1 && slices.ContainsFunc(others, func(name string) bool { return f.folders[name].unwrapped(classes).hasAny(classes) })

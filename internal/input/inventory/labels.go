@@ -27,7 +27,8 @@ func MayHaveNoLabel(classes []string) bool {
 	return hasLabel(classes, NoLabel) && hasLabel(classes, "0") && hasLabel(classes, "1") && !hasLabel(classes, "-2")
 }
 
-// LowClasses filters a list of classes down to the labels from -2 to 2, which are all that HasNoLabel looks at.
+// LowClasses returns those class labels that are integers from -2 to 2. HasNoLabel needs only these labels to decide
+// whether -1 means "unlabeled".
 func LowClasses(classes []string) []string {
 	return filter([]string{"-2", NoLabel, "0", "1", "2"}, func(n string) bool { return hasLabel(classes, n) })
 }

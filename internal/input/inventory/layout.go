@@ -28,13 +28,14 @@ type Layout struct {
 	Splits map[string]string
 	// InArchives is true if the paths in Splits refer to folders inside each of the folder's archives.
 	InArchives bool
-	// Whole lists the classes, files, patterns and subfolders that are read if the whole folder is training data.
+	// Whole lists what is read if the folder has no splits and all of it is training data. The entries are classes,
+	// files, patterns and subfolders.
 	Whole []string
 	// Unlabeled lists the splits that are left out because they have no labels. Unused lists the data that belong to no
 	// split.
 	Unlabeled, Unused []string
-	// Doubtful is the path of a subfolder that is treated as a class although it may be the training split. It is "" if
-	// there is none.
+	// Doubtful is the path of a subfolder that is treated as an image class, although it may really be the training
+	// split. It is "" if there is none.
 	Doubtful string
 	// Ambiguous, if not empty, explains why the folder's splits cannot be separated and what the user should do. Such a
 	// folder is always rejected, because reading all of it would train on held-out data.

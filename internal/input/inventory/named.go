@@ -148,8 +148,8 @@ type PartSet struct {
 }
 
 // Parts returns the image archives or Parquet files that a pattern matches or a folder contains. The result is empty if
-// the name refers to a single file, or to a folder that has loose images in class subfolders. If unlabeled is true, any
-// loose image has that effect. The caller should prefix an error with the given name.
+// the path refers to a single file, or to a folder with individual image files in class subfolders. For unlabeled data,
+// it is empty if the folder has any individual image file. The caller should prefix an error with the given path.
 func Parts(ctx context.Context, r Root, name, under string, unlabeled bool) (PartSet, error) {
 	set := PartSet{Under: under}
 	top, pattern := r.Scope.Glob(r.Dir, name)
@@ -185,8 +185,9 @@ func partsAmong(names []string) []string {
 	return ofClass(names, filekind.Parquet)
 }
 
-// packedFiles returns the archives and Parquet files below a folder. If there is no pattern and it finds a loose image
-// that would be a record, it stops and returns nothing, because the folder is then read as loose images.
+// packedFiles returns the archives and Parquet files below a folder. If there is no pattern and the folder has an
+// individual image file that would be read as a record, it stops and returns nothing. Such a folder is read as
+// individual images and not as archives.
 func packedFiles(ctx context.Context, r Root, top, pattern string, unlabeled bool) (names []string, err error) {
 	folder, done, err := r.Scope.Folder(r.Scope.Path(r.Dir, top))
 	if err != nil {

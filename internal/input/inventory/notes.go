@@ -21,9 +21,9 @@ import (
 // besideTable returns a warning if a folder has other files beside its tables, such as notes or a script. Otherwise it
 // returns "".
 //
-// It excludes no file, because the readers detect formats from the content: notes.txt and data.R may well be further
-// parts of the table. A file with the same first bytes as the table is taken for such a part. A different table, such
-// as a codebook, is recognized by its header.
+// It only warns and excludes no file, because a file such as notes.txt or data.R may well hold further rows of the
+// table, and the readers detect formats from the content. A file with the same first bytes as the table is assumed to
+// hold such rows. A different table, such as a codebook, is recognized by its header.
 func (f *Folder) besideTable(ctx context.Context, folder string) string {
 	root := os.DirFS(f.root)
 	files, err := tablesIn(ctx, root, folder, "")
@@ -69,7 +69,8 @@ func isOtherTable(file, table [][]string) bool {
 		return false
 	}
 
-	// If a table has no numbers, a record looks like a header. A file of the same width may then be a part without a header.
+	// If the table has no numbers, a data row cannot be told from a header. A file with the same number of columns may
+	// then hold further rows of the table, without a header.
 	if len(file[0]) == len(table[0]) && !slices.ContainsFunc(table, hasNumber) {
 		return false
 	}

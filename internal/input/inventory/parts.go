@@ -50,7 +50,8 @@ func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
 func (f *Folder) Parts(ctx context.Context) Layout {
 	parts := partsAmong(slices.Concat(f.archives, f.tables))
 	l, declared := f.splitsOf(parts)
-	// A train.tar without a held-out archive is not taken for a split. It may hold a class named train, or all splits.
+	// A train.tar without a validation or test archive beside it is not treated as the training split. It may hold the
+	// images of a class named "train", or all splits.
 	if len(f.archives) > 0 && len(l.Splits) == 1 && (!declared || len(l.Unused) == 0) {
 		l = Layout{}
 	}
@@ -59,8 +60,8 @@ func (f *Folder) Parts(ctx context.Context) Layout {
 			return inner
 		}
 	}
-	// Name the archive or Parquet files explicitly if there are loose images too, such as the illustrations of a
-	// README.
+	// If the folder also has individual image files, such as the illustrations of a README, name the archive or Parquet
+	// files explicitly as the training split.
 	if names, _ := entries("", parts); len(l.Splits) == 0 && len(names) == 1 && f.hasImages {
 		l.Splits = map[string]string{Train: names[0]}
 	}

@@ -102,7 +102,8 @@ func commonPrefix(names []string) (prefix string) {
 	return prefix
 }
 
-// bySplit groups names by their split. Other names are under "".
+// bySplit groups file or folder names by the dataset split that the callback assigns to each. Names that indicate no
+// split are under "".
 func bySplit(names []string, splitOf func(string) string) map[string][]string {
 	groups := map[string][]string{}
 	for _, name := range names {
@@ -116,8 +117,8 @@ func filter(names []string, keep func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !keep(name) })
 }
 
-// plainest ranks several candidate names for the same split, the shortest first. If some names end in their split
-// keyword, it returns only those. So train wins over train_labels, and test over old_test.
+// plainest sorts file or folder names that all indicate the same dataset split, the shortest first. If some names end
+// in the split's keyword, it returns only those. So train wins over train_labels, and test over old_test.
 func plainest(names []string, stem func(string) string) []string {
 	if exact := filter(names, func(name string) bool { return ExactSplitOf(stem(name)) != "" }); len(exact) > 0 {
 		names = exact

@@ -120,8 +120,8 @@ func byNames(dir string, files []string) Layout {
 			}
 			l := byNames(name, subfolders[name])
 			train := stemOf(l.Splits[Train])
-			// Require the training data to be named as such. Otherwise prod.csv beside dev.csv would get the whole
-			// folder rejected, where a warning is enough.
+			// Require the name of the training data to say "train". Otherwise a folder with prod.csv and dev.csv would
+			// be rejected, although a warning is enough.
 			isNamedTrain := SplitOf(train) == Train || isTrainAndValidation(train)
 			return len(l.Splits) > 1 && isNamedTrain || l.Ambiguous != ""
 		})
@@ -186,9 +186,9 @@ func withTrainsJoined(names, files []string) []string {
 	return append(filter(names, func(name string) bool { return !slices.Contains(trains, name) }), pattern)
 }
 
-// assign picks one of the given names for each split, based on the keywords in their stems. Unless the names are
-// declared as splits, for example by a dataset card, a keyword alone is not enough. Beside bus_delays.csv, the files
-// train_delays.csv and test_drives.csv are not splits.
+// assign picks one of the given file or folder names for each dataset split, based on keywords such as "train" and
+// "test". A keyword alone is enough only if the names are known to be splits, for example from a Hugging Face README.
+// Otherwise train_delays.csv and test_drives.csv would be mistaken for splits in a folder that also has bus_delays.csv.
 func assign(names []string, stem func(string) string, declared bool) Layout {
 	data := filter(names, func(name string) bool { return !isPlaceholder(name) })
 	groups := bySplit(data, func(name string) string { return SplitOf(stem(name)) })
@@ -217,7 +217,8 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 	case len(heldOut) > 0, len(data) == 1, declared && len(groups[Train]) == 1:
 	case !endsInKeyword(stem(trains[0])) || len(groups[Train]) > 1:
 		return Layout{}
-	// Beside bus.csv, train.csv is just another table, unless a sample submission shows that this is a competition.
+	// In a folder that also has bus.csv, train.csv is just another table and not a split. The exception is a folder
+	// with a sample submission, which shows that the data come from a competition.
 	case len(data) == len(names) && slices.ContainsFunc(others, alike):
 		return besideTrain(trains[0], filter(others, alike), stem)
 	}
@@ -247,9 +248,9 @@ func besideTrain(train string, others []string, stem func(string) string) Layout
 	return Layout{doubt: "has " + suggest.Shortened(others) + " beside " + train + "; if only " + train + " is for training, name it instead of the folder"}
 }
 
-// belongingTo returns the held-out names that belong to the same dataset as one of the training names. The argument
-// allKeyed is true if every name in the folder has a split keyword. The second result is true if the match is only a
-// guess.
+// belongingTo returns those validation and test file names that appear to belong to the same dataset as one of the
+// training file names. The last argument is true if every name in the folder has a split keyword, such as "train". The
+// second result is true if the match is only a guess.
 func belongingTo(trains, heldOut []string, stem func(string) string, allKeyed bool) (names []string, guessed bool) {
 	sure := filter(heldOut, func(name string) bool {
 		subject := subjectOf(stem(name))
@@ -279,8 +280,8 @@ func matching(pattern string, files []string) []string {
 	return filter(files, func(name string) bool { return Matches(pattern, name) })
 }
 
-// patternOf returns a path or a glob pattern with an extension that selects exactly the given subset of all files. It
-// returns "" if it finds none.
+// patternOf returns a path, or a glob pattern with an extension, that matches exactly the files in the first list and
+// no other file in the second. It returns "" if it finds none.
 func patternOf(some, all []string) string {
 	joined := withShardsJoined(some)
 	if len(some) < 2 {
@@ -301,8 +302,8 @@ func patternOf(some, all []string) string {
 // files that are named like held-out data.
 func (l *Layout) finish(files []string) {
 	train := l.Splits[Train]
-	// The folders in the training split's own path have already been checked, so look only at the path elements below
-	// them. A ** in the pattern may match no folder at all.
+	// The folder names in the training split's own path have already been checked for split keywords, so look only at
+	// the path elements below them. A ** in the pattern may match no folder at all.
 	chosen := strings.Count(train, "/")
 	below := func(name string) []string { return strings.Split(name, "/")[min(chosen, strings.Count(name, "/")):] }
 	files = filter(matching(train, files), func(name string) bool { return !slices.ContainsFunc(below(name), filekind.IsHiddenAmongTables) })

@@ -23,9 +23,9 @@ type Folder struct {
 	// It is set only inside archives.
 	hasLabelFiles bool
 
-	// The following fields are set only in the top folder. The list unread holds data files in unsupported formats,
-	// unknown holds files without a recognized extension, and documents holds files that are read only if a pattern
-	// selects them.
+	// The following fields are set only in the top folder of the tree. The field "unread" lists data files in
+	// unsupported formats, "unknown" lists files without a recognized extension, and "documents" lists files that are
+	// read only if a pattern selects them.
 	root                                         string
 	tables, archives, unread, unknown, documents []string
 }
@@ -50,7 +50,8 @@ func Read(ctx context.Context, name string) (*Folder, error) {
 	return f, err
 }
 
-// addFolder adds the files below top. It follows symbolic links to folders only in the root folder, so it cannot loop.
+// addFolder adds the files below the given subfolder to the summary. It follows symbolic links to folders only in the
+// root folder, so it cannot loop.
 func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 	sniffed := map[string]bool{} // the folders in which a file's content has already been examined
 	return Walk(ctx, root, top, isHidden, func(file File) error {
@@ -135,7 +136,7 @@ func SampleKey(name string) string {
 	return folder + key
 }
 
-// noteLabelFile sets hasLabelFiles in the folders above a file.
+// noteLabelFile records that an image has a label file, by setting hasLabelFiles in each folder on the given path.
 func (f *Folder) noteLabelFile(name string) {
 	for part := range strings.SplitSeq(path.Dir(name), "/") {
 		f = f.folders[part]

@@ -47,7 +47,8 @@ func (f File) IsImage() bool {
 	return f.Kind().Is(filekind.Image) || filekind.Sniff(f.Head(), filekind.Image).Class != 0
 }
 
-// Walk visits the files, links and folders below top, unless they are ignored. visit may return fs.SkipDir or fs.SkipAll.
+// Walk calls the visit callback for each file, link and folder below the subfolder named by top. It skips the names for
+// which the other callback returns true. The visit callback may return fs.SkipDir or fs.SkipAll.
 func Walk(ctx context.Context, folder fs.FS, top string, ignored func(name string) bool, visit func(File) error) error {
 	return fs.WalkDir(folder, top, func(name string, d fs.DirEntry, err error) error {
 		progress.Advance(ctx)

@@ -59,8 +59,8 @@ func Decode(first []byte, others ...[]byte) ([]*shard.Manifest, error) {
 	return all, nil
 }
 
-// decodeWith decodes a manifest. If its text contains the given encoded Fit, the already decoded Fit is reused instead
-// of being parsed again.
+// decodeWith decodes a manifest, given the preprocessing parameters (shard.Fit) of another manifest in both decoded and
+// JSON form. If the text contains the same JSON, the decoded parameters are reused instead of being parsed again.
 func decodeWith(text []byte, fit shard.Fit, fitText []byte) (*shard.Manifest, error) {
 	at := bytes.Index(text, []byte(fitKey))
 	if at < 0 || fitText == nil || !bytes.HasPrefix(text[at:], fitText) {
@@ -80,8 +80,8 @@ func aroundFit(m shard.Manifest) (before, after []byte) {
 	return before, after
 }
 
-// fitText extracts the "fit" member, including its key, from the JSON text of a manifest. It returns nil if this build
-// would encode the rest of the manifest differently.
+// fitText extracts the "fit" member, which holds the preprocessing parameters, from the JSON text of a manifest. The
+// result includes the key. It is nil if the rest of the text differs from how this build would encode the manifest.
 func fitText(m *shard.Manifest, text []byte) []byte {
 	before, after := aroundFit(*m)
 	text, begins := bytes.CutPrefix(text, before)

@@ -42,10 +42,11 @@ func NewHost(children child.Config, threads int, journal *Journal) *Host {
 	return &Host{child.NewRunner(children, hostStall), threads, min(cmp.Or(children.Memory/2, maxMemory), maxMemory), journal}
 }
 
-// Serve runs a stream of tasks that share one setup in a single child process, until ctx ends or the child fails. It
-// passes each result to the done callback, which may be called concurrently.
+// Serve runs a stream of encoding tasks in a single child process, until ctx ends or the child fails. All tasks use the
+// same setup, which holds the serialized tokenizers. Serve passes each result to the given callback, which may be
+// called concurrently.
 func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, done func(Numbered) error) error {
-	// First tell the leader which results are already in the journal.
+	// First tell the leader which task results this worker has already cached.
 	if tags := h.journal.begin(); tags != nil {
 		if err := done(Numbered{Data: tags}); err != nil {
 			return err
@@ -54,8 +55,8 @@ func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, 
 
 	var running sync.Map // maps the ID of each running task to its taskKey
 	ofSetup := h.journal.hash(setup)
-	// Each question from the child carries its last result, and asks for the next input. Inputs whose result is in the
-	// journal are answered here, and never reach the child.
+	// The child calls this function to deliver its last result and get its next input. If the result for an input is
+	// already cached, it is reported from here, and the child never sees that input.
 	ctx = child.WithAnswerer(ctx, func(ctx context.Context, question []byte) ([]byte, error) {
 		output, id, err := cutNumber(question)
 		if key, ok := running.LoadAndDelete(id); ok && output != nil {
@@ -128,7 +129,7 @@ func (r *Runner) serve(ctx context.Context, setup []byte) error {
 			return err
 		}
 		result.ID = input.ID
-		// Drop the error. The sender repeats a failed task itself, and sees the error then.
+		// Drop the error. The machine that sent a failed task runs it again locally, and sees the error then.
 		result.Data, _ = r.Run(ctx, Task{Setup: setup, Input: input.Data})
 		progress.Advance(ctx)
 	}

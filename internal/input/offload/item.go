@@ -54,8 +54,8 @@ type Local struct {
 
 // Result is an encoded item.
 type Result struct {
-	// For an image, Pixels is the resized image, and Original describes the decoded file without its RGB data. If the
-	// file cannot be decoded, Broken holds the error message instead.
+	// For an image, Pixels is the resized image, and Original describes the image before resizing, without its RGB
+	// data. If the file cannot be decoded, Broken holds the error message instead.
 	Pixels   []byte
 	Original imagefile.Image
 	Broken   string
@@ -65,10 +65,12 @@ type Result struct {
 	Length       int
 }
 
-// Encoder encodes items with its tokenizers. It is safe for concurrent use.
+// Encoder decodes images and tokenizes texts. Its elements are the tokenizers that a Text can refer to. It is safe for
+// concurrent use.
 type Encoder []*tokenizer.Tokenizer
 
-// Encode returns the result of an item. It fails only if ctx ends while an image waits for memory.
+// Encode decodes and resizes one image, or tokenizes one text. It fails only if ctx ends while an image waits for
+// memory.
 func (e Encoder) Encode(ctx context.Context, item Item) (Result, error) {
 	switch {
 	case item.Image != nil:

@@ -51,20 +51,21 @@ type Journal struct {
 	expiry      *time.Timer
 }
 
-// taskKey identifies a task by hashes of its setup and input. The hash seeds are random, and never leave the process.
+// taskKey identifies an encoding task by hashes of its tokenizers (the setup) and its input. The hash seeds are random,
+// and never leave the process.
 type taskKey struct {
 	setup, input [2]uint64
 	tag          Tag
 }
 
-// entry locates a result in the journal's file.
+// entry holds the location of one cached task result in the journal's scratch file.
 type entry struct {
 	offset    int64
 	size, crc uint32
 }
 
-// NewJournal returns an empty journal. The caller must include the result of Journal.Cached in the files that the
-// budget manages.
+// NewJournal returns an empty cache for the results of encoding tasks. The cache's file counts against the given disk
+// budget, so the caller must add the result of Journal.Cached to the files that the budget manages.
 func NewJournal(dir datacache.Dir, budget *cachebudget.Budget) *Journal {
 	return &Journal{dir: dir, budget: budget, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
 }
@@ -73,7 +74,8 @@ func (j *Journal) hash(data []byte) [2]uint64 {
 	return [2]uint64{maphash.Bytes(j.seeds[0], data), maphash.Bytes(j.seeds[1], data)}
 }
 
-// begin prepares the journal for a series of tasks, and returns the encoded tags of the results that it already holds.
+// begin prepares the cache for a series of encoding tasks. It returns a serialized list with the input checksum (Tag)
+// of each task whose result is already cached.
 func (j *Journal) begin() (tags []byte) {
 	_, limit := j.budget.Usage()
 

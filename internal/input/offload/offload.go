@@ -70,8 +70,8 @@ func With(ctx context.Context, p Pool) context.Context {
 	return context.WithValue(ctx, poolKey{}, &checkedPool{Pool: p})
 }
 
-// Wrong reports whether the Pool in ctx has returned a wrong result. If so, the caller should repeat the work without
-// the pool.
+// Wrong reports whether a spot check has found a wrong result from the remote machines (the Pool) attached to ctx. If
+// so, the caller should repeat the work without them.
 func Wrong(ctx context.Context) bool {
 	p, ok := ctx.Value(poolKey{}).(*checkedPool)
 	return ok && p.wrong.Load()
@@ -80,11 +80,12 @@ func Wrong(ctx context.Context) bool {
 // Runner runs tasks on this machine. The zero Runner is ready, and is safe for concurrent use.
 type Runner struct {
 	mu      sync.Mutex // guards the fields below
-	setup   []byte     // the setup of the most recent task, from which encoder was built
+	setup   []byte     // the serialized tokenizers of the most recent task, from which the encoder was built
 	encoder Encoder
 }
 
-// Run returns the result of a task. It uses one core, and the imagefile.Budget of ctx if it has one.
+// Run encodes the images and texts of a task, and returns the serialized results. It uses one core, and observes the
+// memory limit for images (imagefile.Budget) in ctx if there is one.
 func (r *Runner) Run(ctx context.Context, t Task) (result []byte, err error) {
 	defer panics.Catch(&err)
 	encoder, err := r.encoderOf(t.Setup)

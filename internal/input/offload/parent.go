@@ -19,13 +19,14 @@ import (
 // Workers runs encoding tasks on the cluster's workers. It is the parent process's counterpart of Pool.
 type Workers interface {
 	Size() int
-	// Run runs a task on a worker. Tasks with the same setup have the same setupNumber.
+	// Run runs an encoding task on a worker. The setup holds the serialized tokenizers. Tasks with the same setup have
+	// the same setupNumber.
 	Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error)
 	Forget()
 }
 
-// Every request from the child's ParentPool ends in a number. For a task, it is the number of the task's setup. These
-// negative numbers mark the other requests.
+// Every request from the child process to its parent ends in a number. In a request to run a task, that number
+// identifies the task's tokenizers (its setup). These negative numbers mark the other kinds of requests.
 const (
 	askSize        = -1 - iota
 	askSetupNumber // asks the parent to store the setup in the message, and to return its number
@@ -100,8 +101,8 @@ func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {
 	return child.Ask(ctx, withNumber(t.Input, int64(number)))
 }
 
-// register returns the number under which the parent process stores a setup. It sends the setup if the parent does not
-// have it yet.
+// register returns the number by which the parent process knows the given serialized tokenizers. It first sends the
+// tokenizers if the parent does not have them yet.
 func (p *parentPool) register(setup []byte) (number int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

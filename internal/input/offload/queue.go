@@ -28,11 +28,11 @@ const localBatches = 16
 // maxRemote is the maximum number of tasks that run on other machines at once.
 const maxRemote = 1024
 
-// largePool is the ratio of remote slots to local threads from which this machine stops encoding batches itself. It
-// then only reads the input, spot-checks the results and writes them.
+// largePool decides when this machine stops encoding batches itself: once other machines can run this many tasks for
+// each local thread. It then only reads the input, spot-checks the results and writes them.
 const largePool = 4
 
-// sizeEvery is the number of batches between two queries of the remote pool's size.
+// sizeEvery is how often, in batches, the queue asks how many tasks the other machines can run at once.
 const sizeEvery = 8
 
 var errWrong = errors.New("another machine has encoded a batch wrongly")
@@ -54,18 +54,19 @@ type Queue struct {
 	// These channels are semaphores for the local threads and the remote slots. A running batch holds a token from one
 	// of them.
 	local, remote chan struct{}
-	remoteTokens  int // the number of remote tokens, both free and in use
+	remoteTokens  int // the size of the semaphore for remote tasks, counting both free and taken slots
 	poolSize      int
 	offered       int // the number of batches that were eligible for the remote pool
 
 	open       *batch   // the batch that is being filled, or nil
 	started    []*batch // the batches whose results are not yet delivered, oldest first
 	count      int      // the total number of batches started
-	cost, room int64    // the total cost of the batches in started, and its limit
+	cost, room int64    // the approximate size in bytes of the undelivered batches, and the limit on that size
 	err        error
 }
 
-// batch holds consecutive records. Its goroutine owns results and err until done is closed.
+// batch holds consecutive records that are encoded together. Until the channel "done" is closed, only the encoding
+// goroutine may access the results and the error.
 type batch struct {
 	items   []Item
 	records []record
@@ -168,8 +169,8 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 		q.pool.sample.grow(q.poolSize)
 	}
 	q.offered++
-	// Keep at least one remote token even if the pool is now empty. Earlier batches that may only run remotely would
-	// otherwise wait forever.
+	// Keep at least one slot in the semaphore for remote tasks, even if no other machine is available now. Earlier
+	// batches that may only run remotely would otherwise wait forever.
 	q.resize(max(q.poolSize, 1))
 
 	switch {
@@ -181,7 +182,8 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 	return q.local, q.remote
 }
 
-// resize changes the number of remote tokens to size. Tokens that are in use are not removed.
+// resize sets the number of slots in the semaphore that limits concurrent remote tasks. Slots that are in use are not
+// removed.
 func (q *Queue) resize(size int) {
 	for ; q.remoteTokens < size; q.remoteTokens++ {
 		q.remote <- struct{}{}

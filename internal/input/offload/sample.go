@@ -9,12 +9,13 @@ const (
 	maxCheckGap = 127
 )
 
-// sample chooses which remote results are recomputed locally as a spot check. The interval between checks is the number
-// of results so far divided by the pool's size, so it reaches its maximum after about three checks per slot of the
-// pool. A sample is safe for concurrent use.
+// sample chooses which results from other machines are recomputed locally as a spot check. The interval between two
+// checks is the number of results so far, divided by the number of tasks that those machines can run at once, and is
+// kept between minCheckGap and maxCheckGap. Checks thus become rarer as the work goes on. A sample is safe for
+// concurrent use.
 type sample struct {
 	mu           sync.Mutex // guards the fields below
-	slots        int        // the largest size that the pool has had
+	slots        int        // the most tasks that the other machines have been able to run at once
 	results, due int
 }
 
@@ -24,7 +25,7 @@ func (s *sample) grow(slots int) {
 	s.slots = max(s.slots, slots)
 }
 
-// next counts a result, and reports whether to check it.
+// next counts a result from another machine, and reports whether to verify it by recomputing it locally.
 func (s *sample) next() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 var errTruncated = errors.New("the message is truncated")
 
-// numberBytes is the size of the number that ends a message on a pipe.
+// numberBytes is the size of the integer that is appended to each message between a parent and a child process.
 const numberBytes = 8
 
 // withNumber appends an 8-byte number to a message, in place if the slice has enough capacity.

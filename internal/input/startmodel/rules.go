@@ -46,9 +46,9 @@ func isEarly(fit shard.Fit) bool {
 	return !hasRange && fit.Splitter == 0 && slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Categories != nil })
 }
 
-// StateRules returns the value of data.rules to write into a model file's job, or nil if the field should be omitted.
-// The edition argument is the numerics version in the file's provenance, or 0 if there is none. The field is omitted if
-// that edition implies its value.
+// StateRules returns the version of the data-reading rules (data.rules) to store in a model file, or nil if the field
+// should be omitted. The second argument is the version of the numerics that the file records, or 0 if it records none.
+// The field is omitted if readers can infer it from that version.
 func StateRules(spec *job.Spec, edition int) any {
 	if v := spec.Data.Rules(); v != 0 && (edition == 0 || v != int(rules.Stored(0, edition))) {
 		return v

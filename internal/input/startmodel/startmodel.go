@@ -27,7 +27,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These are the metadata keys under which a model file stores its job, as YAML, and its provenance, as JSON.
+// These are the metadata keys under which a model file stores its job, as YAML, and the record of how it was trained
+// (its provenance), as JSON.
 const (
 	MetaJob        = "lockstep.job"
 	MetaProvenance = "lockstep.provenance"
@@ -47,11 +48,12 @@ type Model struct {
 	Training *job.Spec
 	Splits   map[shard.Split]Split
 	// ProbeError is the model's error rate on new records, as estimated from its training records during calibration
-	// (heldout.Temperature.ProbeError). It is 0 if the provenance has none.
+	// (heldout.Temperature.ProbeError). It is 0 if the model file does not record it.
 	ProbeError float64
 }
 
-// Split identifies the records in one split of a model's data. It has a subset of the fields of model.DataDigest.
+// Split identifies the records in one split, such as the training set, of the dataset that a model was trained with. It
+// has a subset of the fields of model.DataDigest.
 type Split struct {
 	Records  int64  `json:"records"`
 	SHA256   string `json:"sha256"`
@@ -67,8 +69,8 @@ func Digest(m *shard.Manifest) string {
 	return hex.EncodeToString(all.Sum(nil))
 }
 
-// Read reads the metadata of the model file that a job starts from. It returns an empty Model if the job has no such
-// file, and also together with an error.
+// Read reads the metadata of the model file that a job starts from. If the job has no such file, or if there is an
+// error, the returned Model is empty but not nil.
 func Read(spec *job.Spec, root string) (*Model, error) {
 	s := &spec.Start
 	if filepath.Ext(s.Weights) != ".safetensors" {
@@ -115,7 +117,7 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 		} `json:"held_out"`
 	}
 	if json.Unmarshal([]byte(metadata[MetaProvenance]), &provenance) == nil {
-		// Ignore a decoding error, because a new job can start from the model without its provenance.
+		// Ignore a decoding error. A new job can start from the model without knowing the job that trained it.
 		m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil)
 		if m.Training != nil {
 			m.Splits, m.ProbeError = provenance.Data, provenance.HeldOut.Temperature.ProbeError

@@ -24,7 +24,8 @@ import (
 // zeros.
 const Block = 64
 
-// shifted is the flag in a block's width byte that indicates that a shift byte follows.
+// shifted is a flag in the first header byte of an encoded block. It means that a second byte follows, with the number
+// of low zero bits that were omitted from every integer.
 const shifted = 128
 
 // ErrCorrupt means that the input is not a valid encoding of a vector of the expected length.
@@ -115,8 +116,8 @@ func decodeBlock(b *[Block]int32, src []byte) (rest []byte, err error) {
 	return src[8*width:], nil
 }
 
-// first returns the first block of the vector. If the vector is shorter than a block, it is copied into the padded
-// buffer, which must be all zeros.
+// first returns the first Block integers of v as an array. If v is shorter than that, it is copied into the second
+// argument, which must be all zeros and so provides the padding.
 func first(v []int32, padded *[Block]int32) *[Block]int32 {
 	if len(v) >= Block {
 		return (*[Block]int32)(v)

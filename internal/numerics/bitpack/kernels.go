@@ -16,14 +16,15 @@ type kernel struct {
 	random uint64        // the state of the random number generator for stochastic rounding
 	low    uint64        // the mask of the low bits that rounding clears
 
-	changes, set uint64 // the results of spanKernel, which are the same as those of spanPortable
+	changes, set uint64 // the two bit masks that spanKernel returns; spanPortable describes them
 }
 
 // kernelRoom is the number of free bytes that packKernel needs to write any block. It exceeds the encoded size because
 // the kernels always read and write eight bit planes at once.
 const kernelRoom = 2 + 5*Block
 
-// span returns the range of bit positions that carry information in a block, from shift up to, but not including, top.
+// span returns the range of bit positions that must be stored for a block of integers. The bits below position shift
+// are 0 in every integer, and the bits from position top on only repeat the sign.
 func span(b *[Block]int32) (top, shift int) {
 	k := kernel{block: b}
 	if simd() {

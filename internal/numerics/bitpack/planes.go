@@ -14,8 +14,9 @@ const both = 1<<32 + 1
 
 func pairs(b *[Block]int32) *[Block / 2]uint64 { return (*[Block / 2]uint64)(unsafe.Pointer(b)) }
 
-// spanPortable scans a block, two numbers per word, and returns two bit masks. The first marks the bits that differ
-// from the next lower bit in some word. The second marks the bits that are 1 in some word.
+// spanPortable finds out which bit positions a block of integers uses, in plain Go. It scans two integers per 64-bit
+// word, and returns two bit masks. The first mask marks each bit that differs from the next lower bit in at least one
+// word. The second marks each bit that is 1 in at least one word.
 func spanPortable(b *[Block]int32) (changes, set uint64) {
 	p := pairs(b)
 	for i := range 8 {
@@ -26,8 +27,9 @@ func spanPortable(b *[Block]int32) (changes, set uint64) {
 	return changes, set
 }
 
-// appendPlanes appends the bit planes for the bit positions from shift up to, but not including, top. It writes them in
-// groups of eight, starting with the highest group.
+// appendPlanes encodes a block as bit planes, each of which is a 64-bit word that holds the same bit of all 64
+// integers. It appends the planes for the bit positions in [shift, top), in groups of eight, starting with the highest
+// group.
 func appendPlanes(dst []byte, b *[Block]int32, top, shift int) []byte {
 	const mask = 0xff * both
 	for p := pairs(b); top > shift; top -= 8 {
@@ -53,13 +55,14 @@ func readPlanes(b *[Block]int32, src []byte, top, shift int) {
 		for i := range t[:top-from] {
 			t[i], src = binary.LittleEndian.Uint64(src), src[8:]
 		}
-		// Flip the sign bit here, so that adding and removing a bias below sign-extends both numbers of a pair without
-		// a carry between them.
+		// Flip the sign bit. The loop below can then sign-extend the two 32-bit integers in a word at once, by adding
+		// and removing a bias, without a carry from one integer into the other.
 		if signed {
 			t[top-from-1] = ^t[top-from-1]
 		}
 		transpose(&t)
-		// The factor up moves a byte to its bit position. Multiplying is faster than shifting by a variable amount.
+		// Multiplying by the first value, 2^from, shifts a byte to its bit position. That is faster than a shift by a
+		// variable amount.
 		up, bias := uint64(1)<<from, uint64(1<<31-1<<(top-1))*both
 		for i, x := range &t {
 			w, x, y, z := x&mask*up, x>>8&mask*up, x>>16&mask*up, x>>24&mask*up

@@ -23,8 +23,8 @@ const (
 	key       = 0xe7037ed1a0b428db
 )
 
-// roundBlock stochastically rounds away the given number of low bits. It drops one more bit if rounding up could
-// overflow the width.
+// roundBlock applies stochastic rounding to a block of integers, so that the given number of low bits become 0. It
+// clears one more bit if a number that is rounded up might no longer fit into the given bit width.
 func roundBlock(b []int32, drop, width int) {
 	var largest int32
 	var random uint64

@@ -64,7 +64,8 @@ func CosPi(x float64) float64 {
 	}
 }
 
-// series evaluates the Taylor series of cos(a) if first is 0, and of sin(a) if first is 1.
+// series evaluates a Taylor series, given the exponent of its first term. Exponent 0 gives cos(a), and exponent 1 gives
+// sin(a).
 func series(a float64, first int) float64 {
 	term, sum := 1.0, 0.0
 	if first == 1 {

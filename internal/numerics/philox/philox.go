@@ -26,14 +26,14 @@ type Purpose uint32
 // These are the purposes in use. Their values must never change, because every training result depends on them.
 const (
 	Shards  Purpose = 1 << 16 // order of the shards of an epoch
-	Window  Purpose = 2 << 16 // order of the records within a shuffle window
+	Window  Purpose = 2 << 16 // order of the records within a shuffle buffer
 	Init    Purpose = 3 << 16 // weight initialization; the low bits hold the parameter's index
 	Dropout Purpose = 4 << 16 // dropout masks; the low bits hold the layer's index
 	Augment Purpose = 5 << 16 // data augmentation; the low bits hold the augmentation's index
 	Noise   Purpose = 6 << 16 // noise that is fed to a network; the low bits hold the noise source's index
 	Tokens  Purpose = 7 << 16 // sampling of tokens in text generation
 	Round   Purpose = 8 << 16 // stochastic rounding of quantized gradients
-	Records Purpose = 9 << 16 // order of the records of a preshuffled split
+	Records Purpose = 9 << 16 // order of the records in a dataset split that is shuffled once before training
 )
 
 const (
@@ -58,8 +58,8 @@ func Block(key [2]uint32, ctr [4]uint32) [4]uint32 {
 // Stream is a sequence of 2^64 blocks of four words. The zero Stream is valid
 // but belongs to no purpose.
 type Stream struct {
-	// Key and Step are the fixed words of every block: block b of the stream is
-	// Block(Key, {uint32(b), uint32(b>>32), Step[0], Step[1]}).
+	// Key and Step identify the stream, and are inputs to the Philox function for all of its blocks. Block b of the
+	// stream is Block(Key, {uint32(b), uint32(b>>32), Step[0], Step[1]}).
 	Key  [2]uint32
 	Step [2]uint32
 }

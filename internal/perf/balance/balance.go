@@ -31,7 +31,7 @@ type Divider struct {
 	owners       int       // the number of ranks to which the scheduler assigned lanes
 }
 
-// New returns a Divider for the ranks, which must not change afterwards.
+// New returns a Divider that balances each batch over the given workers. The slice must not change afterwards.
 func New(ranks []Rank) *Divider {
 	d := &Divider{ranks: ranks, loads: make([]float64, len(ranks))}
 	for _, r := range ranks {
@@ -41,9 +41,9 @@ func New(ranks []Rank) *Divider {
 	return d
 }
 
-// Divide returns the lanes (batch slices) of each rank in ascending order, given the cost of each lane. At least as
-// many ranks get a lane as in the scheduler's assignment. That assignment is returned unchanged unless moving lanes
-// shortens the step. The result is valid until the next call.
+// Divide assigns the lanes (batch slices) of one step to the workers, given the cost of each lane. It returns each
+// worker's lanes in ascending order. It keeps the scheduler's original assignment unless moving lanes shortens the
+// step, and never leaves more workers idle than that assignment does. The result is valid until the next call.
 func (d *Divider) Divide(costs []float64) [][]int {
 	slices.SortFunc(d.order, func(a, b int) int { return cmp.Or(cmp.Compare(costs[b], costs[a]), a-b) })
 	clear(d.loads)
@@ -67,8 +67,8 @@ func (d *Divider) Divide(costs []float64) [][]int {
 	return d.moved
 }
 
-// earliest returns the rank that would finish an additional lane of the given cost first, among the ranks with spare
-// capacity. If onlyIdle is true, it considers only ranks that have no lane yet.
+// earliest returns the index of the worker that would be the first to finish an additional lane (batch slice) of the
+// given cost. It considers only workers with spare capacity and, if onlyIdle is true, only those that have no lane yet.
 func (d *Divider) earliest(cost float64, onlyIdle bool) int {
 	best, bestEnd := -1, 0.0
 	for r, rank := range d.ranks {
@@ -82,7 +82,8 @@ func (d *Divider) earliest(cost float64, onlyIdle bool) int {
 	return best
 }
 
-// Time returns the seconds that the slowest rank needs for its lanes.
+// Time returns the seconds that the slowest worker needs, given each worker's lanes (batch slices) and the cost of each
+// lane.
 func (d *Divider) Time(lanes [][]int, costs []float64) (longest float64) {
 	for r, own := range lanes {
 		var load float64

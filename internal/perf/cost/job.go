@@ -45,11 +45,12 @@ type Job struct {
 	// have their mean length.
 	Forward  float64 `json:"forward"`
 	Backward float64 `json:"backward"`
-	// Cached is the part of Forward that is spent in frozen layers whose output the workers cache.
+	// Cached is the part of the forward pass, in operations, that is spent in frozen layers whose output the workers
+	// cache.
 	Cached float64 `json:"cached,omitempty"`
-	// Int8, Int8Mixed and Mixed are the fractions of the forward and backward work that run in the kernels GemmInt8,
-	// GemmInt8Mixed and GemmMixed of package tensor. Forward and Backward count this work as if it ran in float32.
-	// During evaluation, the first two run in GemmInt8 and the third in float32.
+	// Int8, Int8Mixed and Mixed are the fractions of the forward and backward work that run in the quantized kernels
+	// GemmInt8, GemmInt8Mixed and GemmMixed of package tensor. The fields Forward and Backward count this work as if it
+	// ran in float32. During evaluation, the Int8 and Int8Mixed work runs in GemmInt8, and the Mixed work in float32.
 	Int8      float64 `json:"int8,omitempty"`
 	Int8Mixed float64 `json:"int8_mixed,omitempty"`
 	Mixed     float64 `json:"mixed,omitempty"`
@@ -88,7 +89,8 @@ type Job struct {
 	StateBytes float64 `json:"state_bytes"`
 
 	Memory Memory `json:"memory"`
-	// Plan describes the cluster for which the job's settings were chosen. It is zero if the job has no scale field.
+	// Plan describes the cluster for which the job's settings were chosen. It is zero if the job file has no "scale"
+	// section.
 	Plan Plan `json:"plan,omitzero"`
 }
 

@@ -8,8 +8,9 @@ import (
 )
 
 // LongestLane estimates how much longer the longest lane (batch slice) of a step is than an average lane, for
-// Job.LongestLane. The factor is the ratio of the longest record in the dataset to the mean record, and each lane has
-// perLane records. Record lengths are assumed to be log-normal, which is roughly true for texts.
+// Job.LongestLane. The first argument is the length of the dataset's longest record divided by the mean length, and the
+// last is the number of records in a lane. Record lengths are assumed to be log-normal, which is roughly true for
+// texts.
 func LongestLane(factor float64, records int64, lanes int, perLane float64) float64 {
 	if !(factor > 1) || records < 2 || lanes < 2 {
 		return 1

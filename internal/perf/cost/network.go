@@ -14,7 +14,8 @@ type Network struct {
 	// BF16 is the number of parameters that the model file stores in bfloat16. All of them are frozen.
 	BF16 int64
 
-	// The remaining fields have the same meaning as in Job.
+	// This field and the following ones describe the optimizer update and the communication of a step. See the fields
+	// of the same names in Job.
 	Update                            float64
 	Kernels, Exchanges                int
 	Bytes, Packed, StateBytes         float64
@@ -22,14 +23,15 @@ type Network struct {
 	Divided, Indivisible, GatherBytes float64
 }
 
-// These constants give the cost of each part of a network, in floating-point operations of equal duration. They were
-// fitted to measured steps of the examples and of the networks in bench/large.
+// These constants give the cost of each part of a network. The unit is the time of one floating-point operation in a
+// large matrix product. They were fitted to measured steps of the examples and of the networks in bench/large.
 const (
 	// PerMultiplyAdd is the cost of a multiply-add. It is more than 2 because the operands of real layers are not in
 	// the cache.
 	PerMultiplyAdd = 2.3
-	// PerQuantizable is the part of PerMultiplyAdd that quantized kernels speed up. A Worker's speedups are measured
-	// with operands in the cache, so they do not apply to the rest.
+	// PerQuantizable is the part of a multiply-add's cost (PerMultiplyAdd) that quantized kernels speed up. The rest is
+	// due to cache misses. A Worker's speedups are measured with operands in the cache, so they do not apply to that
+	// rest.
 	PerQuantizable = 2
 	// PerElement is the cost of an element of a layer's output, in the forward or the backward pass.
 	PerElement = 50
@@ -44,8 +46,8 @@ const (
 	// PerMixedWeight is the cost of quantizing one weight for the forward and backward pass in mixed precision. As with
 	// the optimizer update, every worker does this for all weights.
 	PerMixedWeight = 150
-	// PerMixedWeight07 replaces PerMixedWeight in jobs without outlier channels. It overestimates today's cost, but the
-	// defaults of release 0.7 depend on it.
+	// PerMixedWeight07 is the cost of quantizing one weight in mixed precision, for jobs that do not keep outlier
+	// channels in float32. It overestimates today's cost, but the defaults of release 0.7 depend on it.
 	PerMixedWeight07 = 250
 	// PerOutlier is the cost of a multiply-add in an outlier channel, which stays in float32. These matrix products are
 	// thin, and therefore memory-bound.

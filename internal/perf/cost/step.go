@@ -45,10 +45,11 @@ func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
 	// serialFraction is the fraction of a worker's computation that does not run in parallel. quantizedSerialFraction
-	// replaces it in jobs with quantized gradients, whose operations are smaller. See bench/results/cores.md for
-	// measurements. Changing these constants changes the settings that the planner chooses for jobs.
+	// is the same fraction for jobs with quantized gradients, whose operations are smaller. See bench/results/cores.md
+	// for measurements. Changing these constants changes the settings that the planner chooses for jobs.
 	serialFraction, quantizedSerialFraction = 0.02, 0.035
-	// jitter is the fraction by which the slowest of several equal machines lags behind, per doubling of their number.
+	// jitter models the delay from the slowest of several identical machines. Each doubling of their number adds this
+	// fraction to the compute time of a step.
 	jitter = 0.03
 	// forkSeconds is the time to start and join a worker's threads for one kernel.
 	forkSeconds = 5e-6
@@ -60,8 +61,9 @@ const (
 	// batch_norm. It is the value `hidden` that `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit
 	// --latency 1ms` reports on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
-	// Outside its regular steps, a job waits for startMessages consecutive messages, plus startMessagesEach for each
-	// additional worker. Compare the rows with slow links in bench/results/scaling.jsonl.
+	// Setting up and ending a job takes a chain of messages, each of which waits for the previous one. startMessages is
+	// the length of that chain, and each additional worker adds startMessagesEach. Compare the rows with slow links in
+	// bench/results/scaling.jsonl.
 	startMessages, startMessagesEach = 100, 16
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
@@ -88,7 +90,8 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		s.Update = max(s.Update, w.seconds(j.Update, serialFraction, 1))
 	}
 
-	// Divide the lanes. Several workers also have to wait for the all-reduce, and for the slowest machine.
+	// Divide the lanes (batch slices) among the workers. With more than one worker, a step also waits for the
+	// all-reduce and for the slowest machine.
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)

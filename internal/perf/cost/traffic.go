@@ -53,7 +53,8 @@ const (
 	goodput = 0.95
 )
 
-// stripes returns how many of a worker's threads share the all-reduce of a bit-packed bucket on a fast link.
+// stripes returns the number of pieces into which a bucket of bit-packed gradients is split on a fast link, so that
+// several threads of a worker can all-reduce it in parallel.
 func (j Job) stripes(threads int) float64 {
 	if BucketSize(int(j.Packed)) < minStripedLen {
 		return 1

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// A job takes all the machines that it was planned for as long as the link bandwidth is at least minPlannedRate
-	// times the planned bandwidth.
+	// minPlannedRate applies to a job whose settings were planned for a certain cluster. The job takes the planned
+	// number of machines as long as the real link bandwidth is at least this fraction of the planned bandwidth.
 	minPlannedRate = 0.5
 	// A new ring of workers needs about settleSeconds plus settleSteps steps to tune its all-reduce and measure its
 	// speed.
@@ -16,12 +16,12 @@ const (
 
 // Offer lists the workers that a job may have.
 type Offer struct {
-	// Members are the job's current workers, which it keeps. Others may be added, in order of preference, until the job
-	// has Most workers.
+	// Members are the job's current workers, which it keeps. Others are the workers that it may add, in order of
+	// preference. Most is the maximum total number of workers.
 	Members, Others []Worker
 	Most            int
-	// Spare workers are considered only for running the job alone, because a small job gains more from fast cores than
-	// from many workers.
+	// Spare lists further workers, each of which is considered only as the job's sole worker. A small job gains more
+	// from one worker with fast cores than from many workers.
 	Spare []Worker
 }
 
@@ -47,8 +47,9 @@ func (j *Job) Choose(o Offer) []Worker {
 	return all
 }
 
-// Grow returns the members of a running job, followed by the workers that should join them. A worker that would be
-// faster on its own joins too, so that it gets the job's state. Review then removes the other workers.
+// Grow returns the current workers of a running job, followed by the workers that should join them. If some worker
+// would run the job faster on its own, it joins too, so that it receives the training state. A later call of
+// [Job.Review] then removes the other workers.
 func (j *Job) Grow(o Offer) []Worker {
 	n := len(o.Members)
 	if n == 0 || o.Most <= n {
@@ -74,8 +75,8 @@ func (j *Job) Grow(o Offer) []Worker {
 }
 
 // withArbiter adds a third worker to a ring of two workers that verify each other's results, so that a faulty worker
-// can be outvoted. The ring must consist of the first workers in the list all. It is returned unchanged if the third
-// worker would slow a step down by a factor of Margin or more.
+// can be outvoted. The second argument lists the available workers, and must begin with the ring's two. The ring is
+// returned unchanged if the third worker would slow a step down by a factor of Margin or more.
 func (j *Job) withArbiter(ring, all []Worker) []Worker {
 	if j.Verifies && len(ring) == 2 && len(all) > 2 && j.runsOn(all[:3]) && j.price(all[:3]).Seconds() < Margin*j.price(ring).Seconds() {
 		return all[:3]
@@ -83,8 +84,9 @@ func (j *Job) withArbiter(ring, all []Worker) []Worker {
 	return ring
 }
 
-// destination checks whether the job should move from its current members to a single one of the other workers, given
-// the current step time in seconds. It returns that worker and the step time there, or nil if no move is worthwhile.
+// destination checks whether the job should leave its current workers and run alone on one of the other given workers.
+// The last argument is the current step time in seconds. It returns the chosen worker and the step time there, or nil
+// if no move is worthwhile.
 func (j *Job) destination(members, others []Worker, now float64) ([]Worker, float64) {
 	all := withState(slices.Concat(members, others))
 	to, then := j.cheapest(j.singles(all, all[len(members):]))
@@ -114,8 +116,8 @@ func (j *Job) preferred(workers []Worker) int {
 	return j.Prefer
 }
 
-// prefixes returns candidate rings that consist of the first n workers, for every n from the given minimum on. It skips
-// the sizes that are unlikely to be better than one worker more or less.
+// prefixes returns the candidate worker sets workers[:n], for each size n from the given minimum upward. It skips a
+// size that is unlikely to beat both n-1 and n+1.
 func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	least = max(min(max(least, j.Min, j.preferred(workers)), len(workers)), 1)
 	for n := least; n <= len(workers); n++ {
@@ -129,8 +131,9 @@ func (j *Job) prefixes(workers []Worker, least int) (rings [][]Worker) {
 	return rings
 }
 
-// singles returns each of the given workers as a candidate ring of its own. It returns nil if the job would take
-// several of the available workers, which the list all holds, even where one is faster.
+// singles returns one candidate ring for each worker in the second argument, with that worker as its only member. The
+// first argument lists all available workers. singles returns nil if the job prefers several of them even where a
+// single worker would be faster.
 func (j *Job) singles(all, workers []Worker) [][]Worker {
 	if j.preferred(all) > 1 {
 		return nil
@@ -138,8 +141,8 @@ func (j *Job) singles(all, workers []Worker) [][]Worker {
 	return slices.Collect(slices.Chunk(workers, 1))
 }
 
-// stragglers returns the workers whose measured throughput is so low that one lane (batch slice) takes them longer than
-// the whole batch takes the faster workers.
+// stragglers returns the workers that are too slow to be of use. By its measured throughput, such a worker needs longer
+// for one lane (batch slice) than the faster workers together need for the whole batch.
 func (j *Job) stragglers(workers []Worker) []Worker {
 	known, rate := j.fastestFirst(filter(workers, hasPace)), 0.0 // rate sums the lanes per second of the faster workers.
 	for n, w := range known {

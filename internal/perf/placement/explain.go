@@ -16,8 +16,8 @@ const (
 	minSlowStep = 0.1
 )
 
-// changeTo returns the Change from the current ring to the next, with its reason. The last two arguments are their step
-// times in seconds.
+// changeTo describes the move from a job's current set of workers to a new set, including its reason. The last two
+// arguments are the step times before and after the move, in seconds.
 func (j *Job) changeTo(ring, next []Worker, now, then float64) *Change {
 	took := func(w Worker) float64 { return float64(w.Lanes) / w.Pace }
 	byTime := func(a, b Worker) int { return cmp.Compare(took(a), took(b)) }
@@ -42,8 +42,8 @@ func (j *Job) compare(now float64, workers int, then float64, others int) string
 	return fmt.Sprintf("a step takes about %.3g s on %d %s and %.3g s on %d, with links of %s", now, workers, noun, then, others, Rate(j.Link.BitsPerSecond))
 }
 
-// Declines explains why Grow adds none of the offered workers, or returns "" if it adds some. The source argument
-// describes where the link bandwidth comes from, and appears in the message.
+// Declines explains why a running job takes none of the additional workers on offer, or returns "" if [Job.Grow] adds
+// some. The last argument describes how the link bandwidth was determined, and appears in the message.
 func (j *Job) Declines(o Offer, source string) string {
 	n, all := len(o.Members), j.paced(slices.Concat(o.Members, o.Others))
 	fast := without(all[n:], j.stragglers(all))

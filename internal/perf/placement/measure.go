@@ -9,9 +9,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// A job first assumes links of AssumedRate. If it leaves workers unused for that reason, it can never notice that the
-// links are faster. So after AssumeFor, and at least AssumeSteps steps, it assumes FastRate instead. It then grows,
-// measures the real bandwidth, and shrinks again if necessary. Rates are in bits per second.
+// A job starts by assuming that its links have the bandwidth AssumedRate. If that assumption makes it leave workers
+// unused, it can never notice that the links are faster. So after the duration AssumeFor, and at least AssumeSteps
+// steps, it assumes FastRate instead. It then adds workers, measures the real bandwidth, and removes workers again if
+// necessary. Rates are in bits per second.
 const (
 	AssumedRate, FastRate  = 1e9, 100e9
 	AssumeFor, AssumeSteps = 5 * time.Minute, 10
@@ -23,9 +24,9 @@ const (
 	// minWaiting is the fraction of a step that workers must spend waiting for the all-reduce before the wait is a
 	// useful measure of their links.
 	minWaiting = 0.15
-	// A ring of workers can need 50 optimizer updates to tune its all-reduce. A very slow ring is not given that long.
-	// It counts as hopeless if, after hopelessUpdates updates, a step takes more than `hopeless` times as long as on
-	// its fastest worker alone.
+	// A ring of workers can need 50 optimizer updates to tune its all-reduce, but a very slow ring is judged sooner.
+	// hopelessUpdates is the number of updates that it gets. The other constant is the tolerated slowdown: the ratio of
+	// the ring's step time to the step time of its fastest worker alone.
 	hopeless, hopelessUpdates = 2, 5
 	// A Meter averages over about maxReports reports, each of which covers five seconds or one step. It starts over
 	// when a report differs from the mean by more than a factor of maxNoise.
@@ -41,8 +42,8 @@ func timed(ring []Worker) bool {
 	return len(ring) > 0 && !slices.ContainsFunc(ring, func(w Worker) bool { return !(w.Step > 0 && w.Wait >= 0 && w.Wait <= w.Step) })
 }
 
-// Settled reports whether the step times from Measure are reliable enough to resize the ring. They are once the ring
-// has finished tuning its all-reduce, or if it is so slow that tuning cannot help.
+// Settled reports whether the measured step times of a ring of workers are reliable enough to add or remove workers.
+// That is the case once the ring has finished tuning its all-reduce, or if it is so slow that tuning cannot help.
 func (j *Job) Settled(ring []Worker) bool {
 	if j.measured == 0 || slices.ContainsFunc(ring, func(w Worker) bool { return w.Unfinished }) {
 		return false
@@ -117,8 +118,8 @@ type Meter struct {
 	means   []float64
 }
 
-// Series identifies a run of measurements that may be averaged together, because they come from the same job, set of
-// workers and tuning state.
+// Series identifies a sequence of measurements that may be averaged together, because they come from the same job and
+// set of workers, and the all-reduce was in the same state of tuning.
 type Series struct {
 	Job        string
 	Generation uint64

@@ -79,9 +79,9 @@ func separateUnreachable(workers []Worker) []Worker {
 	return out
 }
 
-// withoutCallBacks corrects the probe times to workers behind a NAT. Such a probe includes the wait for the worker to
-// connect back, which a ring pays only once. Its time is therefore capped at the median of the direct probes, unless it
-// is so long that the link must really be slow.
+// withoutCallBacks corrects the measured times of link probes that were sent to workers behind a NAT. Such a probe
+// includes the wait for the worker to connect back, which happens only once during training. Its time is therefore
+// capped at the median of the direct probes, unless it is so long that the link must really be slow.
 func withoutCallBacks(workers []Worker) []Worker {
 	var direct []time.Duration
 	for _, from := range workers {
@@ -188,7 +188,7 @@ func (l links) longest(order []int) float64 {
 	return most
 }
 
-// without returns all ranks in order, except the given one.
+// without returns the indexes of all workers in ascending order, except the given index.
 func (l links) without(rank int) []int { return slices.Delete(l.ranks(), rank, rank+1) }
 
 // shortest searches for a worker order with a low cost. If the workers are at two sites, a ring all-reduce is fastest

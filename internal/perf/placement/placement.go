@@ -56,8 +56,8 @@ type Job struct {
 	// Age is how long the job has trained on its current set of workers.
 	Age time.Duration
 
-	// Measure sets these fields. The first is the measured step time in seconds, and the second is the ratio of the
-	// measured to the estimated waiting time.
+	// Job.Measure sets these two fields. The first is the measured step time in seconds. The second is the ratio of the
+	// measured to the estimated time that a step waits for the all-reduce.
 	measured, waitFactor float64
 }
 
@@ -75,11 +75,12 @@ type Worker struct {
 	// Lanes is the number of lanes (batch slices) that the worker currently computes.
 	Lanes int
 	// Pace is the worker's measured throughput in this job, in records per second. PaceLanes is the number of lanes
-	// that it had during the measurement, if that was made in the current ring.
+	// (batch slices) that the worker computed during the measurement. It is set only if the job had its current set of
+	// workers at that time.
 	Pace      float64
 	PaceLanes int
-	// Step is the worker's measured step time in the current ring, in seconds. Wait is the part of that time in which
-	// it only waited.
+	// Step is the measured time of a training step on the job's current set of workers, in seconds. Wait is the part of
+	// that time that this worker spent waiting and not computing.
 	Step, Wait float64
 	// Tuning is true if the ring was still tuning its all-reduce during the measured steps. Unfinished is true if the
 	// only measured step has not ended yet.
@@ -136,9 +137,9 @@ func RoomOf[W any](workers []W, capacity func(W) int) (r Room) {
 	return r
 }
 
-// Fit extends the base workers with the first of the others, to a total of n. If these lack the memory for the job, it
-// prefers the workers with the most memory instead, and may return fewer or more than n. It returns nil if no choice
-// works.
+// Fit picks a set of workers with enough memory for a job. It keeps all workers in the first slice, and adds workers
+// from the front of the second slice until there are n. If that set lacks the memory, it adds the workers with the most
+// memory instead, and may return fewer or more than n. It returns nil if no choice works.
 func Fit[W any](l Limits, base, others []W, n int, capacity func(W) int) []W {
 	all := slices.Concat(base, others[:min(len(others), max(n-len(base), 0))])
 	if RoomOf(all, capacity).Holds(l) {

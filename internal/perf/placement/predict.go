@@ -30,7 +30,8 @@ func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, se
 	}
 	now, late := j.price(first).Seconds(), *j
 	late.Done = int64(settleSeconds/now) + settleSteps
-	// A single worker cannot measure any link. It waits for AssumeFor instead, and then tries FastRate.
+	// A single worker has no link to measure. The job therefore runs alone for the duration AssumeFor, and then tries
+	// more workers on the assumption of fast links (FastRate).
 	if len(first) == 1 {
 		assumed.Link.BitsPerSecond = FastRate
 		late.Link, late.Done, o.Most = assumed.Link, max(int64(AssumeFor.Seconds()/now), AssumeSteps), len(assumed.Choose(o))
@@ -44,9 +45,9 @@ func (j *Job) Predict(each cost.Worker, capacity, machines int) (workers int, se
 }
 
 // DivideCores returns how many worker processes should share the cores of one machine to compute a step fastest. It
-// considers counts up to the given maximum that the allowed callback accepts. Each worker has the given number of
-// threads, or an equal share of the cores if that is 0. Extra workers occupy no extra machine, so any speedup counts,
-// however small.
+// tries each number of workers up to the given maximum, unless the callback rejects it. Each worker has the given
+// number of threads, or an equal share of the cores if that is 0. Extra workers occupy no extra machine, so any speedup
+// counts, however small.
 func DivideCores(c cost.Job, cores, threads, most int, allowed func(workers, threads int) bool) int {
 	seconds := func(n int) float64 {
 		return c.Step(slices.Repeat([]cost.Worker{{Threads: cmp.Or(threads, cores/n)}}, n), cost.Link{}).Compute

@@ -26,13 +26,15 @@ func Score(seconds float64, n int) float64 {
 	return seconds * detmath.Exp(float64(scaling*detmath.Log(float64(n))))
 }
 
-// pays reports whether a change from one step time to another is worthwhile. It must gain a factor of Margin, and make
-// up for the pause. All arguments are in seconds.
+// pays reports whether changing a job's workers is worthwhile, given the step times before and after the change, and
+// the pause in training that it causes. All three are in seconds. The steps must become faster by a factor of Margin,
+// and the time saved must make up for the pause.
 func (j *Job) pays(now, then, pause float64) bool {
 	return Margin*then < now && j.repays(now, then, pause)
 }
 
-// repays reports whether the time saved in the job's remaining steps exceeds the pause for a change.
+// repays reports whether a change of workers saves more time over the job's remaining steps than it costs. The
+// arguments are the step times before and after the change, and the pause in training, all in seconds.
 func (j *Job) repays(now, then, pause float64) bool {
 	left := float64(int64(j.Cost.Steps) - j.Done)
 	if j.Cost.Steps == 0 || left < 0 { // The number of remaining steps is unknown.
@@ -60,7 +62,8 @@ func (j *Job) model() cost.Job {
 	return c
 }
 
-// slowed returns the worker with its speed divided by the job's Slowdown and by the given lag factor.
+// slowed returns a copy of the worker whose estimated speed is corrected by measurements. The speed is divided by the
+// job's overall Slowdown, and by the given slowdown of this particular worker.
 func (j *Job) slowed(w cost.Worker, lag float64) cost.Worker {
 	w.Speed = cmp.Or(w.Speed, cost.TypicalSpeed) / cmp.Or(j.Slowdown, 1) / cmp.Or(lag, 1)
 	return w
@@ -74,9 +77,9 @@ func (j *Job) compute(w Worker, lanes int) float64 {
 	return float64(c.Step([]cost.Worker{j.slowed(w.Worker, 1)}, cost.Link{}).Compute * cmp.Or(w.lag, 1))
 }
 
-// paced returns a copy of the workers with their lag fields set. The lag is the ratio of a worker's estimated to its
-// measured throughput, normalized so that the best current member has 1. The measurement of a worker that has left the
-// job is older, so it can only make that worker look slower, never faster.
+// paced returns a copy of the workers in which each has its lag set, which is the factor by which it is slower than
+// estimated. The lags are normalized so that the best of the job's current workers has 1. The measurement of a worker
+// that has left the job is older, so it can only make that worker look slower, never faster.
 func (j *Job) paced(workers []Worker) []Worker {
 	workers, least := slices.Clone(workers), math.Inf(1)
 	members := slices.ContainsFunc(workers, func(w Worker) bool { return hasPace(w) && w.Lanes > 0 })

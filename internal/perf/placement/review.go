@@ -33,10 +33,10 @@ type Change struct {
 	Fewer bool
 }
 
-// Review returns a worthwhile change to a running job's workers, or nil if there is none. Call it on the result of
-// Measure, with the ring in rank order. The spare workers are idle, but the job may take one only if a member leaves.
-// Until the ring has finished tuning its all-reduce, Review considers only worker throughput and link probes, which the
-// tuning does not affect.
+// Review returns a worthwhile change to a running job's workers, or nil if there is none. Call it on the Job that
+// Measure returns. The first argument lists the current workers in rank order. The second lists idle workers, which the
+// job may take only if a current worker leaves. Until the all-reduce has been tuned, Review considers only worker
+// throughput and link probes, which the tuning does not affect.
 func (j *Job) Review(ring, spare []Worker) *Change {
 	if len(ring) < 2 {
 		return nil
@@ -54,7 +54,8 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 	now, sorted := cmp.Or(j.measured, present.Seconds()), j.fastestFirst(ring)
 	best, then := j.cheapest(slices.DeleteFunc(j.alternatives(ring, sorted, present), func(r []Worker) bool {
 		then := j.price(r).Seconds()
-		// Shrinking to one worker need not gain the full Margin.
+		// Discard the candidates that are not worth a change. For shrinking to one worker, even a speedup below the
+		// usual minimum (Margin) is enough.
 		return !j.pays(now, then, 0) && (len(r) > 1 || !j.repays(now, then, 0))
 	}))
 	if best != nil {
@@ -102,9 +103,9 @@ func (j *Job) avoidSlowLinks(ring []Worker, now cost.Step) *Change {
 	if present == nil || slowLink*now.Wait < min(j.model().Bytes/probeBytes, 1)*present.longest(present.ranks())*minProbeTime.Seconds() {
 		return nil // The workers wait far less than the probes predict, so the links are not the problem.
 	}
-	// seconds estimates the step time of a ring, given the cost of its links as a sum of squared probe times. A slow
-	// probe may be due to latency alone, so the wait is never assumed to fall below the transfer time on ordinary
-	// links.
+	// The closure below estimates the step time of a ring, given the cost of its links as a sum of squared probe times.
+	// A slow probe may be due to latency alone, so the wait is never assumed to fall below the transfer time on
+	// ordinary links.
 	ordinary := Job{Cost: j.Cost, Limits: j.Limits, Slowdown: j.Slowdown, Link: AssumedLink(j.Cost.Plan)}
 	least := ordinary.step(ring, nil).Wait
 	seconds := func(s cost.Step, squares float64) float64 {

@@ -65,11 +65,12 @@ type stopwatch struct {
 	minRuns, maxRuns int
 }
 
-// fine returns a stopwatch for a clock that can time a single run.
+// fine returns a stopwatch that runs a matrix product only once. It is for a clock whose resolution is high enough to
+// time a single run.
 func fine(now func() time.Time) stopwatch { return stopwatch{now, 1, 1} }
 
-// coarse returns a stopwatch for a clock that ticks only every 0.5 to 16 ms. It underestimates times by at most one
-// eighth.
+// coarse returns a stopwatch that repeats a matrix product, for a clock that ticks only every 0.5 to 16 ms. It
+// underestimates times by at most one eighth.
 func coarse(now func() time.Time) stopwatch { return stopwatch{now, 8, 1000} }
 
 // seconds returns the time of one run, or 0 if the clock stands still.

@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// Latency sends between minPings and maxPings pings, for about pingFor. It needs many because a busy machine delays
-	// most of them.
+	// minPings and maxPings bound the number of pings that the function Latency sends, and pingFor is roughly how long
+	// it keeps sending. Many pings are needed because a busy machine delays most of them.
 	minPings, maxPings = 3, 200
 	pingFor            = 500 * time.Millisecond
 	// The size of a test transfer starts at minBytes. It doubles until the transfer takes minTransfer longer than a
 	// ping, or reaches maxBytes.
 	minBytes, maxBytes = 64 << 10, 128 << 20
 	minTransfer        = 300 * time.Millisecond
-	// Rate uses the fastest of the full-size transfers. It stops after maxSamples of them, or once they have taken
-	// sampleFor in total.
+	// The function Rate repeats its largest test transfer, and uses the fastest repetition. It stops after maxSamples
+	// repetitions, or once their total time reaches sampleFor.
 	maxSamples, sampleFor = 3, 1500 * time.Millisecond
 	// A transfer is sent in concurrent chunks, so that encoding and round trips overlap with sending.
 	chunkBytes, maxChunks = 1 << 20, 32

@@ -41,8 +41,8 @@ func Uneven(speeds []float64) bool {
 	return len(speeds) > 0 && slices.Min(speeds) < maxSlowSpeed*slices.Max(speeds)
 }
 
-// Useful returns the number of workers that are not slow. Slow workers are excluded because a plan without per-worker
-// speeds gives every machine equal work, so one slow worker would halve the speed of all.
+// Useful returns the number of workers, not counting those that are much slower than the median. Unless a job is
+// planned with per-worker speeds, every machine gets equal work, so one slow worker would halve the speed of all.
 func (c Cluster) Useful() int { return c.Workers() - len(c.Slow) }
 
 // SlowNote returns a message that lists the slowest workers. Call it only if Slow is not empty.

@@ -1,5 +1,5 @@
-// Package survey describes a real cluster in the terms that the job field scale uses: workers, cores, link bandwidth
-// and latency. It can also probe a link, which takes a few seconds and sends at most 512 MiB.
+// Package survey describes a real cluster in the same terms as the "scale" section of a job file: workers, cores, link
+// bandwidth and latency. It can also probe a link, which takes a few seconds and sends at most 512 MiB.
 package survey
 
 import (
@@ -35,8 +35,8 @@ type Cluster struct {
 	Slow []SlowWorker
 	// Cores is the median thread count of the workers that are not slow.
 	Cores int
-	// Speeds holds each worker's speed per core in operations per second, the fastest first. The values are scaled as
-	// if every worker had the number of cores in Cores. Coordinators of release 0.9 leave the slice empty.
+	// Speeds holds each worker's speed per core in operations per second, the fastest first. A worker's total speed is
+	// divided by Cluster.Cores, and not by its own number of cores. Coordinators of release 0.9 leave the slice empty.
 	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64

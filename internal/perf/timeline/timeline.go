@@ -45,7 +45,7 @@ const kept = 4096
 type Span struct {
 	Phase Phase
 	Step  int64         // the training step to which the span belongs
-	Begin time.Duration // on the recorder's clock
+	Begin time.Duration // the start of the span, measured from the creation of the Recorder
 	Took  time.Duration
 	Work  float64 // the batch size that was passed to Recorder.Work, or 0
 }
@@ -70,7 +70,7 @@ type Recorder struct {
 	phase      Phase         // the current phase of the training loop
 	since      time.Duration // when the current phase began
 	step       int64
-	work       float64 // the Work value for the training loop's next span
+	work       float64 // the batch size to store in the training loop's next span; set by Recorder.Work
 	totals     Totals
 	lastStep   Totals // a snapshot of totals at the end of the last step
 }
@@ -116,15 +116,15 @@ func (r *Recorder) Enter(next Phase) (was Phase) {
 	return was
 }
 
-// Step records that the spans from now on belong to this step.
+// Step sets the number of the training step to which all further spans belong.
 func (r *Recorder) Step(step int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.step = step
 }
 
-// Work annotates the current span with the size of the batch that it starts to compute, measured in records of mean
-// length.
+// Work records how much the worker is about to compute in its current phase. The argument is the size of the batch,
+// measured in records of mean length.
 func (r *Recorder) Work(records float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

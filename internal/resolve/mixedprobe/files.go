@@ -26,8 +26,9 @@ type hashes interface {
 	KnownHash(names ...string) string
 }
 
-// streams calls [pretrained.Folder.Streams] for the model's backbone, and returns the requested tensors and the
-// checksum of the weights. The tensors' streams are valid until close is called.
+// streams opens the requested tensors of the model's backbone for reading piece by piece (see
+// [pretrained.Folder.Streams]). It also returns the checksum of the weights. The tensors can be read until w.close is
+// called.
 func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn.Tensor, string, error) {
 	var files fs.FS = w
 	if known, ok := w.folder.(hashes); ok {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// A layer with at least minOutlierInputs inputs excludes its outlierChannels largest input channels from
-	// quantization. The values are the same as for nn.Spec.OutlierChannels.
+	// outlierChannels is the number of input channels with the largest values that a layer excludes from quantization.
+	// Only layers with at least minOutlierInputs inputs do so. The values are the same as for nn.Spec.OutlierChannels.
 	outlierChannels, minOutlierInputs = 16, 256
 	// Weight gradients are compared after projecting them onto this many random directions, which is how a LoRA adapter
 	// sees them.
@@ -87,8 +87,9 @@ func (d *dense) Backward(p *nn.Pass) {
 	})
 }
 
-// multiply computes a matrix product as Engine.Gemm does, where w holds some rows of the weight. It uses int8 products
-// during the quantized pass, unless the layer is narrower than one int8 block. Otherwise it uses float32.
+// multiply computes a matrix product as Engine.Gemm does, where w holds some rows of the layer's weight matrix. While
+// the probe runs the network in mixed precision, it uses int8 products, unless the layer is narrower than one
+// quantization block. Otherwise it uses float32.
 func (d *dense) multiply(eng *tensor.Engine, c, a, w []float32, g tensor.Gemm) {
 	if d.net.phase != quantized || min(d.in, d.out) < tensor.Int8Block {
 		eng.Gemm(c, a, w, g)

@@ -95,9 +95,10 @@ const (
 	quantized
 )
 
-const forwardPasses, backwardPasses = 3, 2 // total passes over the three phases
+const forwardPasses, backwardPasses = 3, 2 // the number of forward and backward passes in one whole measurement
 
-// run runs the three phases in order, which leaves the error of each dense layer in n.errors.
+// run makes one pass to select the outlier channels, and then computes the gradients in float32 and in mixed precision.
+// It leaves the relative gradient error of each dense layer in n.errors.
 func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) error {
 	eng, err := tensor.New(tensor.Config{Threads: threads})
 	if err != nil {

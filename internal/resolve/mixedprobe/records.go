@@ -34,8 +34,9 @@ const (
 	textLength = 12
 	imageSize  = 112 // in pixels; used unless the model requires another size
 
-	// These limits bound the size of the probe's batch, so images and large models get fewer records. maxRows limits
-	// the input rows of one dense layer. maxActivations limits the total inputs and outputs of all dense layers.
+	// These constants bound the size of the batch with which the gradient error is measured. It has at most maxRecords
+	// records, and fewer for images and large models: maxRows limits the input rows of one dense layer, and
+	// maxActivations limits the total inputs and outputs of all dense layers.
 	maxRecords     = 16
 	maxRows        = maxRecords * textLength
 	maxActivations = 1 << 27
