@@ -35,8 +35,8 @@ type Cluster struct {
 	Slow []SlowWorker
 	// Cores is the median thread count of the workers that are not slow.
 	Cores int
-	// Speeds holds each worker's speed per core in operations per second, the fastest first. A worker's total speed is
-	// divided by Cluster.Cores, and not by its own number of cores. Coordinators of release 0.9 leave the slice empty.
+	// Speeds holds each worker's speed per core in operations per second, the fastest first. The values are scaled as
+	// if all workers had the same number of cores, Cluster.Cores. Coordinators of release 0.9 leave the slice empty.
 	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64
