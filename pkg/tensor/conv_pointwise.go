@@ -1,6 +1,7 @@
 package tensor
 
-// pointwise reports whether the convolution has 1 x 1 filters that make it a plain matrix product for each image.
+// pointwise reports whether the convolution has 1 x 1 filters, no padding and one group. It is then a plain matrix
+// product for each image.
 func (c *Conv) pointwise() bool {
 	return c.KH == 1 && c.KW == 1 && c.PadH == 0 && c.PadW == 0 && c.Groups == 1
 }

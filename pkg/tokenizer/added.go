@@ -17,8 +17,9 @@ type addedToken struct {
 	Special        bool // is omitted when Decode skips special tokens
 }
 
-// splitAdded splits a text at the added tokens that index lists, preferring the leftmost and then the longest match. It
-// calls the function token for each added token that it finds, and the function between for each stretch of other text.
+// splitAdded splits a text at added tokens such as [MASK], preferring the leftmost and then the longest match. The
+// first argument lists the tokens to look for. The first callback receives each added token that is found, and the
+// second receives each stretch of other text.
 func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Span), between func(text)) {
 	done := 0
 	for i := 0; i < len(in.s); {
@@ -55,7 +56,8 @@ func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Sp
 // Appending text to s does not change the tokens before the offset. Tokenizing only the text from the offset onward
 // gives the same tokens that this text has within s.
 func (t *Tokenizer) restartOffset(s string) (at int) {
-	// Only consider matches that start at or before last. A later match could still change when text is appended to s.
+	// Only consider matches that start far enough from the end of s. A match closer to the end could still change when
+	// text is appended to s.
 	last := len(s) - t.longestAdded - utf8.UTFMax
 	t.splitAdded(t.rawAdded, newText(s), func(id int32, from Span) {
 		if from.Start <= last && strings.HasPrefix(s[from.Start:], t.added[id].Content) {

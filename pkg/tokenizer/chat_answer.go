@@ -24,9 +24,9 @@ var (
 // answer is the last message of a conversation, split into the prompt that the model sees and the text that it should
 // generate.
 type answer struct {
-	prompt string // the earlier messages, followed by the header of the answer
-	turn   string // the rendered answer, which follows prompt
-	end    int    // the offset in turn just after the token that ends the answer
+	prompt string // the rendered earlier messages, followed by the header that opens the answer
+	turn   string // the rendered answer, which follows the prompt
+	end    int    // the offset in the rendered answer just after the token that ends it
 }
 
 // lastAnswer renders the last message, which is an answer, and separates it from its generation prompt. Usually the
@@ -136,9 +136,10 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	return thought + "\n" + marks.End + marks.Gap + turn, err
 }
 
-// turnAfter renders the conversation and returns the text of its last message. header is the generation prompt for that
-// message, and the message starts after the prompt's final characters. The earlier text need not match the prompt. For
-// example, Mistral's template includes the system message only when it renders a prompt.
+// turnAfter renders the conversation and returns the text of its last message. The first argument is the generation
+// prompt for that message. The message is taken to start where the prompt's final characters occur in the rendered
+// conversation. The earlier text need not match the prompt. For example, Mistral's template includes the system message
+// only when it renders a prompt.
 func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	closed, err := c.Render(messages, false)
 	if turn, ok := strings.CutPrefix(closed, header); ok || err != nil {
@@ -160,12 +161,12 @@ func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	return closed[at:], nil
 }
 
-// findEnd returns the offset just after the token that ends an answer. m is the answer's message, and turn is its
-// rendered text.
+// findEnd returns the offset just after the token that ends an answer. Its arguments are the answer's rendered text and
+// its message.
 //
 // The end token is normally the first special token after the content. But tool calls and reasoning may contain special
-// tokens themselves. An answer that has either therefore extends to a token that stops generation, or to the token with
-// which the template ends a plain answer.
+// tokens themselves. An answer with tool calls or reasoning therefore extends to a token that stops generation, or to
+// the token with which the template ends a plain answer.
 func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	content, contentEnd := strings.TrimSpace(m.Content), 0
 	if at := strings.Index(turn, content); at >= 0 {

@@ -25,8 +25,8 @@ import (
 // faster for such short conversations.
 const shortChat = 12
 
-// errNeedsHistory is returned if a template renders an excerpt differently from the whole conversation. The caller then
-// renders every prompt in full.
+// errNeedsHistory is returned if a chat template renders an excerpt of a conversation differently from the same
+// messages within the whole conversation. The caller then renders every prompt in full.
 var errNeedsHistory = errors.New("the chat template depends on the whole history")
 
 // findAnswers returns the positions of the assistant's answers in a rendered conversation, without marking them for
@@ -38,8 +38,9 @@ func (c *Chat) findAnswers(text string, messages []Message) []answerSpan {
 	return answers
 }
 
-// locateAnswers returns the positions of the answers in text, which is the rendering of messages. If learn is true,
-// each answer without NoLoss is marked for training, and it is an error if such an answer cannot be found.
+// locateAnswers returns the positions of the assistant's answers in the rendered text of the given messages. If the
+// boolean argument is true, each answer that does not set NoLoss is marked for training, and it is an error if such an
+// answer cannot be found.
 func (c *Chat) locateAnswers(text string, messages []Message, learn bool) ([]answerSpan, error) {
 	answers, err := (&locator{chat: c, text: text, messages: messages, whole: shortChat}).all(learn)
 	if errors.Is(err, errNeedsHistory) {
@@ -63,7 +64,7 @@ type locator struct {
 	verified int    // index of the latest answer whose prompt was rendered in full
 	prompt   []byte // the generation prompt of the current answer
 	turn     string // the text of the current answer, including its end token
-	common   int    // the length of the common prefix of prompt and text
+	common   int    // the length of the common prefix of the current prompt and the rendered conversation
 }
 
 func (l *locator) all(learn bool) (answers []answerSpan, _ error) {
@@ -129,10 +130,12 @@ func (l *locator) advance(i int) error {
 	return nil
 }
 
-// excerptStart returns the index of the first message of the excerpt that is rendered for message i. The excerpt starts
-// at an assistant message before the current answer. If the user asks a new question after the current answer, the
-// excerpt also reaches back past the previous question, because templates then drop the reasoning between the two
-// questions.
+// excerptStart chooses the messages that are rendered, instead of the whole conversation, to find the prompt of message
+// i. It returns the index of the first message of that excerpt.
+//
+// The excerpt starts at an assistant message before the current answer. If the user asks a new question after the
+// current answer, the excerpt also reaches back past the previous question, because templates then drop the reasoning
+// between the two questions.
 func (l *locator) excerptStart(i int) int {
 	start := l.current
 	if slices.ContainsFunc(l.messages[start:i], func(m Message) bool { return m.Role == "user" }) {
@@ -152,7 +155,7 @@ func (l *locator) lastBefore(i int, role string) int {
 	return l.first
 }
 
-// edit truncates the prompt to its first keep bytes, and appends end.
+// edit truncates the current generation prompt to the given number of bytes, and appends the given text.
 func (l *locator) edit(keep int, end string) {
 	l.prompt = append(l.prompt[:keep], end...)
 	if l.common >= keep {

@@ -32,8 +32,8 @@ func (j *JSON) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// With returns a copy of c that passes tools and arguments to the template. tools is a list of the JSON schemas of the
-// tools that the model may call. arguments is an object of extra template variables, such as {"enable_thinking":
+// With returns a copy of c that passes two JSON values to the template. The first is a list of the JSON schemas of the
+// tools that the model may call. The second is an object of extra template variables, such as {"enable_thinking":
 // false}. Either may be "".
 func (c *Chat) With(tools, arguments JSON) (*Chat, error) {
 	with := *c
@@ -48,8 +48,8 @@ func (c *Chat) With(tools, arguments JSON) (*Chat, error) {
 	return &with, nil
 }
 
-// addSettings adds the tools and the template arguments to the template variables in values. They are parsed again for
-// each rendering, because a template may modify them.
+// addSettings adds the tool definitions and the extra variables from [Chat.With] to the given template variables. Their
+// JSON is parsed again for each rendering, because a template may modify them.
 func (c *Chat) addSettings(values map[string]jinja.Value) error {
 	if c.arguments != "" {
 		all, err := template.ParseJSON(string(c.arguments))

@@ -33,7 +33,7 @@ type config struct {
 	names      map[string]string
 	maxLength  int
 	template   string
-	templateIn string // the name of the file that template came from
+	templateIn string // the name of the file that the chat template came from
 	files      map[string]string
 	ends       []int32 // the ids listed in eos_token_id
 }

@@ -71,8 +71,8 @@ type converter struct {
 	added  []addedToken
 }
 
-// convert builds the tokenizer.json that transformers would save for a folder that only has vocabulary files. optional
-// holds the content of the folder's OptionalFiles.
+// convert builds the tokenizer.json that transformers would save for a folder that only has vocabulary files. The map
+// holds the content of the folder's [OptionalFiles], keyed by file name.
 func convert(folder fs.FS, optional map[string]string) (string, error) {
 	files, err := readFiles(folder, VocabularyFiles())
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// stage is one step of decoding a text. It transforms the next tokens of the text, and may buffer some of them until it
-// is called with final set to true.
+// stage is one step of decoding token ids to text. Each call transforms the next tokens of the text. A stage may buffer
+// some of them until the last call, in which the boolean argument is true.
 type stage func(tokens []string, final bool) []string
 
 // decoder creates a decoding stage with fresh state, for a new text.
@@ -104,8 +104,8 @@ func eachToken(rewrite func(token string, first bool) string) decoder {
 	}
 }
 
-// wordPieceDecoder returns a decoder that applies join to every token except the first. If cleanup is true, it also
-// removes the space before punctuation and contractions.
+// wordPieceDecoder returns a decoder that applies the given function to every token except the first, in order to join
+// it to the preceding text. If cleanup is true, it also removes the space before punctuation and contractions.
 func wordPieceDecoder(join func(string) string, cleanup bool) decoder {
 	fixes := [][2]string{
 		{" .", "."}, {" ?", "?"}, {" !", "!"}, {" ,", ","}, {" ' ", "'"}, {" n't", "n't"},

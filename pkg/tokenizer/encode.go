@@ -62,8 +62,8 @@ func (t *Tokenizer) tokenizeBy(preTokenize preTokenizer, s string) []token {
 	return tokens
 }
 
-// assemble truncates the tokenized texts to opts.MaxLength, and combines them with the special tokens in the order that
-// slots gives.
+// assemble truncates the tokenized texts to opts.MaxLength, and combines them with special tokens such as [CLS]. The
+// first argument is the post-processor's template, which gives the order of the texts and the special tokens.
 func assemble(slots []slot, texts [2][]token, opts Options) Encoding {
 	special := 0
 	for _, s := range slots {

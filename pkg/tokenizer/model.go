@@ -17,7 +17,8 @@ type piece struct {
 	start, end int
 }
 
-// model splits a word into tokens, and appends them to pieces. It is safe for concurrent use.
+// model is a tokenization algorithm, such as BPE. It splits a word into tokens, and appends them to the given slice. It
+// is safe for concurrent use.
 type model func(pieces []piece, word string) []piece
 
 type modelSpec struct {
@@ -51,7 +52,7 @@ func (m *modelSpec) kind() string {
 	return "WordLevel"
 }
 
-// build returns the tokenization model and its vocabulary. It also fills tokens with the mapping from ids to tokens.
+// build returns the tokenization model and its vocabulary. It also fills the given map with the token for each id.
 func (m *modelSpec) build(tokens map[int32]string) (model, vocabulary, error) {
 	build := newBPE
 	switch m.kind() {
@@ -89,7 +90,7 @@ func (v vocabulary) id(token string) int32 {
 // vocabulary.
 type byteTokens []int32
 
-// newByteTokens returns nil if the model has no byte fallback.
+// newByteTokens looks up the ids of the tokens <0x00> to <0xFF>. It returns nil if the model has no byte fallback.
 func newByteTokens(m *modelSpec, vocab vocabulary) (ids byteTokens) {
 	for b := 0; m.ByteFallback && b < 256; b++ {
 		ids = append(ids, vocab.id(fmt.Sprintf("<0x%02X>", b)))
@@ -113,7 +114,8 @@ func (ids byteTokens) spell(pieces []piece, word string, start, end int) ([]piec
 // prefixIndex finds the tokens that are prefixes of a string. It uses binary search in the sorted list of tokens.
 type prefixIndex struct {
 	entries []indexEntry
-	// first indexes entries by first byte. The tokens that start with the byte b are entries[first[b]:first[b+1]].
+	// first locates the tokens in the sorted list by their first byte. The tokens that start with the byte b are
+	// entries[first[b]:first[b+1]].
 	first [257]int
 }
 
@@ -136,7 +138,7 @@ func newPrefixIndex(vocab vocabulary) *prefixIndex {
 	return x
 }
 
-// prefixes calls found for each token that is a prefix of s, shortest first. s must not be empty.
+// prefixes invokes the callback for each token that is a prefix of s, shortest first. s must not be empty.
 func (x *prefixIndex) prefixes(s string, found func(id int32, length int)) {
 	// In each iteration, entries holds the tokens that start with s[:n].
 	entries := x.entries[x.first[s[0]]:x.first[int(s[0])+1]]

@@ -30,8 +30,8 @@ func (m *mergeSpec) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// merge is a BPE rule that replaces a pair of tokens with the single token whose number is id. Rules with lower ranks
-// are applied first.
+// merge is a BPE rule that replaces a pair of tokens with a single token. It holds the rule's rank and the id of the
+// resulting token. Rules with lower ranks are applied first.
 type merge struct{ rank, id int32 }
 
 // bpe is byte-pair encoding: a word starts as single runes, and neighbours are merged by rank.
@@ -121,8 +121,9 @@ func (b *bpe) symbols(word string) []piece {
 	return symbols
 }
 
-// merge applies the BPE merges to symbols, starting with the lowest rank and breaking ties from the left. The symbols
-// form a linked list. When a pair is merged, its right symbol is unlinked and gets the id none.
+// merge applies the BPE merges to the given tokens, starting with the lowest rank and breaking ties from the left. The
+// tokens form a linked list. When a pair is merged, its right token is unlinked, and its id is set to the placeholder
+// [none].
 func (b *bpe) merge(symbols []piece) []piece {
 	n := len(symbols)
 	previous, next := make([]int, n+1), make([]int, n)

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// pattern finds its matches in s, and calls match for each of them from left to right. Matches are never empty and
-// never overlap.
+// pattern searches s, and invokes the callback for each match from left to right. Matches are never empty and never
+// overlap.
 type pattern func(s string, match func(start, end int))
 
 // These regular expressions from well-known tokenizers use lookahead, which package regexp does not support. Each one
@@ -85,7 +85,7 @@ func literal(want string) pattern {
 	return scanner(func(s string) int { return len(s) - len(strings.TrimPrefix(s, want)) })
 }
 
-// eachRune returns a pattern that matches each single rune for which class is true.
+// eachRune returns a pattern that matches each single rune that satisfies the given predicate.
 func eachRune(class func(rune) bool) pattern {
 	return scanner(func(s string) int {
 		if r, n := utf8.DecodeRuneInString(s); class(r) {

@@ -9,7 +9,7 @@ import (
 // slot is one element of a post-processor's template. It stands either for one special token or for all tokens of one
 // input text.
 type slot struct {
-	sequence int // the index of the input text (0 or 1), or none for a special token
+	sequence int // the index of the input text (0 or 1), or -1 (none) for a special token
 	id       int32
 	typeID   int32
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// preTokenizer splits t into words, and appends them to words. t must not be empty, and the resulting words are never
-// empty.
+// preTokenizer splits the text t into words, and appends them to the given slice. t must not be empty, and the
+// resulting words are never empty.
 type preTokenizer func(words []text, t text) []text
 
 type preTokenizerSpec struct {
@@ -110,8 +110,9 @@ func refine(steps ...preTokenizer) preTokenizer {
 
 func split(p pattern, how behavior, invert bool) preTokenizer {
 	return func(words []text, t text) []text {
-		var start, done int // The most recent word begins at start, and the text before done has been processed.
-		var previous bool   // whether the part that ends at done was a match
+		// These are the offsets at which the most recent word begins, and up to which the text has been processed.
+		var start, done int
+		var previous bool // whether the most recently processed part of the text matched the pattern
 		part := func(end int, match bool) {
 			if end == done {
 				return

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// applyLowerCase adds a Lowercase normalizer to the tokenizer.json in files, if the folder holds a
-// sentence-transformers model that sets do_lower_case. A tokenizer that already lowercases its input is left unchanged.
+// applyLowerCase handles a sentence-transformers model that sets do_lower_case. It adds a Lowercase normalizer to the
+// content of tokenizer.json in the given map. A tokenizer that already lowercases its input is left unchanged.
 func applyLowerCase(folder fs.FS, files map[string]string) error {
 	const modules, config = "modules.json", "sentence_bert_config.json"
 	sentence, err := readFiles(folder, []string{modules})

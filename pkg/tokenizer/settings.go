@@ -31,9 +31,9 @@ func settings(files map[string]string, name string) (fields object) {
 	return fields
 }
 
-// applySettings copies settings such as do_lower_case from tokenizer_config.json into the tokenizer.json in files, in
-// the cases where transformers lets them override that file. If the two files already agree, tokenizer.json is left
-// unchanged.
+// applySettings copies settings such as do_lower_case from tokenizer_config.json into tokenizer.json, in the cases
+// where transformers lets them override that file. The map holds the content of both files, and is modified in place.
+// If the two files already agree, tokenizer.json is left unchanged.
 func applySettings(files map[string]string) {
 	var file map[string]json.RawMessage
 	config := settings(files, configFile)

@@ -34,7 +34,7 @@ func (t text) slice(start, end int) text { return text{t.s[start:end], t.spans[s
 // span returns the range of the original input that t.s[start:end] comes from. start must be less than end.
 func (t text) span(start, end int) Span { return Span{t.spans[start].Start, t.spans[end-1].End} }
 
-// mapRunes replaces each rune with what f adds to the builder.
+// mapRunes builds a new text from t. It calls f for each rune, and f appends the rune's replacement to the builder.
 func (t text) mapRunes(f func(b *builder, r rune, from Span)) text {
 	b := newBuilder(len(t.s))
 	for i, r := range t.s {
@@ -94,7 +94,7 @@ func (b *builder) align(from Span) {
 	}
 }
 
-// run returns the length in bytes of the longest prefix of s in which class is true for every rune.
+// run returns the length in bytes of the longest prefix of s whose runes all satisfy the given predicate.
 func run(s string, class func(rune) bool) int { return len(s) - len(strings.TrimLeftFunc(s, class)) }
 
 // isWord reports whether r matches \w in a Unicode regular expression.

@@ -14,7 +14,7 @@ type Tokenizer struct {
 	layout      layout
 	decoders    []decoder
 
-	preTokenizeWord preTokenizer // the variant of preTokenize that EncodeWords uses
+	preTokenizeWord preTokenizer // the pre-tokenizer for input that is already split into words (see EncodeWords)
 
 	vocab                     vocabulary // the model's vocabulary, without added tokens
 	tokens                    map[int32]string

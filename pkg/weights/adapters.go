@@ -79,8 +79,9 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 	return slices.DeleteFunc(file, func(t safetensors.Tensor) bool { return merged[t.Name] }), nil
 }
 
-// merge adds the LoRA adapter (a, b) to the weight w. fields holds the layer's settings, including the adapter's rank
-// and scale. If w is streamed from a file, it is not loaded here, and the adapter is added when w is read.
+// merge adds the LoRA adapter with the matrices a and b to the weight w. The first argument holds the layer's settings,
+// including the adapter's rank and scale. If w is streamed from a file, it is not loaded here, and the adapter is added
+// when w is read.
 func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error {
 	a, errA := a.Load()
 	b, errB := b.Load()

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Sources returns the safetensors files from which a job's initial weights come. The job's pretrained models must have
-// been pinned by package prepare. Files that cannot be found are omitted.
+// Sources returns the safetensors files from which a job's initial weights come. Package prepare must already have
+// pinned the job's pretrained models, that is, recorded their configurations and checksums in the job. Files that
+// cannot be found are omitted.
 func Sources(spec *job.Spec, root string) delta.Sources {
 	s := delta.Sources{Scope: spec.Start.Scope}
 	for _, p := range spec.Pretrained {

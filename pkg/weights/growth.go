@@ -64,9 +64,9 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 	return &o, nil
 }
 
-// Ends reports whether the start.weights file has weights for the network's input layers and for its output layers.
-// Where it has, the new data's inputs or targets must be encoded as they were for the old model, so that those weights
-// keep their meaning.
+// Ends reports whether the start.weights file has weights for the network's input layers, and whether it has weights
+// for its output layers. If it has them, the new data's inputs or targets, respectively, must be encoded as they were
+// for the old model, so that those weights keep their meaning.
 func (o *Origin) Ends(plan *nn.Plan) (input, output bool) {
 	in, out := plan.Ends()
 	has := func(name string) bool { return slices.Contains(o.names, name) }
@@ -85,8 +85,8 @@ type growth struct {
 	targets           []labels
 	ensembles         []string // ensembles lists the output tensors whose first axis indexes the members of an ensemble.
 	unknown           int      // index of the unknown token, or -1 if the input is numeric
-	// foreign is true if oldInputs comes from the vocabulary file of an embedding that another program trained. Its
-	// tokens may then be in a different order than in the new data.
+	// foreign is true if the old tokens come from the vocabulary file of an embedding that another program trained.
+	// They may then be in a different order than in the new data.
 	foreign     bool
 	addedInputs bool // true once a tensor has been extended for new words or columns
 
@@ -94,7 +94,7 @@ type growth struct {
 	// tensor name.
 	resizes  map[string]resize
 	features int  // the number of input features that start.grow adds
-	resized  bool // true once a tensor has been extended according to resizes
+	resized  bool // true once a tensor has been extended for the input features that start.grow adds
 }
 
 // labels holds the names of one target's classes, labels or tags, both in the new data (now) and in the data that the
@@ -230,9 +230,9 @@ func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool 
 	return false
 }
 
-// grow rearranges one axis of a tensor whose entries stand for names, such as words or classes. from lists the current
-// names and to lists the new ones. Entries for added names are initialized according to fill (see gather). If the
-// result would not have the shape that the network needs (want), grow leaves t unchanged and returns false.
+// grow rearranges one axis of a tensor whose entries stand for names, such as words or classes. The two lists hold the
+// current names and the new ones. The last argument selects how entries for added names are initialized (see [gather]).
+// If the result would not have the wanted shape, grow leaves t unchanged and returns false.
 func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill int) bool {
 	rest := slices.Clone(t.Shape)
 	rest[axis] = want[axis]
@@ -247,14 +247,14 @@ func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill i
 	return true
 }
 
-// mayExtend reports whether extend might change a tensor of the given shape when the network needs the shape want. It
-// is false if g is nil.
+// mayExtend reports whether [growth.extend] might change a tensor. The arguments are the tensor's shape in the file and
+// the shape that the network needs. The result is false if g is nil.
 func (g *growth) mayExtend(shape, want []int) bool {
 	return g != nil && len(shape) == len(want) && (g.foreign || !slices.Equal(shape, want)) && len(want) > 0 && !slices.Contains(shape, 0)
 }
 
-// places maps a new list of names (to) onto an old list (from). For each new name, it returns the index in the old
-// list, or -1 if the name is not there.
+// places compares an old list of names (the first argument) with a new one. For each name in the new list, it returns
+// the index in the old list, or -1 if the name is not there.
 func places(from, to []string) []int {
 	at := make(map[string]int, len(from))
 	for i, name := range from {

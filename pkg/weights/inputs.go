@@ -58,7 +58,7 @@ func (l layout) copied() layout {
 	return l
 }
 
-// repeated returns the layout of a value in which each entry of l is expanded to n consecutive entries.
+// repeated returns the layout that results from expanding each entry of l, such as a feature, to n consecutive entries.
 func (l layout) repeated(n int) *layout {
 	out := &layout{old: n * l.old}
 	for _, at := range l.places {
@@ -145,8 +145,8 @@ func cannotGrow(n nn.GraphNode) error {
 	return fmt.Errorf("layer %s, a %s, cannot take new features; remove grow, or train a new model", n.Name, n.Kind)
 }
 
-// joined returns the layout of a concatenation of vectors. parts lists the concatenated vectors, as indexes into the
-// slices layouts and values.
+// joined returns the layout of a concatenation of vectors, which records where each of its entries was in the old
+// model. The first argument lists the concatenated vectors, as indexes into the other two slices.
 func joined(parts []int, layouts []*layout, values []nn.Value) *layout {
 	out := &layout{}
 	for _, v := range parts {

@@ -52,11 +52,11 @@ const (
 	headersOnly depth = iota
 	withChecksums
 	withElements
-	withStreams // like withElements, but matrices are read from their files on demand
+	withStreams // keeps the tensors' values, but matrices are read from their files on demand
 )
 
-// depthFor returns the depth at which weight files must be read to train the plan. A plan with int8 weights streams
-// them from their files.
+// depthFor returns how much of the weight files must be read into memory to train the given network. A network with
+// int8 weights streams them from their files.
 func depthFor(plan *nn.Plan) depth {
 	if plan.Int8Weights() > 0 {
 		return withStreams

@@ -134,9 +134,9 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	return used, r, nil
 }
 
-// hasherOf returns a hasher for the files that a job's start section reads. The caller writes the files to the writer
-// content, and then calls sum to get the hex SHA-256. If the checksum is already available without reading the files,
-// it is returned as known. Otherwise known is "".
+// hasherOf returns a hasher for the files that a job's start section reads. The caller copies the files to the returned
+// writer, and then calls the returned function to get the hex SHA-256. The third result is the checksum if it is
+// already available without reading the files, and "" otherwise.
 func hasherOf(s *job.Start, root string) (content io.Writer, sum func() (string, error), known string) {
 	scope, path := s.Scope, s.Scope.Path(root, s.Weights)
 	if d, _ := delta.Peek(scope, path); d != nil || s.Vocabulary != "" || filepath.Ext(path) != ".safetensors" {
@@ -187,8 +187,8 @@ func open(s *job.Start, root string) (*os.File, error) {
 	return f, nil
 }
 
-// read returns the tensors and the metadata of the file in start.weights. Unless d is headersOnly, it also writes the
-// file's content to digest, and calls sum to get the resulting checksum.
+// read returns the tensors and the metadata of the file in start.weights. Unless d is headersOnly, it also copies the
+// file's content to the given writer, and then calls the given function to get the resulting checksum.
 func read(s *job.Start, root string, digest io.Writer, sum func() (string, error), d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
 	file, err := open(s, root)
 	if err != nil {
@@ -233,8 +233,8 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 	return tensors, metadata, nil
 }
 
-// ofONNX reads the tensors of the ONNX model at path from r. Any external data files are read through hashed, so that
-// the checksum covers them too.
+// ofONNX reads the tensors of an ONNX model from r, where path is the location of the model's file. The last argument
+// wraps the readers of any external data files, so that the checksum covers those files too.
 func ofONNX(scope *pathscope.Scope, path string, r io.Reader, hashed func(io.Reader) io.Reader) ([]safetensors.Tensor, error) {
 	m, err := onnx.Read(r, func(name string) (io.ReadCloser, error) {
 		f, err := scope.Open(filepath.Join(filepath.Dir(path), name))

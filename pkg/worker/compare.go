@@ -18,8 +18,8 @@ type mismatchError struct {
 	// what describes the result that differs.
 	what     string
 	suspects []*pb.Member
-	// outvoted is true if all suspected workers are known to be faulty, because a majority disagreed with them.
-	// Otherwise it is only known that at least one of them is faulty.
+	// outvoted is true if all of the suspected workers are known to be faulty. Otherwise it is only known that at least
+	// one of them is faulty.
 	outvoted bool
 }
 

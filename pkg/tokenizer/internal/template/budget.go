@@ -15,7 +15,7 @@ import (
 type budget struct {
 	left     float64
 	callCost float64
-	legacy   bool  // a copy of Template.Legacy
+	legacy   bool  // true to render as lockstep 0.4 did; see Template.Legacy
 	calls    int   // the current depth of nested calls
 	err      error // the error for the first limit that was exceeded
 
@@ -62,9 +62,9 @@ func (b *budget) spend(op string, cost float64) error {
 	return b.err
 }
 
-// before implements __guard_before, which charges an operation to the budget before the operation runs. Its arguments
-// are a value, the name of the operation on that value, and the operation's own arguments. It returns the value, and
-// saves the operation's arguments for __guard_arg.
+// before implements __guard_before, a function that is inserted into templates in order to charge an operation to the
+// budget before the operation runs. It receives a value, the name of the operation on that value, and the operation's
+// own arguments. It returns the value, and saves the operation's arguments for __guard_arg.
 func (b *budget) before(args []jinja.Value, named keywords) (jinja.Value, error) {
 	value, op := args[0], args[1].AsString()
 	b.args, b.named = args[2:], named

@@ -32,8 +32,8 @@ func caseMapping(name string) func(string) string {
 	return nil
 }
 
-// capitalizeWords returns a function that converts the first rune of each word to uppercase, and applies rest to the
-// word's other runes. inWord defines which runes belong to a word.
+// capitalizeWords returns a function that converts the first rune of each word to uppercase. The first argument defines
+// which runes belong to a word, and the second converts the other runes of each word.
 func capitalizeWords(inWord func(rune) bool, rest func(rune) rune) func(string) string {
 	return func(s string) string {
 		runes, begun := []rune(s), false

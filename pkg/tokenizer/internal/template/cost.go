@@ -53,8 +53,8 @@ func (o operation) cost(limit float64) float64 {
 	return value + args + o.growth(value, args, all)
 }
 
-// growth returns the additional cost of an operation that does more work than a single pass over its operands. value is
-// the size of the main operand, and args is the total size of the arguments.
+// growth returns the additional cost of an operation that does more work than a single pass over its operands. The two
+// numbers are the size of the main operand and the total size of the operation's arguments.
 func (o operation) growth(value, args float64, all []jinja.Value) float64 {
 	var width float64 // the indentation width, for indent and tojson
 	for _, a := range all {
@@ -110,8 +110,8 @@ func (o operation) arg(i int) jinja.Value {
 	return o.args[i]
 }
 
-// occurrences returns the number of times that the string part occurs in text, plus one. If either value is not a
-// string, the occurrences cannot be counted, and it returns the caller's upper bound plus one.
+// occurrences returns the number of times that the second string occurs in the first, plus one. If either value is not
+// a string, the occurrences cannot be counted, and it returns the given upper bound plus one.
 func occurrences(text, part jinja.Value, bound float64) float64 {
 	if !text.IsString() || !part.IsString() {
 		return bound + 1

@@ -18,7 +18,8 @@ var tokenPattern = regexp.MustCompile(`(?s)'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|\
 // operators lists the binary operators by precedence, from low to high.
 var operators = [][]string{{"or"}, {"and"}, {"==", "!=", "<", ">", "<=", ">=", "in", "not in", "is"}, {"~"}, {"+", "-"}, {"*", "/", "%", "//"}, {"**"}}
 
-// comparisons is the index of the comparisons in operators. The operator "not" binds just below them.
+// comparisons is the precedence level of the comparison operators, as an index into [operators]. The operator "not" has
+// the next lower precedence.
 const comparisons = 2
 
 // parser parses a Jinja expression with the same grammar as the Jinja library. Its methods return the expression's
@@ -65,7 +66,7 @@ func (p *parser) next() string {
 	return token
 }
 
-// accept consumes the next token if it equals token, and reports whether it did.
+// accept consumes the next token if it equals the argument, and reports whether it did.
 func (p *parser) accept(token string) bool {
 	if token == "not in" && p.peek(0) == "not" && p.peek(1) == "in" {
 		p.next()
@@ -277,8 +278,8 @@ func (p *parser) atom() string {
 	return p.word()
 }
 
-// items calls item for each element of a list, up to the closing token end, and returns the results. The commas between
-// elements are optional.
+// items parses the elements of a list up to the given closing token. It invokes the callback to parse each element, and
+// returns the results. The commas between elements are optional.
 func (p *parser) items(end string, item func() string) (all []string) {
 	for len(p.tokens) > 0 && p.peek(0) != end {
 		all = append(all, item())
@@ -321,14 +322,15 @@ func (p *parser) list(args []argument) string {
 	return "(" + strings.Join(texts, separator) + ")"
 }
 
-// use wraps the expression value in a budget check, and returns the wrapped source text. At run time, the check charges
-// the budget for applying the operation op to the value and args, and then yields the value unchanged.
+// use wraps the source text of an expression in a budget check, and returns the wrapped text. At run time, the check
+// charges the budget for applying the operation op, with the given arguments, to the expression's value. It then yields
+// that value unchanged.
 func (p *parser) use(op, value string, args ...argument) string {
 	return "(" + value + ")|" + prefix + "before" + p.list(append([]argument{{value: "'" + op + "'"}}, args...))
 }
 
-// replay returns the source text of an argument list that fetches each of args from the budget, where the check that
-// use generated has saved it. This avoids evaluating the arguments twice.
+// replay returns the source text of an argument list that fetches the already evaluated arguments of an operation. The
+// budget check that [parser.use] generates has saved them, and fetching them avoids evaluating them twice.
 func (p *parser) replay(args []argument) string {
 	again, position := slices.Clone(args), 0
 	for i, a := range args {

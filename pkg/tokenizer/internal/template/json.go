@@ -90,7 +90,8 @@ func parseNumber(n json.Number) (jinja.Value, error) {
 	}), nil
 }
 
-// notation formats Jinja values as text, in the same way as Python's json.dumps or, if python is true, Python's repr.
+// notation formats Jinja values as text. By default it imitates Python's json.dumps. If its "python" field is set, it
+// imitates Python's repr instead.
 type notation struct {
 	strings.Builder
 	python, ascii, sorted bool

@@ -108,8 +108,8 @@ func separateTags(source string) string {
 	return out.String() + source[done:]
 }
 
-// Render renders the template with the given variables. messages is the number of chat messages among them, which is
-// used to size the budget.
+// Render renders the template with the given variables. The second argument is the number of chat messages among them.
+// It determines how much work the rendering may do.
 func (t *Template) Render(values map[string]jinja.Value, messages int) (string, error) {
 	var input float64
 	for _, v := range values {

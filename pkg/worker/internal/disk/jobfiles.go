@@ -79,8 +79,8 @@ func (d *outputs) jobLocked(job string) *jobFiles {
 	return d.jobs[job]
 }
 
-// Use protects the job's files from eviction until done is called. It also protects any cached data that are accessed
-// during that time.
+// Use protects the job's files from eviction until the returned function is called. It also protects any cached data
+// that are accessed during that time.
 func (d *outputs) Use(job string) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -205,7 +205,7 @@ func (d *outputs) jobsCached() (files []cachebudget.File) {
 	return files
 }
 
-// evictFile deletes one of a job's files and reports whether it did. The argument was is a copy of the job's record
+// evictFile deletes one of a job's files and reports whether it did. The second argument is a copy of the job's record
 // from when the file was selected for eviction. If the job has been used since then, the file is kept.
 func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	d.mu.Lock()

@@ -73,7 +73,7 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 }
 
 // sources returns the machines in the order in which to ask them for a file: a few workers, then the coordinators, and
-// then the remaining workers. The argument first is the maximum number of workers that precede the coordinators.
+// then the remaining workers. The argument is the maximum number of workers that precede the coordinators.
 //
 // Workers that accept no incoming connections always come after the coordinators, because a coordinator might have to
 // relay their traffic anyway.

@@ -79,7 +79,7 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 		}
 	})
 	size, writeCopy := BytesOf(tensors), write
-	var written *splitModel // written is nil if the local copy is the whole model rather than a delta.
+	var written *splitModel // the model as a delta against pretrained weights; nil if the local copy is the whole model
 	// Store the local copy as a delta against the pretrained weights if possible. Do not do so if the file will be
 	// copied to S3, where models must be self-contained.
 	if len(sources.Files) > 0 && d.bucket == nil {
@@ -108,8 +108,8 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 // offer registers a model file in the machine's shared cache, so that other local processes can copy it instead of
 // downloading it.
 //
-// The argument split is nil if the file holds the whole model. Otherwise the file is a delta against pretrained
-// weights, and a process that wants the whole model adds the pretrained weights itself.
+// The last argument is nil if the file holds the whole model. Otherwise the file is a delta against pretrained weights,
+// and a process that wants the whole model adds the pretrained weights itself.
 func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
 	cache := datacache.Dir(d.conf.ImageCache)
 	path, err := filepath.Abs(path)
@@ -142,8 +142,9 @@ func (d *Disk) SaveOptimizer(id string, tensors []safetensors.Tensor) (store fun
 	}
 }
 
-// OpenModel opens a job's model for a coordinator, or only one part of it if the request specifies a part. The caller
-// must call release after closing the file.
+// OpenModel opens a job's model so that it can be sent to a coordinator. If the model is stored as a delta and
+// pretrained files, the request may ask for only one of these parts. The caller must call the returned function after
+// closing the file.
 func (d *Disk) OpenModel(ctx context.Context, r *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error) {
 	if part := blobstore.FileOf(r.GetPart()); r.GetPart() != nil {
 		f, err := d.openPart(r, part)
