@@ -8,9 +8,9 @@ const (
 	slidingAttention = "sliding_attention"
 )
 
-// perLayer converts a configuration list with one entry per layer to booleans. Each entry must equal either the
-// argument yes, which gives true, or the argument no, which gives false. If the list is absent, def provides the result
-// for each layer.
+// perLayer converts a configuration list with one entry per layer to booleans. The second and third arguments are the
+// entries that mean true and false, and no other entries are allowed. If the list is absent, the callback provides the
+// result for each layer.
 func (b *builder) perLayer(key string, yes, no any, def func(layer int) bool) []bool {
 	list, is := valueOf(b.values, key, []any(nil), "a list"), make([]bool, b.depth("num_hidden_layers"))
 	if list != nil && (len(list) < len(is) || slices.ContainsFunc(list, func(x any) bool { return x != yes && x != no })) {
@@ -39,9 +39,9 @@ func (b *builder) slidingWindow(def int) int {
 	return b.sizeOr(key, def)
 }
 
-// windows returns the attention window size of each layer, which is 0 for a layer with full attention. The argument
-// size is the window of the sliding-window layers, or 0 if the configuration disables the window. The function sliding
-// selects those layers if the configuration has no layer_types.
+// windows returns the attention window size of each layer, which is 0 for a layer with full attention. The first
+// argument is the window size of the sliding-window layers, or 0 if the configuration disables the window. If the
+// configuration has no layer_types, the callback decides which layers use a sliding window.
 func (b *builder) windows(size int, sliding func(layer int) bool) []int {
 	layers := b.slidingLayers(func(i int) bool { return size > 0 && sliding(i) })
 	if size == 0 && slices.Contains(layers, true) {

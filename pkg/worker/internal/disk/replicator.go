@@ -76,7 +76,7 @@ func newReplicator(send func(context.Context, string, Upload) error, destination
 		wake: make(chan struct{}, 1), left: map[string]Upload{}}
 }
 
-// change calls do with r.mu held, and then wakes up the upload goroutine.
+// change calls the given function with r.mu held, and then wakes up the upload goroutine.
 func (r *Replicator) change(do func()) {
 	if r == nil {
 		return
@@ -127,8 +127,8 @@ func (r *Replicator) Idle() (idle bool) {
 	return idle
 }
 
-// next removes and returns the upload that has been due for the longest time. If no upload is due, job is empty and
-// wait is how long to sleep before checking again.
+// next removes and returns the upload that has been due for the longest time. If no upload is due, it returns an empty
+// job id and how long to sleep before checking again.
 func (r *Replicator) next() (job string, u Upload, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,8 +247,8 @@ func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectReques
 	}}}
 }
 
-// Replicate uploads checkpoints in the background while it calls run. After run has returned, Replicate waits for the
-// remaining uploads.
+// Replicate calls the given function, and uploads checkpoints in the background while it runs. After the function has
+// returned, Replicate waits for the remaining uploads.
 func (d *Disk) Replicate(run func() error) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running, draining sync.WaitGroup

@@ -16,7 +16,7 @@ import (
 )
 
 // saveFunc writes a checkpoint of the given state. Training is paused, so that the tensors do not change, until the
-// function returns or calls the callback written. It may call written as soon as it no longer reads the tensors.
+// function returns or invokes its callback. It may invoke the callback as soon as it no longer reads the tensors.
 type saveFunc func(s *checkpoint.State, written func()) (checkpoint.Entry, error)
 
 // Saver writes the checkpoints of one job while the job trains. Training pauses only until the data have been handed to
@@ -32,8 +32,8 @@ type Saver struct {
 
 	// idle is a semaphore that holds a token while no checkpoint is being written.
 	idle chan struct{}
-	// at is the training position of the newest checkpoint, or nil if there is none. The fields at, path and err are
-	// guarded by the semaphore idle.
+	// The "at" field is the training position of the newest checkpoint, or nil if there is none. The semaphore above
+	// guards this field, path and err.
 	at   fmt.Stringer
 	path string
 	err  error // the result of the last write
@@ -50,10 +50,10 @@ func NewSaver(job string, save saveFunc, out *session.Outbox, log *zap.Logger) *
 	return s
 }
 
-// Start begins to write a checkpoint, and returns as soon as training may modify the state again. The function view
-// supplies the training state, and the argument at is its position.
+// Start begins to write a checkpoint, and returns as soon as training may modify the state again. Its arguments are the
+// position of the training state and a function that supplies that state.
 //
-// Start writes nothing if a checkpoint for that position is already on disk, or if view returns nil.
+// Start writes nothing if a checkpoint for that position is already on disk, or if the function returns nil.
 func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkpoint.State, error)) error {
 	select {
 	case <-s.idle:
