@@ -20,9 +20,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// ModelFiles lists the model files that must be uploaded with a job, once [Pin] has downloaded them. These are the
-// files of its pretrained models and, if its starting weights are stored as a delta, the files that the delta builds
-// on. It maps each file's path in the upload to its local path.
+// ModelFiles lists the model files that must be uploaded with a job that has been through [Pin]. These are the files of
+// its pretrained models and, if its starting weights are stored as a delta, the files that the delta builds on. It maps
+// each file's path in the upload to its local path.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
 	if start := spec.Start; start.Weights != "" {

@@ -209,8 +209,8 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 			continue
 		}
 		c := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
-		// Keep searching after a small slowdown. Doubling the batch again may give each worker enough records for
-		// batch_norm to need no communication.
+		// Keep searching after a small slowdown. Doubling the batch again may give each lane (slice of the batch)
+		// enough records for batch_norm to need no communication.
 		if best.job != nil && c.seconds > 1.25*best.seconds {
 			break
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// spinsPerClockRead is how often a waiting thread reads a counter between two looks at the clock. One such busy
-	// wait, called a poll, lasts about pollTime. The clock is needed because a pause instruction takes from 1 to 160
+	// A poll is a busy wait on a counter that lasts about pollTime. The waiting thread looks at the clock after every
+	// spinsPerClockRead reads of the counter. The clock is needed because a pause instruction takes from 1 to 160
 	// cycles, depending on the CPU. Longer waits are measured in polls and not in time, because the clock stands still
 	// under testing/synctest.
 	spinsPerClockRead = 64

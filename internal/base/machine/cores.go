@@ -35,10 +35,10 @@ func Running(threads int) int {
 	return min(threads, runtime.GOMAXPROCS(0))
 }
 
-// minFinerSpeed decides whether slow efficiency cores are worth using. They require splitting each operation into
-// smaller parts, so that fast cores can take more parts than slow ones. The resulting speed must exceed this percentage
-// of the speed with one part per thread. The value lies between two common CPUs, so that rounding decides for neither:
-// 6 performance and 8 efficiency cores reach 144, while 8 and 12 reach 150.
+// minFinerSpeed decides whether it is worth splitting each operation into smaller parts, so that fast cores can take
+// more parts than slow efficiency cores. The resulting speed must exceed this percentage of the speed with one part per
+// thread. The value lies between two common CPUs, so that rounding decides for neither: 6 performance and 8 efficiency
+// cores reach 144, while 8 and 12 reach 150.
 const minFinerSpeed = 147
 
 // threadsFor returns the best number of compute threads, given GOMAXPROCS, the CPU quota in cores (0 if there is none),

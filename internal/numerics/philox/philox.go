@@ -26,7 +26,7 @@ type Purpose uint32
 // These are the purposes in use. Their values must never change, because every training result depends on them.
 const (
 	Shards  Purpose = 1 << 16 // order of the shards of an epoch
-	Window  Purpose = 2 << 16 // order of the records within a shuffle buffer
+	Window  Purpose = 2 << 16 // order of the records within a shuffle window
 	Init    Purpose = 3 << 16 // weight initialization; the low bits hold the parameter's index
 	Dropout Purpose = 4 << 16 // dropout masks; the low bits hold the layer's index
 	Augment Purpose = 5 << 16 // data augmentation; the low bits hold the augmentation's index

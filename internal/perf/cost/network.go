@@ -14,8 +14,7 @@ type Network struct {
 	// BF16 is the number of parameters that the model file stores in bfloat16. All of them are frozen.
 	BF16 int64
 
-	// This field and the following ones describe the optimizer update and the communication of a step. See the fields
-	// of the same names in Job.
+	// This field and the following ones have the same meaning as the fields of the same names in Job.
 	Update                            float64
 	Kernels, Exchanges                int
 	Bytes, Packed, StateBytes         float64

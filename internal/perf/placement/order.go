@@ -80,8 +80,8 @@ func separateUnreachable(workers []Worker) []Worker {
 }
 
 // withoutCallBacks corrects the measured times of link probes that were sent to workers behind a NAT. Such a probe
-// includes the wait for the worker to connect back, which happens only once during training. Its time is therefore
-// capped at the median of the direct probes, unless it is so long that the link must really be slow.
+// includes the wait for the worker to connect back, which happens only once for each ring of workers. Its time is
+// therefore capped at the median of the direct probes, unless it is so long that the link must really be slow.
 func withoutCallBacks(workers []Worker) []Worker {
 	var direct []time.Duration
 	for _, from := range workers {

@@ -25,8 +25,9 @@ func (s Store) Resume(id string) (*Recorder, error) {
 	return rec, err
 }
 
-// follow copies the start times and epoch durations from the record of an earlier, interrupted job into the run. The
-// job that resumes the training does not know them.
+// follow copies the submission time, start time and epoch durations from the record of an earlier, interrupted job into
+// the run. The job that resumes the training does not know them. Until that job reports progress of its own, the run
+// also shows the earlier job's progress.
 func (r *Run) follow(earlier *Run) {
 	now, then := &r.Job, earlier.Job
 	now.SubmittedAt = then.SubmittedAt

@@ -19,9 +19,9 @@ type Task struct {
 	HeldOut bool
 }
 
-// Check returns an error if the trials of the search cannot be compared, because they would use different loss
-// functions or some would get an easier evaluation. It returns warnings about other hyperparameters that may make
-// trials incomparable.
+// Check returns an error if the trials of the search cannot be compared, because they would be ranked by the values of
+// different loss functions, or some would get an easier evaluation. It returns warnings about other hyperparameters
+// that may make trials incomparable.
 func (s *Search) Check(task Task) (warnings []string, err error) {
 	for _, f := range s.Fields {
 		names := f.names()

@@ -5,7 +5,7 @@ import "encoding/json"
 // literal is a hyperparameter value that is already formatted as --set expects it.
 type literal string
 
-// plainField is a Field without its methods, so that gob can encode it without calling GobEncode again.
+// plainField is a Field without its methods. GobEncode and GobDecode convert it to and from JSON.
 type plainField Field
 
 // GobEncode serializes a hyperparameter for a process that runs the trials but does not parse YAML. The values of a

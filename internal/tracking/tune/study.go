@@ -113,8 +113,8 @@ func (s *Study) record(t Trial) error {
 	return s.Record(t)
 }
 
-// parallel returns the Parallel setting, or its default if it is 0. A Bayesian search uses this number to decide which
-// earlier trials a new trial learns from.
+// parallel returns the Parallel setting. If that is 0, it returns the value of the stored study, or else the default. A
+// Bayesian search uses this number to decide which earlier trials a new trial learns from.
 func (s *Study) parallel() int { return cmp.Or(s.Parallel, s.storedParallel, DefaultParallel) }
 
 // concurrency returns the number of trials that may run at a time.
