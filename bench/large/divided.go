@@ -55,7 +55,8 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 	}
 }
 
-// writeDivided writes a table row with the speed-up of mixed precision over float32, for each number of workers.
+// writeDivided compares the speed of a worker's step under the two job overrides in sets, such as float32 and mixed
+// precision. It writes a table row for each number of workers.
 func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, workers []string, pairs int) (err error) {
 	var both [2]*trainer
 	for i, set := range sets {

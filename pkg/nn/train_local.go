@@ -170,8 +170,9 @@ func (r *Replicas) begin() {
 	clear(r.laneTotals)
 }
 
-// measure saves the current replica's change of the parameters and its optimizer state. It also records the largest
-// magnitudes of both, from which the ranks later choose the fixed-point scales for summing them.
+// measure saves the current replica's change of the parameters and its optimizer state. It also records the
+// quantization ranges of both (see quant.Range), from which the ranks later choose the fixed-point scales for summing
+// them.
 func (r *Replicas) measure() {
 	p, eng, i := r.t.plan.g, r.t.grad.Eng, len(r.lanes)-1
 	move, ranges := r.moves[i], r.largestOf(r.lanes[i])

@@ -13,9 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// largestOf returns the largest absolute values of the tensors that one lane's replica contributes to this round of
-// local steps, as float32 bit patterns. There is one for the change of each parameter, followed by one for each part of
-// the optimizer state.
+// largestOf returns the quantization ranges of the tensors that one lane's replica contributes to this round of local
+// steps, as float32 bit patterns. A range is at least the tensor's largest absolute value (see quant.Range). There is
+// one for the change of each parameter, followed by one for each part of the optimizer state.
 func (r *Replicas) largestOf(lane int) []int32 {
 	n := len(r.largest) / r.t.plan.g.Spec.Lanes
 	return r.largest[lane*n:][:n]
@@ -223,9 +223,9 @@ func (r *Replicas) update() error {
 	return nil
 }
 
-// merge combines the state of the replicas other than their parameters. Each gradient exponent, which sets the
-// fixed-point scale of a gradient, becomes the highest of any replica. The running statistics become their mean over
-// the replicas.
+// merge combines the state of the replicas other than their parameters and their optimizer state. Each gradient
+// exponent, which sets the fixed-point scale of a gradient, becomes the highest of any replica. The running statistics
+// become their mean over the replicas.
 func (r *Replicas) merge() {
 	t, sums := r.t, r.sums
 	clear(sums)

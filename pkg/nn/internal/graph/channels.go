@@ -99,7 +99,8 @@ func (r *regions) add(n *Node) {
 }
 
 // spread propagates the channels-last layout through convolutions that prefer the same layout for their input and their
-// output. It reports whether the layout of any tensor has changed.
+// output. It reports whether it has newly marked any region (a group of tensors that share one layout) as gaining from
+// channels-last.
 func (r *regions) spread() (changed bool) {
 	for i := range r.plan.Nodes {
 		n := &r.plan.Nodes[i]

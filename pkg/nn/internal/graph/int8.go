@@ -54,8 +54,8 @@ func (p Precision) Int8Weights() (n int) {
 // most one block of rows for each thread, so that it stays in the CPU caches.
 const quantizePiece = 1 << 20
 
-// quantized is the int8 form of a weight matrix, together with the float32 weights for its largest input channels
-// (outliers), which are not quantized.
+// quantized is the int8 form of a weight matrix, together with a float32 copy of the weights for its outlier channels.
+// Those are the input channels whose activations are too large to quantize accurately.
 type quantized struct {
 	matrix   *tensor.Int8Matrix // each filter of a convolution is one row, in channels-last order
 	outliers tensor.Outliers

@@ -52,7 +52,8 @@ func (l SDPA) Seen(fill float64) float64 {
 // the shape (capacity, head width). It starts at the first position that the next query needs (see firstKey), and has
 // enough spare capacity for one more block of positions.
 
-// Resized implements Resizer. It returns a copy of the KV cache with capacity for the given number of positions.
+// Resized implements Resizer. It returns a copy of the KV cache with capacity for the given number of positions, or for
+// fewer if the layer's attention never needs that many at once.
 func (l SDPA) Resized(cache []float32, positions int) []float32 {
 	w, old, ld := l.kvDim()/l.kvHeads, len(cache)/(2*l.kvDim()), paddedKeys(min(positions, l.blockKeys()))
 	resized := make([]float32, 2*ld*l.kvDim())

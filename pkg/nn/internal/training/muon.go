@@ -26,7 +26,7 @@ type Directions struct {
 	all    []*direction // all holds the updates of all parameters that Muon orthogonalizes, the most expensive first.
 	packed []int32
 	own    [][]*direction // own holds, for each rank, the updates that it computes, the most expensive first.
-	// parts holds, for each rank, the slice of the quantized Muon updates (the field packed) that this rank computes.
+	// parts divides the quantized Muon updates (the field packed) among the ranks. Rank i computes parts[i].
 	parts [][]int32
 	// tasks holds the Muon updates that are each computed by a single thread in the current call of Compute.
 	tasks []*direction

@@ -115,8 +115,8 @@ func (u *updater) pass() {
 		total += n
 	}
 	n := min(len(u.tasks), len(u.pieces))
-	// This optimizer, like LAMB, updates each tensor as a whole. Use one task, or every thread would need scratch
-	// memory for the largest tensor.
+	// LAMB updates each tensor as a whole. Use one task, or every thread would need scratch memory for the largest
+	// tensor.
 	if u.net.WholeTensors() {
 		n = 1
 	}
