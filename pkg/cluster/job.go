@@ -69,11 +69,11 @@ type Job struct {
 	// Rules is the version of the parsing rules with which the job's data files were read. It is 0 if the data format
 	// has no versioned rules, and in jobs from before release 0.5.
 	Rules int `json:"rules,omitempty"`
-	// Baseline holds the metrics of a trivial predictor, for comparison with the model. For time series, the field
-	// Naive is set instead.
+	// Baseline holds the metrics of a trivial predictor, for comparison with the model. For time series and
+	// recommenders, the field Naive is set instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
-	// Naive holds the metrics of the naive forecast, a baseline for comparison with the model. It is set only for time
-	// series.
+	// Naive holds the metrics of a naive baseline, for comparison with the model. That is the naive forecast for a time
+	// series, and recommending the most popular items for a recommender. It is empty for other jobs.
 	Naive map[string]float64 `json:"naive,omitempty"`
 	// About is a JSON description of the network and the data, for display to users. It is empty for jobs of earlier
 	// releases.

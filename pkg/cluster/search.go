@@ -39,7 +39,8 @@ type Search struct {
 	Phase  Phase         `json:"phase"` // Running, Succeeded, Failed or Cancelled
 	Error  string        `json:"error,omitempty"`
 	Trials []SearchTrial `json:"trials,omitempty"` // The first trial is the baseline.
-	// Best is the id of the job that trained the best completed trial. It is empty if no trial has completed.
+	// Best is the id of the job that trained the best completed trial. It is empty if no trial has completed, or if the
+	// search was recovered after a restore and that id now belongs to an unrelated job.
 	Best string `json:"best,omitempty"`
 
 	SubmittedAt time.Time `json:"submitted_at"`

@@ -189,8 +189,8 @@ func (p *planner) rationOverdue(open []*Job) {
 	}
 }
 
-// begin starts a new time slice at the given time. The second argument supplies Due and Overdue, which record how long
-// the job has waited for this slice.
+// begin starts a new time slice at the given time. The second argument supplies Due, the time at which the job began to
+// wait for this slice, and Overdue, which means that it got the slice for having waited too long.
 func (t *Turn) begin(at time.Time, next Turn) {
 	*t = Turn{Due: next.Due, Overdue: next.Overdue, Began: at, Ended: t.Ended, Favoured: t.Favoured}
 	if next.Overdue {

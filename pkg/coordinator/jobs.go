@@ -89,8 +89,8 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
 		job.Wait, job.RecordsPerSecond = convert.ToWait(wait.Cause(), false), 0
 		if wait.Kind == cluster.AwaitsStore {
-			// FeedLimit tells the user that the client's data loader is too slow. Clear it, because the job is really
-			// waiting for space in a full blob store.
+			// FeedLimit would blame the client's data loader for the wait. Clear it, because the job is really waiting
+			// for space in a full blob store.
 			job.FeedLimit = ""
 		}
 	}

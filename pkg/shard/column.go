@@ -39,7 +39,7 @@ type Column struct {
 	// Categories lists the values of a category column, or the tags of a list column. The column has one feature for
 	// each entry, and the value Categories[i] sets feature i to 1.
 	Categories []string `json:"categories,omitempty"`
-	// Other adds one more one-hot feature to the column, which stands for all values that are not in Categories.
+	// Other adds one more entry to the column's encoding, which stands for all values that are not in Categories.
 	Other bool `json:"other,omitempty"`
 	// Indicator adds a feature at the end of the column's encoding. That feature is 1 if the value is missing.
 	Indicator bool `json:"indicator,omitempty"`

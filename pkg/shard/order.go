@@ -69,8 +69,8 @@ func (d *Sampler) EpochRecords() int64 {
 // records into several parts (draws).
 func (d *Sampler) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
 
-// orderedShardsLocked returns the shards that a step needs if the sampler does not shuffle; see WindowShards. All lanes
-// then read from the same shards, so the result does not depend on the lane.
+// orderedShardsLocked returns the shards that a step needs if the sampler returns the records in their stored order;
+// see WindowShards. All lanes then read from the same shards, so the result does not depend on the lane.
 func (d *Sampler) orderedShardsLocked(epoch, step int) (shards []int, until int) {
 	lo, hi := d.positions(step)
 	window := d.unshuffledWindow

@@ -120,8 +120,8 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 	return w.listen(ctx, flags.Changed("listen"))
 }
 
-// unknown returns the given addresses, without those of the coordinators that were saved when this node joined its
-// cluster.
+// unknown returns the given addresses, without those that this node's saved record of its cluster lists as
+// coordinators.
 func unknown(r join.Record, addresses []string) []string {
 	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return slices.Contains(r.Coordinators, a) })
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// From returns a Downloader that fetches models from a cluster. If withoutBase is true, it downloads only the tensors
-// that differ from the weights that training started from. Otherwise it downloads the whole model, but first looks for
-// a copy in the given cache directory on this machine. An empty cache path disables that lookup.
+// From returns a Downloader that fetches models from a cluster. If withoutBase is true, it leaves out the frozen
+// weights that the model shares with the files that training started from. Otherwise it downloads the whole model, but
+// first looks for a copy in the given cache directory on this machine. An empty cache path disables that lookup.
 func From(c *client.Client, cache string, withoutBase bool) Downloader {
 	if withoutBase {
 		return deltas{c}

@@ -179,8 +179,8 @@ func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error
 			defer release()
 
 			hold := func(id string) {
-				// Ignore the error. Hold only reserves the job's result for this client, and the result can still be
-				// downloaded without that reservation.
+				// Ignore the error. Hold only keeps other clients from taking over the job, and the result can still be
+				// downloaded without it.
 				holders.Go(func() { _ = c.Hold(holding, id) })
 			}
 			return do(ctx, &Conn{Client: c, on: t, hold: hold})

@@ -17,9 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// maxValues limits how many JSON values of a request are decoded at once. The limit is raised by one for each record or
-// column. A value that takes two bytes in JSON takes about fifty bytes once it is decoded, so the values are counted
-// before decoding.
+// maxValues limits how many JSON values of a request are decoded at once. Callers raise the limit by an allowance for
+// the records, columns or tensor elements that they expect. A value that takes two bytes in JSON takes about fifty
+// bytes once it is decoded, so the values are counted before decoding.
 const maxValues = 1 << 16
 
 // anyDepth is the maxDepth that makes countValues count the values at all nesting levels.

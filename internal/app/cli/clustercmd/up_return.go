@@ -24,8 +24,8 @@ import (
 // This file lets `lockstep up` find its cluster again after the machine's name or address has changed.
 
 // reclaim finds the folder of this machine's cluster again after the host name has changed. It searches the home
-// directory for a stopped cluster whose coordinator had this machine's IP address and the port given by --listen. It
-// then takes over that cluster's folder.
+// directory for a stopped cluster whose coordinator had this machine's address and the port given by --listen. It then
+// takes over that cluster's folder.
 func (u *upCommand) reclaim() error {
 	if u.config.Dir != "" {
 		return nil

@@ -132,9 +132,9 @@ func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRe
 	return f, content, err
 }
 
-// joinModel reassembles a complete model from its parts: the pretrained base files, and the delta, which holds the
-// tensors that are not in the base. The parts must be on this node. If the result does not have the recorded hash, the
-// reader returns an error at the end.
+// joinModel reassembles a complete model from its parts: the base files that its frozen weights came from, and the
+// delta, which holds the remaining tensors. The parts must be on this node. If the result does not have the recorded
+// hash, the reader returns an error at the end.
 func (s *Store) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 	file, err := s.Blobs.OpenUnverified(blobstore.File(j.ModelParts[0]))
 	if err != nil {
