@@ -82,8 +82,9 @@ type Prediction struct {
 	TargetClass  string
 	TargetValues []float64
 
-	// Outputs holds a prediction for each output of a model with named outputs, in the job's order. The other fields of
-	// Prediction repeat the first output. Outputs is nil if the job file has no "outputs" section.
+	// Outputs holds a prediction for each output of a model with named outputs, in the job's order. The fields that
+	// Prediction shares with OutputPrediction repeat the first output. Outputs is nil if the job file has no "outputs"
+	// section.
 	Outputs []OutputPrediction
 }
 

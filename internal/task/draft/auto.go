@@ -53,8 +53,8 @@ func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err er
 
 // measuredClasses returns the target columns that must be treated as classes although they hold repeated quantities
 // with units, such as "407 kg". Releases up to 0.3 treated them as classes, and the held-out split depends on that, so
-// a job file must keep this meaning. The result is empty for a job that was started from the command line without a job
-// file, and for a job with a regression loss.
+// a job file must keep this meaning. The result is empty for a job that was created without a job file or sets
+// model.auto.one_line, and for a job with a regression loss.
 func (a *AutoJob) measuredClasses() []string {
 	if a.Auto.OneLine || IsNumericLoss(a.Net.Loss) {
 		return nil
@@ -100,7 +100,7 @@ func asClasses(c *profile.Column, rows int64) string {
 }
 
 // MayUseNewFields reports whether defaults may add job fields that old workers do not support. They may not if the job
-// explicitly asks for the first edition (version) of the job format.
+// explicitly asks for the first edition (the oldest version of the numerics).
 func (a *AutoJob) MayUseNewFields() bool { return !a.Has("edition") || a.Edition != edition.First }
 
 // SetZones sets data.zones, which records for each date column whether its values include a time zone. It skips a job
@@ -313,8 +313,8 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 }
 
-// SetRefit turns on data.refit for a job that was started from the command line without a job file. The final model is
-// then retrained on all rows, including the newest ones, which were held out.
+// SetRefit turns on data.refit for a job that was created without a job file or sets model.auto.one_line. The final
+// model is then retrained on all rows, including the newest ones, which were held out.
 func (a *AutoJob) SetRefit() {
 	if a.Auto.OneLine && CanRefit(a.Net) {
 		a.Set("data.refit", true)

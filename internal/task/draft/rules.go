@@ -20,5 +20,6 @@ func (d *Draft) LeavesReadingOpen() bool {
 	return d.Start.Weights == "" && !(d.Has("edition") && d.Edition == edition.First) && !defaults.Of(d.Spec).EndsDefaults()
 }
 
-// IsOneLine reports whether the job was started from the command line without a job file, and still has "model: auto".
+// IsOneLine reports whether the job still has "model: auto", and either was created without a job file or sets
+// model.auto.one_line. Such a job gets additional defaults.
 func (d *Draft) IsOneLine() bool { return d.Auto != nil && d.Auto.OneLine }

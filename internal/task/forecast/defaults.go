@@ -94,8 +94,8 @@ func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 
 func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
 
-// maxEpochs returns the maximum number of epochs. It is lower if the model's only inputs are the targets' history and
-// an exponential smoothing forecast, because little is then left to learn.
+// maxEpochs returns the maximum number of epochs. It is lower if the model gets an exponential smoothing forecast and
+// reads no table columns besides its targets, because little is then left to learn.
 func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
 	if f.options().Smoothing && len(fit.Fit.Columns) == len(fit.Fit.Target) {
 		return 25
@@ -245,8 +245,9 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
 		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
-		// Add exponential smoothing to the input by default only for a job that was started without a job file. The
-		// ONNX model that is exported from an existing job file must keep reading only the window of past values.
+		// Add exponential smoothing to the input by default only for a job that was created without a job file or sets
+		// model.auto.one_line. The ONNX model that is exported from any other job file must keep reading only the
+		// window of past values.
 		if f.Auto.OneLine && last-first < maxSmoothed {
 			f.Set("data.smoothing", true)
 		}

@@ -8,8 +8,8 @@ import (
 // Answers holds the scores of a language model's generated answers against the expected answers in held-out
 // conversations.
 type Answers struct {
-	// Answers is the number of answers that were generated. The trained model and the model before training each
-	// generate this many.
+	// Answers is the number of answers that the trained model has generated. If the model before training is scored
+	// too, it answers the same prompts.
 	Answers int `json:"answers"`
 	// Records is the number of held-out records that contain an answer, and Sampled is the size of the random sample
 	// that was scored. Both are 0 in files of release 0.5, which scored the first records instead.

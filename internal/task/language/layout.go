@@ -9,7 +9,7 @@ import (
 )
 
 // layout returns the output fields for generated answers, with the same names as in `lockstep generate`. Records from
-// the job's own training or test split are not prompts, so their output holds the logits instead.
+// the job's own dataset splits are not prompts, so their output holds the logits instead.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	if _, pretrained := m.Job().Data.Options.(*dataset.Language); !pretrained {
 		return q.Frame(q.Outputs(m.Outputs()))

@@ -189,8 +189,8 @@ func (a *auto) setMarkers(targets []profile.Column) bool {
 }
 
 // setUnlabeled skips rows whose class is -1 if the other classes are numbered from 0, because -1 then means "no label".
-// It reports whether it has changed the job. This applies only to jobs that were started without a job file, because an
-// existing job file must keep its rows and its split.
+// It reports whether it has changed the job. This applies only to jobs that were created without a job file or set
+// model.auto.one_line, because any other job file must keep its rows and its split.
 func (a *auto) setUnlabeled(ctx context.Context, targets []profile.Column) bool {
 	isOpen := a.IsOneLine() && a.Defaults().ChecksLabels && a.LeavesReadingOpen() && !a.Has("data.skip_unlabeled") && !draft.IsNumericLoss(a.Net.Loss)
 	isUnlabeled := func(t profile.Column) bool {

@@ -13,9 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// setFeatures turns on data.hf_features if a Hugging Face dataset is trained on without a job file, so that the
-// dataset's declared class names and images are used. A job that continues a model does not get the field, so that it
-// keeps the model's numeric classes. The exception is a table with images, which cannot be read without the field.
+// setFeatures turns on data.hf_features for a Hugging Face dataset, so that the dataset's declared class names and
+// images are used. It does so only if the job was created without a job file or sets model.auto.one_line. A job that
+// continues a model does not get the field, so that it keeps the model's numeric classes. The exception is a table with
+// images, which cannot be read without the field.
 func (a *auto) setFeatures(ctx context.Context) (err error) {
 	table, ok := a.Data.Options.(*dataset.CSV)
 	if !ok {

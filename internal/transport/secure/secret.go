@@ -17,9 +17,9 @@ import (
 const secretRounds = 200_000
 
 // FromSecret creates the files for mutual TLS among machines that share only a secret. It writes them to a new folder
-// below dir, which other users cannot enter. Every machine derives the same certificate authority from the secret, and
-// then signs a certificate of its own, which is valid for the given hosts and for loopback. The secret itself is not
-// stored.
+// below dir, and other users cannot enter that new folder. Every machine derives the same certificate authority from
+// the secret, and then signs a certificate of its own, which is valid for the given hosts and for loopback. The secret
+// itself is not stored.
 //
 // As with [Private], the certificate has no common name, so jobs have no owner. The clocks of the machines need not
 // agree.

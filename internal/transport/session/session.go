@@ -90,8 +90,8 @@ type Session struct {
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
 	// Remember, if not nil, receives recovery data that the leader asks this worker to store for the cluster. Recall,
-	// if not nil, is called when a cluster was restored from a backup and has lost jobs. The cluster then asks which
-	// models of those jobs this worker still has.
+	// if not nil, is called when a cluster that was restored to an earlier state may have lost jobs. The cluster then
+	// asks which models of those jobs this worker still has.
 	Remember func(*pb.Memo)
 	Recall   func(*pb.Recall)
 	// Joined is true if the worker joined with a token. It only affects the advice in log messages.

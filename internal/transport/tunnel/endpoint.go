@@ -85,8 +85,9 @@ func (e *Endpoint) CallBack(c *pb.Callback) {
 	})
 }
 
-// answer opens a tunnel back to a worker that could not dial this one. It connects to that worker directly if possible,
-// and otherwise to the leader, which relays the traffic.
+// answer opens a tunnel back to a caller that could not dial this worker. The caller is either the leader or another
+// worker. For a worker, answer connects to it directly if possible, and otherwise to the leader, which relays the
+// traffic.
 func (e *Endpoint) answer(ctx context.Context, c *pb.Callback) (net.Conn, error) {
 	r := Request{Ticket: c.Ticket}
 	if c.Caller == nil || c.Caller.Origin != "" {

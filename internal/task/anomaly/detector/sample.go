@@ -41,14 +41,14 @@ type Sample struct {
 	Threshold float64 `json:"threshold,omitempty"`
 }
 
-// SumsErrors reports whether the anomaly score includes the sum of all columns' prediction errors, as it does for
-// models of release 0.6 or later. It returns false for a nil sample.
+// SumsErrors reports whether the distance term of the anomaly score includes the sum of all columns' prediction errors,
+// as it does for models of release 0.6 or later. It returns false for a nil sample.
 func (s *Sample) SumsErrors() bool { return s != nil && s.Total > 0 }
 
-// weigh returns one column's contributions to the two terms of a row's anomaly score, the residual and the distance.
-// The parameter e is the column's prediction error, and the parameter own is the value's distance from the column's
-// median. The distance contributions are scaled so that, over all columns of a typical row, they add up to the given
-// weight.
+// weigh returns one column's contributions to the two terms of a row's squared anomaly score, the residual and the
+// distance. The parameter e is the column's prediction error, and the parameter own is the value's weighted squared
+// distance from the column's median. The distance contributions are scaled so that, over all columns of a typical row,
+// they add up to the given weight.
 func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	if !s.SumsErrors() {
 		return float64(excessWeight * max(e/s.Threshold-1, 0)), 0

@@ -50,8 +50,8 @@ const (
 	// Input selects the record itself or, for tokens, their vectors in all embedding layers. It is used for integrated
 	// gradients.
 	Input Place = iota
-	// Pictures selects the last convolutional feature map that is larger than one pixel. It is used to explain images
-	// with Grad-CAM.
+	// Pictures selects the last feature map that is larger than one pixel. In a vision transformer, that is the grid of
+	// patches before the last attention layer. It is used to explain images with Grad-CAM.
 	Pictures
 )
 

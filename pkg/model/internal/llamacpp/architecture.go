@@ -20,9 +20,9 @@ type architecture struct {
 	biased string
 	// centeredNorms is true if the model's normalization layers multiply by 1 + weight instead of by weight.
 	centeredNorms bool
-	// names maps further tensor names of our model to their names in llama.cpp, in addition to the common table in
-	// File.rename. The field visible lists special tokens that must remain visible in answers, because llama.cpp parses
-	// them.
+	// names maps further tensor names of the Hugging Face model to their names in llama.cpp, in addition to the common
+	// table in File.rename. The field visible lists special tokens that must remain visible in answers, because
+	// llama.cpp parses them.
 	names   map[string]string
 	visible []string
 	// positions adds the metadata for rotary embeddings and sliding windows, and any other metadata that are specific
