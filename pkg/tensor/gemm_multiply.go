@@ -124,7 +124,8 @@ func (k *kernels) blockOf(rows, b, blocks int) (from, n int) {
 }
 
 // blocksOfRows returns the number of blocks into which blockOf must split a matrix's rows, so that no block is taller
-// than the second argument. However, a block always has at least as many rows as one kernel call computes (a panel).
+// than the second argument. However, a block may always hold one panel (the rows that a kernel computes at once), even
+// if that exceeds the limit.
 func (k *kernels) blocksOfRows(rows, high int) int {
 	if rows <= high {
 		return 1

@@ -66,8 +66,8 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 }
 
 // mixedTokens is the job that quantizes the operands a (tokens, m) and b (tokens, n) of a mixed-precision weight
-// gradient. A token is one row of both operands. The tokens are divided into ranges, called terms, and each term has
-// its own scale for each column. Each parallel part covers one block of columns of one term.
+// gradient. A token is one row of both operands. Each term (a pair of quantized operands; see mixedTerm) covers a range
+// of the tokens, and has its own scale for each column. Each parallel part covers one block of columns of one term.
 type mixedTokens struct {
 	a, b     []float32
 	m, n     int

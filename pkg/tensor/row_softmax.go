@@ -169,8 +169,8 @@ func logSumExpRow(j *rowJob, w *worker, r int) {
 	j.dst[r] = top + log32(sum)
 }
 
-// SoftmaxCrossEntropy computes the loss -log(softmax(x)[class]) for each row of x (rows, cols). It stores the gradient
-// of the loss with respect to x in dx, which may be nil or the same slice as x.
+// SoftmaxCrossEntropy computes the loss -log(softmax(x)[class]) for each row of x (rows, cols), and stores it in the
+// loss slice. It stores the gradient of the loss with respect to x in dx, which may be nil or the same slice as x.
 func (e *Engine) SoftmaxCrossEntropy(dx, loss, x []float32, classes []int32, rows, cols int) {
 	n := volume("SoftmaxCrossEntropy", rows, cols)
 	need("SoftmaxCrossEntropy", "x", len(x), n)

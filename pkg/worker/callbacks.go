@@ -16,8 +16,9 @@ import (
 // The client receives it if it sets StepCallbacks.with_order.
 const remainingRecords = "lockstep.remaining_records"
 
-// callbackDue reports whether the client has requested a callback after the step that just finished. If the job uses
-// local steps, which runs several steps between two all-reduces, it checks every step of the round that just finished.
+// callbackDue reports whether the client has requested a callback after the step that just finished. With local steps,
+// the job runs a round of several steps between two all-reduces. callbackDue then checks every step of the round that
+// just finished.
 func (g *generation) callbackDue() bool {
 	wanted, r := g.assignment.StepCallbacks, g.replica
 	if wanted == nil || r.at.Step == 0 || r.refitSteps() > 0 {

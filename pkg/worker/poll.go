@@ -15,8 +15,8 @@ import (
 
 const (
 	pollInterval = time.Second
-	// pollFactor keeps the cost of polls, the small all-reduces in which the ranks agree on checkpoints and on
-	// stopping, at about 1%. The training time between two polls is at least pollFactor times the duration of a poll.
+	// pollFactor keeps the cost of polls, the small all-reduces in which the ranks agree on checkpoints and on leaving
+	// the ring, at about 1%. The training time between two polls is at least pollFactor times the duration of a poll.
 	pollFactor = 100
 	// maxPollSteps bounds the steps between two polls.
 	maxPollSteps = 256

@@ -211,9 +211,9 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 	return all[0][0], leaves
 }
 
-// showEpoch offers an epoch's result and the current weights to the client, until the returned function is called. If
-// the client has asked for them, it adds the optimizer state, the order of the remaining records and the losses of
-// single steps.
+// showEpoch offers the current weights and the result of an epoch, which may be unfinished, to the client, until the
+// returned function is called. If the client has asked for them, it adds the optimizer state, the order of the
+// remaining records and the losses of single steps.
 func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	l := g.replica.learner
 	tensors := evaluatedTensors(l.ParamTensors(), l.Checkpoint())

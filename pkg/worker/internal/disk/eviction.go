@@ -14,8 +14,8 @@ import (
 )
 
 // All caches of a worker share one size budget. Each cache evicts files before it grows. Other programs may fill the
-// disk too, so the worker also trims the caches after every job, after it has run a finished model on test data, and at
-// intervals of trimEvery.
+// disk too, so the worker also trims the caches after every job, after it has run a finished model on its job's data,
+// and at intervals of trimEvery.
 
 const (
 	trimEvery = 10 * time.Minute
