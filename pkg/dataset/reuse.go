@@ -230,8 +230,9 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 // store computes the checksums of a split's shards, and writes the shards to the cache if there is enough disk space.
 // Afterwards the table can only be closed.
 func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) error {
-	// The free disk space must be three times the size of the data: once for the temporary files used in shuffling,
-	// once for the shards, and once for other users of the disk.
+	// Disk space is tight if less than three times the size of the data is free: once for the temporary files used in
+	// shuffling, once for the shards, and once for other users of the disk. In that case the table's temporary files
+	// are freed as they are read, which is slower.
 	const copies = 3
 
 	dir := p.spec.Decoding.dir()

@@ -29,7 +29,7 @@ const minAscending, minUnordered = 10, 40
 type numberLists struct {
 	singles   int64 // singles counts the rows with a single integer, such as 4.
 	pairs     int64 // pairs counts the rows that could hold a decimal or a list, such as 4,27.
-	quarters  int64 // quarters counts the rows that look like halves or quarters: 4,5 or 4,25 or 4,75.
+	quarters  int64 // quarters counts those of the pairs that look like halves or quarters: 4,5 or 4,25 or 4,75.
 	onlyLists int64 // onlyLists counts the rows that can only hold lists, such as "1,3,25", "4, 27" or "4;27".
 	// onlyNumber counts the rows that are not plausible as lists, such as "4,05", "3,3", "3;3", "-4" or "4.5".
 	onlyNumber int64

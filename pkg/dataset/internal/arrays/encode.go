@@ -22,8 +22,8 @@ type encoder struct {
 	integers bool // true if the source array holds integers, which float32 must represent exactly
 	finite   bool // true if -inf is an error, like NaN and +inf
 	longest  int  // longest is the maximum length if the input holds sequence lengths (see Arrays.Lengths), and 0 otherwise.
-	// plane points to the buffer that holds this column of the encoded record. For an input of sequence lengths, the
-	// encoder truncates the buffer to the record's length.
+	// plane is set only for an input of sequence lengths. It points to the buffer that holds this column of the encoded
+	// record, which the encoder truncates to the record's length.
 	plane *[]byte
 
 	out, mask []byte // the encoded values of the latest record; mask is nil if ignore is nil

@@ -45,8 +45,8 @@ type Record struct {
 // drift.Of reads the embedded value.
 type changes = drift.Changes
 
-// SetChanges attaches information about data drift, that is, how the record differs from the training data. drift.Of
-// reads it back.
+// SetChanges attaches information about data drift to the record: the columns of the input table that have drifted from
+// the training set. drift.Of reads it back.
 func SetChanges(r *Record, c drift.Changes) { r.changes = c }
 
 // recordData holds the fields of a Record that are not part of the public API.

@@ -47,8 +47,8 @@ type example struct {
 	// Revised is true if the meaning of this record has changed in the newest version of data.rules, the job field that
 	// selects the rules for reading data.
 	Revised bool
-	// Novel is true if this record has a form that only the newest version of the parsing rules (data.rules) accepts,
-	// so that older releases reject it.
+	// Novel is true if this record has a form that older releases reject, namely those that predate the newest version
+	// of the parsing rules (data.rules).
 	Novel bool
 
 	rules  rules.Version

@@ -31,8 +31,8 @@ type place struct {
 	blank    int // blank is the line number of the file's first empty line, if that precedes the record. Otherwise it is 0.
 	record   int64
 	numbered bool
-	// unusual is true if the file's layout requires the newest version of the parsing rules (data.rules), so that older
-	// releases reject it.
+	// unusual is true if the file has a layout that older releases reject, namely those that predate the newest version
+	// of the parsing rules (data.rules).
 	unusual bool
 	id      string          // id is the key under which the record is stored in a JSON document, or "".
 	table   *tablefile.Rows // table is the reader of the table that contains the record, or nil.

@@ -119,7 +119,7 @@ func followsRows(numbers []float64) bool {
 }
 
 // tokens holds the features, such as words, that were extracted from a column that looks like an identifier. rows[i]
-// lists the features of row i, as indexes into the field names.
+// lists the features of row i, as indexes into the slice names.
 type tokens struct {
 	names []string
 	rows  [][]int32
