@@ -96,8 +96,8 @@ type Errors = core.Errors
 //		// Path is the split's file, in formats that have one file per split. For a table it may also be a folder or a glob
 //		// pattern.
 //		Path string
-//		// Under is the folder inside Path that contains one folder per class, in format images. If it is empty, the class
-//		// folders are directly in Path.
+//		// Under applies to image datasets. It names the folder inside Path that contains one subfolder per class. If it is
+//		// empty, the class folders are directly in Path.
 //		Under string
 //		// Images and Labels are the two files of format idx; Labels may be empty.
 //		Images, Labels string
@@ -157,7 +157,7 @@ type Files = core.Files
 //	func (f *Forecast) Time(i int) string
 type Forecast = core.Forecast
 
-// Options are the settings of one format.
+// Options is the interface that the settings of every data format implement.
 //
 //	type Options interface {
 //		// Reader returns the functions that read data with these settings.
@@ -182,9 +182,9 @@ type Options = core.Options
 //		Columns []PartColumn `json:"columns,omitempty"`
 //		// Classes holds the number of records of each class, in class order. It is empty unless the target is a class.
 //		Classes []Count `json:"classes,omitempty"`
-//		// Text is nil if no text is read.
+//		// Text summarizes the split's texts. It is nil if no text is read.
 //		Text *PartText `json:"text,omitempty"`
-//		// Pictures is nil if the records are not image files.
+//		// Pictures summarizes the split's images. It is nil if the records are not image files.
 //		Pictures *PartPictures `json:"pictures,omitempty"`
 //		// BitDepth is the recommended data.bit_depth, which preserves the contrast of the split's 16-bit images. It is 0
 //		// unless the images are dim.
@@ -246,7 +246,7 @@ type PartColumn = core.PartColumn
 //		Transparent int64 `json:"transparent"`
 //	}
 //
-//	// String describes the images in a line.
+//	// String returns a one-line summary of the images.
 //	func (p *PartPictures) String() string
 type PartPictures = core.PartPictures
 
@@ -269,7 +269,7 @@ type PartPictures = core.PartPictures
 //		Words   []Count `json:"words"` // the most frequent tokens
 //	}
 //
-//	// String describes the texts in a line.
+//	// String returns a one-line summary of the texts.
 //	func (t *PartText) String() string
 type PartText = core.PartText
 
@@ -358,8 +358,8 @@ type Tokenizer = core.Tokenizer
 // Tokens configures the built-in tokenizer, which converts text to token ids.
 //
 //	type Tokens struct {
-//		// By is "word" or "char". A word is a run of letters, digits and apostrophes. Any other character except white
-//		// space is a token of its own.
+//		// By is the unit into which text is split, either "word" or "char". A word is a run of letters, digits and
+//		// apostrophes. Any other character except white space is a token of its own.
 //		By string
 //		// Lower converts the text to lower case first.
 //		Lower bool
@@ -388,7 +388,7 @@ type Tokens = core.Tokens
 //	// FieldPath returns the path of the job field and the warning's message separately.
 //	func (w Warning) FieldPath() (path, message string)
 //
-//	// String returns the warning as a line.
+//	// String formats the warning as one line of text.
 //	func (w Warning) String() string
 type Warning = core.Warning
 
@@ -873,8 +873,8 @@ type Tagged = tagged.Tagged
 //	// Encode tokenizes text. It returns an error if the text contains a word or character that is not in the vocabulary.
 //	func (c *Coder) Encode(text string) ([]int32, error)
 //
-//	// Text returns the string that a generated token adds to the text so far, whose end is passed as before. The string
-//	// starts with a space if one is needed between words.
+//	// Text returns the string that a generated token adds to the output. The first argument is the end of the output so
+//	// far. The result starts with a space if one is needed between words.
 //	func (c *Coder) Text(before string, token int32) string
 type Coder = text.Coder
 

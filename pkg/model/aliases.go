@@ -61,7 +61,7 @@ type ForecastValue = answer.ForecastValue
 // Output describes one output of a model.
 //
 //	type Output struct {
-//		// Name is the name of the layer that produces the output. It is empty if the job has no field outputs.
+//		// Name is the name of the layer that produces the output. It is empty if the job file has no "outputs" section.
 //		Name string
 //		// Columns holds the names of the table columns that the output predicts, if the model file records them. If a list
 //		// of labels was trained as a regression, it holds the names of the labels.
@@ -98,7 +98,8 @@ type Output = answer.Output
 //		Values      []float64
 //		Labels      []Class
 //		Quantiles   []float64
-//		// TargetClass and TargetValues are also empty if the target is missing or masked.
+//		// TargetClass or TargetValues holds the true answer, if the record includes it. Both are empty if the target is
+//		// missing or masked.
 //		TargetClass  string
 //		TargetValues []float64
 //		Means        []float64
@@ -182,15 +183,17 @@ type OutputPrediction = answer.OutputPrediction
 //		TargetClass  string
 //		TargetValues []float64
 //
-//		// Outputs holds a prediction for each of the job's outputs, in order. The fields above repeat the first of them.
-//		// Outputs is nil if the job has no field outputs.
+//		// Outputs holds a prediction for each output of a model with named outputs, in the job's order. The fields that
+//		// Prediction shares with OutputPrediction repeat the first output. Outputs is nil if the job file has no "outputs"
+//		// section.
 //		Outputs []OutputPrediction
 //	}
 //
 //	// Output returns the prediction of the named output. An empty name selects the first or only output.
 //	func (p *Prediction) Output(name string) (o OutputPrediction, ok bool)
 //
-//	// Spans returns the entities or, if the tags mark none, the words.
+//	// Spans returns the named entities that a token classifier has found. If the model's tags do not mark entities, it
+//	// returns the tagged words instead.
 //	func (p *Prediction) Spans() []Span
 //
 //	// Steps splits a time series forecast into its time steps. It returns nil for other predictions.

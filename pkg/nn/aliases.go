@@ -21,10 +21,11 @@ import (
 //		// EpochOffset and StepOffset are added to Epoch and Step when random numbers are derived from them. They are set in
 //		// a job that continues an earlier job.
 //		EpochOffset, StepOffset int
-//		// Lanes lists the lanes in the batch, in ascending order.
+//		// Lanes lists the indices of the lanes (fixed slices of the global batch) that this batch contains, in ascending
+//		// order.
 //		Lanes []int
-//		// Rows has len(Lanes)+1 entries: the records of Lanes[i] are rows Rows[i] to
-//		// Rows[i+1], exclusive. Rows[0] is 0. A lane may have no records.
+//		// Rows holds the boundaries of the lanes (slices) in the batch, and has len(Lanes)+1 entries. The records of
+//		// Lanes[i] are those in the range [Rows[i], Rows[i+1]). Rows[0] is 0. A lane may have no records.
 //		Rows []int
 //		// X holds a second reference to the numbers of an unnamed input. If it is set, networks read it instead of
 //		// Inputs[0].
@@ -138,7 +139,8 @@ type Feature = record.Feature
 //		Targets []Target
 //	}
 //
-//	// AllFeatures returns Features or, for an unnamed input, one feature called "input".
+//	// AllFeatures returns the inputs of a record. That is the field Features or, for the deprecated unnamed input, one
+//	// feature called "input".
 //	func (in Input) AllFeatures() []Feature
 //
 //	// AllTargets returns Targets. If that is empty, it returns a list that holds only the deprecated field Target.
@@ -301,7 +303,7 @@ type Entry = schema.Entry
 //	type Error struct {
 //		// Path locates the mistake in the job. It is a node's Path followed by the field, as in "model[3].units".
 //		Path string
-//		// Key is set if the error is about a key of the mapping at Path, not about a value.
+//		// Key is the offending key, if the error concerns a key of the mapping at Path instead of a value.
 //		Key string
 //		// Msg says what is wrong and what was expected.
 //		Msg string
@@ -325,8 +327,8 @@ type Error = schema.Error
 //	func (e Errors) Unwrap() []error
 type Errors = schema.Errors
 
-// Field describes one setting of a job file. Check checks values against it, and the
-// documentation and `lockstep layers` show it.
+// Field describes one setting of a job file. The function [Check] validates values against this description, and the
+// documentation and `lockstep layers` display it.
 //
 //	type Field struct {
 //		Name string `json:"name"`
@@ -411,7 +413,8 @@ type Group = schema.Group
 //		Fields map[string]any
 //		// Path is the node's location in the job, such as "model[3]" or "loss", for error messages.
 //		Path string
-//		// Blocks lists the names of the blocks whose output this layer computes. Expand sets it.
+//		// Blocks lists the names of the blocks, such as residual blocks, that end with this layer and so have the same
+//		// output. Expand sets it.
 //		Blocks []string
 //	}
 type Node = schema.Node
@@ -507,7 +510,7 @@ type Confusion = graph.Confusion
 //		// Passes is the largest number of times that a step may call Network.Forward. The same limit applies to
 //		// Network.Backward. 0 means 1.
 //		Passes int
-//		// InputGradient means that Backward also computes the gradient with respect to the
+//		// InputGradient means that the network's backward pass also computes the gradient with respect to the network's
 //		// input.
 //		InputGradient bool
 //	}
@@ -587,20 +590,21 @@ type Verdict = training.Verdict
 //	}
 type Buffer = layer.Buffer
 
-// CommitPass gives a [Committer] access to its buffers and to the statistics that all lanes reported in a completed
-// step.
+// CommitPass is the argument with which a layer updates its state, such as running statistics, after a completed step
+// (see [Committer]). It gives access to the layer's buffers, and to the statistics that the layer reported for every
+// lane (a slice of the batch).
 //
 //	type CommitPass struct {
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Buffer returns buffer i of Fitted.Buffers.
+//	// Buffer returns the layer's i-th untrained tensor, such as a running mean, in the order of Fitted.Buffers.
 //	func (c *CommitPass) Buffer(i int) []float32
 //
 //	// Lanes returns the number of lanes (slices of the global batch) in the job, including those of other workers.
 //	func (c *CommitPass) Lanes() int
 //
-//	// Records returns the number of records in a lane.
+//	// Records returns the number of records in the given lane (a slice of the batch).
 //	func (c *CommitPass) Records(lane int) int
 //
 //	// Words returns the statistics that the layer wrote to [Pass.Words] for a lane, possibly on another worker.
@@ -631,16 +635,17 @@ type Committer = layer.Committer
 //		// Keep and KeepInts list the sizes, in elements per record, of buffers that are preserved from the forward to the
 //		// backward pass. [Pass.Keep] and [Pass.KeepInts] return those buffers.
 //		Keep, KeepInts []int
-//		// KeepLanes is like Keep, but for buffers that exist once per lane instead of once per record. [Pass.KeepLane]
-//		// returns those buffers.
+//		// KeepLanes lists the sizes of buffers that are preserved from the forward to the backward pass, and that exist
+//		// once per lane (a slice of the batch) instead of once per record. [Pass.KeepLane] returns those buffers.
 //		KeepLanes []int
 //		// Scratch is the size of the temporary buffer [Pass.Scratch], in elements per record. Its contents are not
 //		// preserved between calls.
 //		Scratch int
 //		// Buffers describes the layer's state that is not trained by gradients, such as running statistics.
 //		Buffers []Buffer
-//		// Words is the number of int32 values that the layer reports for every lane in a training step, through
-//		// [Pass.Words]. All workers receive them. A layer that sets Words must implement [Committer].
+//		// Words is the number of int32 values, such as encoded batch statistics, that the layer reports for every lane (a
+//		// slice of the batch) in a training step, through [Pass.Words]. All workers receive them. A layer that sets Words
+//		// must implement [Committer].
 //		Words int
 //
 //		// Loss means that the layer adds a term of its own to the loss, by calling [Pass.AddLoss].
@@ -738,7 +743,7 @@ type Param = layer.Param
 //	}
 //
 //	// AddLoss adds a term to the loss of a record. Only layers that set Fitted.Loss may call it. Their Backward method must
-//	// add the gradient of that term, multiplied by [Pass.Weight].
+//	// add the gradient of that term, multiplied by the record's weight ([Pass.Weight]).
 //	func (p *Pass) AddLoss(row int, loss float32)
 //
 //	// Buffer returns buffer i of Fitted.Buffers. It is read-only during a pass: only [Committer.Commit] may change it.
@@ -771,8 +776,8 @@ type Param = layer.Param
 //	// KeepInts returns buffer i of Fitted.KeepInts, whose contents are preserved from the forward to the backward pass.
 //	func (p *Pass) KeepInts(i int) []int32
 //
-//	// KeepLane returns buffer i of Fitted.KeepLanes for the l-th lane of the batch. Its contents are preserved from the
-//	// forward to the backward pass.
+//	// KeepLane returns the i-th of the buffers that the layer requested in Fitted.KeepLanes, for the l-th lane (slice) of
+//	// the batch. Its contents are preserved from the forward to the backward pass.
 //	func (p *Pass) KeepLane(i, l int) []float32
 //
 //	// Lane returns the half-open range [from, to) of the records that belong to the i-th lane of the batch.
@@ -786,8 +791,8 @@ type Param = layer.Param
 //	// LanePositions or LaneRows.
 //	func (p *Pass) LanePositions() []int
 //
-//	// LaneRows returns the boundaries of the lanes in the batch, counted in rows, for a layer that has `each` rows per
-//	// record. The result is valid until the next call.
+//	// LaneRows returns the boundaries of the lanes (slices) in the batch, counted in rows. The argument is the number of
+//	// rows that the layer has per record. The result is valid until the next call.
 //	func (p *Pass) LaneRows(each int) []int
 //
 //	// Offsets returns the record boundaries of the first input: record r has the positions from Offsets()[r] up to
@@ -821,8 +826,8 @@ type Param = layer.Param
 //	// Weight returns the weight of a record in the loss.
 //	func (p *Pass) Weight(row int) float32
 //
-//	// Words returns the slots in which the layer reports statistics of the l-th lane of the batch. They start at zero.
-//	// After the step, [Committer.Commit] receives the values of all lanes.
+//	// Words returns the int32s in which the layer reports statistics of the l-th lane (slice) of the batch, such as its
+//	// mean and variance. They start at zero. After the step, [Committer.Commit] receives the values of all lanes.
 //	func (p *Pass) Words(l int) []int32
 //
 //	// Work returns a temporary buffer with Fitted.Work elements. Other layers reuse the same memory.
@@ -861,9 +866,9 @@ type Site = layer.Site
 // a target.
 //
 //	type Loss interface {
-//		// Rows returns the number of predictions (rows) per record for which the loss is computed. Count returns the number
-//		// of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows' losses,
-//		// divided by the weighted sum of Count.
+//		// Rows returns the number of predictions (rows) per record for which the loss is computed. The method Count returns
+//		// the number of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows'
+//		// losses, divided by the weighted number of terms.
 //		Rows() int
 //		Count() int
 //		// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
