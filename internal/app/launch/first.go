@@ -229,7 +229,8 @@ func (f *first) invite(ctx context.Context, host, listen string, security secure
 		_ = os.Remove(path) // Ignore the error. A stale invitation only makes the next launch retry its first connection.
 		_ = listener.Close()
 	}
-	return invitation{hostPort(host, listener.Addr().(*net.TCPAddr).Port), f.shared.Secret}.publish(path)
+	invited := invitation{hostPort(host, listener.Addr().(*net.TCPAddr).Port), f.shared.Secret}
+	return invited.replace(path, f.state.path)
 }
 
 // runLocalMember runs a member, the part of a rank that starts and stops its worker, inside this process. An in-memory

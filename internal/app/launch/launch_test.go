@@ -233,6 +233,24 @@ func TestInvitationIsPrivate(t *testing.T) {
 	}
 }
 
+func TestInvitationOfKilledLaunchIsRemoved(t *testing.T) {
+	dir, state, otherState := t.TempDir(), t.TempDir(), t.TempDir()
+	invite := func(step, state string) string {
+		path := Config{Dir: dir, Task: launchenv.Task{Launch: step}}.invitationPath()
+		if err := (invitation{"first:7400", "secret of " + step}).replace(path, state); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	killed, running, requeued := invite("step 0", state), invite("another job", otherState), invite("step 1", state)
+
+	for path, want := range map[string]bool{killed: false, running: true, requeued: true} {
+		if _, err := os.Stat(path); (err == nil) != want {
+			t.Errorf("%s: %v, but it should exist: %v", path, err, want)
+		}
+	}
+}
+
 func TestOnlyPortableSettingsReachOtherHosts(t *testing.T) {
 	t.Setenv("LOCKSTEP_CACHE_SIZE", "8")
 	t.Setenv("LOCKSTEP_DATA_CACHE", "/only/here")

@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
@@ -40,6 +42,31 @@ func (c Config) launchID() string { return digestOf(c.Command, c.Task.Launch) }
 
 func (c Config) invitationPath() string {
 	return filepath.Join(c.Dir, fmt.Sprintf("%s%s-%d.invitation", filePrefix, c.launchID(), os.Getuid()))
+}
+
+// replace publishes the invitation, and removes the invitation of the previous launch that used the given state folder.
+//
+// A first rank that is killed leaves its invitation behind, and the next launch usually has another file name. The
+// state folder therefore keeps a copy, by whose content the stale file can be told from those of running launches.
+func (i invitation) replace(path, state string) error {
+	kept := filepath.Join(state, "invitation")
+	if previous, err := os.ReadFile(kept); err == nil && len(previous) > 0 {
+		entries, _ := os.ReadDir(filepath.Dir(path)) // Ignore the error: publish reports a folder that cannot be used.
+		for _, entry := range entries {
+			if !entry.Type().IsRegular() || !strings.HasPrefix(entry.Name(), filePrefix) {
+				continue
+			}
+			other := filepath.Join(filepath.Dir(path), entry.Name())
+			if text, _ := os.ReadFile(other); bytes.Equal(text, previous) {
+				_ = os.Remove(other) // Ignore the error: nothing accepts that file's secret any more.
+			}
+		}
+	}
+
+	if err := i.publish(path); err != nil {
+		return err
+	}
+	return i.publish(kept)
 }
 
 // publish writes the invitation file, which holds the launch's secret, so that only this user can read it.
