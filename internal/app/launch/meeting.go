@@ -53,7 +53,13 @@ func (i invitation) replace(path, state string) error {
 	if previous, err := os.ReadFile(kept); err == nil && len(previous) > 0 {
 		entries, _ := os.ReadDir(filepath.Dir(path)) // Ignore the error: publish reports a folder that cannot be used.
 		for _, entry := range entries {
-			if !entry.Type().IsRegular() || !strings.HasPrefix(entry.Name(), filePrefix) {
+			if !strings.HasPrefix(entry.Name(), filePrefix) {
+				continue
+			}
+
+			// Never open another user's file, which could be huge or could block the read.
+			info, err := entry.Info()
+			if err != nil || info.Size() != int64(len(previous)) || checkOwner(filepath.Dir(path), info) != nil {
 				continue
 			}
 			other := filepath.Join(filepath.Dir(path), entry.Name())
@@ -63,10 +69,10 @@ func (i invitation) replace(path, state string) error {
 		}
 	}
 
-	if err := i.publish(path); err != nil {
+	if err := i.publish(kept); err != nil {
 		return err
 	}
-	return i.publish(kept)
+	return i.publish(path)
 }
 
 // publish writes the invitation file, which holds the launch's secret, so that only this user can read it.
