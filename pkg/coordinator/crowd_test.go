@@ -150,11 +150,15 @@ func TestCrowdQueuesForANewLeader(t *testing.T) {
 		const workers, roundTrip = 240, 240 * time.Millisecond
 		c := newCrowd(t, workers, workers/4)
 		c.network.Slow("lab", "127.0.0.1", roundTrip/2)
+		crashed := time.Now()
 		c.crash(c.leader())
 		node := c.nodes[c.leader()].c
 		term := node.raft.CurrentTerm()
 		c.eventually("sessions", c.allConnected)
-		if took := time.Since(node.leading.Load().since); took < node.conf.WorkerTTL {
+
+		// The workers begin their handshakes during the election, whose length is random, so count from the crash. With
+		// the limit on handshakes, admitting them all takes at least 5.3 s of fake time.
+		if took := time.Since(crashed); took < node.conf.WorkerTTL+2*time.Second {
 			t.Errorf("all workers were admitted within %s: nothing bounds them", took)
 		}
 		time.Sleep(2 * time.Second)
