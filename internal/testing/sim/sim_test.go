@@ -98,19 +98,27 @@ func run(t *testing.T, s *schedule) (sha string) {
 		user := c.client
 		submitted := make(chan string, jobs)
 		go func() {
+			last := 0
 			for i := range jobs {
 				time.Sleep(time.Duration(i) * eventful / jobs)
-				submitted <- submit(t, user, dir, s.settings(i))
+				id, refusals := submitCountingRefusals(t, user, dir, s.settings(i))
+
+				// A refused submission may use up a number. Any other gap means that a job was queued twice.
+				var number int
+				if _, err := fmt.Sscanf(id, "sim-%d", &number); err != nil || number <= last || number > last+1+refusals {
+					t.Errorf("a job has the id %q, after sim-%d and %d refusals", id, last, refusals)
+				}
+				last = number
+				submitted <- id
 			}
 		}()
 		s.play(c)
 		c.orders.Wait()
 		calm := time.Now()
-		for i := range jobs {
+		var ids []string
+		for range jobs {
 			id := <-submitted
-			if want := fmt.Sprintf("sim-%d", i+1); id != want {
-				t.Errorf("a job has the id %q, want %q", id, want)
-			}
+			ids = append(ids, id)
 			if got := finish(t, user, id); sha != "" && got != sha {
 				t.Errorf("job %s has the weights %s, the one before %s", id, got, sha)
 			} else {
@@ -119,8 +127,8 @@ func run(t *testing.T, s *schedule) (sha string) {
 		}
 		c.loseWorkers()
 		c.corrupt(fault{who: fmt.Sprint("c", 1+s.seed%3)})
-		for i := range jobs {
-			download(t, user, fmt.Sprintf("sim-%d", i+1), sha)
+		for _, id := range ids {
+			download(t, user, id, sha)
 		}
 		c.restartAll()
 		t.Logf("finished %s after the last fault", time.Since(calm))
@@ -129,8 +137,8 @@ func run(t *testing.T, s *schedule) (sha string) {
 			t.Error(err)
 		}
 		c.stop()
-		for i := range jobs {
-			key := fmt.Sprintf("sim-%d.", i+1)
+		for _, id := range ids {
+			key := id + "."
 			audittest.ExactlyOnce(t, c.audits(), key, epochs, records, batch, lanes)
 			if n := audittest.Repeated(t, c.audits(), key); n > s.repeats() {
 				t.Errorf("job %s repeated %d steps, want at most %d", key, n, s.repeats())
@@ -142,15 +150,22 @@ func run(t *testing.T, s *schedule) (sha string) {
 
 // submit submits the job, and returns its id. Like a user, it tries again while the leader's disk is full.
 func submit(t *testing.T, user *client.Client, dir string, settings []string) string {
+	id, _ := submitCountingRefusals(t, user, dir, settings)
+	return id
+}
+
+// submitCountingRefusals is submit. It also returns how often a leader with a full disk has refused the job.
+func submitCountingRefusals(t *testing.T, user *client.Client, dir string, settings []string) (id string, refusals int) {
 	for end := time.Now().Add(recovery); ; time.Sleep(time.Second) {
 		r, err := user.Submit(context.Background(), &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: dir, Overrides: settings})
 		if err == nil {
-			return r.JobId
+			return r.JobId, refusals
 		}
 		if !strings.Contains(err.Error(), "no room for the data") || time.Now().After(end) {
 			t.Errorf("submit: %v", err)
-			return ""
+			return "", refusals
 		}
+		refusals++
 	}
 }
 
