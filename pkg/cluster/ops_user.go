@@ -210,12 +210,15 @@ func (o *Submit) repeat(j *Job) (string, error) {
 // but a job that has succeeded or failed cannot be cancelled.
 type Cancel struct {
 	Job string `json:"job"`
-	// Reason is empty if the user cancels the job.
+	// Reason says who or what ended the job or search. If it is empty, a job reads "cancelled by the user".
 	Reason string `json:"reason,omitempty"`
 	// Lease is the client's fencing token if the job's own client stops the job. It is nil if a user cancels the job
 	// with a command.
 	Lease *uint64 `json:"lease,omitzero" log:"6"`
 }
+
+// searchReasonVersion is the log version from which a cancelled search keeps the Reason.
+const searchReasonVersion = 8
 
 func (*Cancel) kind() string { return "cancel" }
 
@@ -224,7 +227,10 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 		if h.Phase == Cancelled {
 			return h.ID, nil
 		}
-		return s.endSearch(c, h.ID, Cancelled, "")
+		if !s.Writes(searchReasonVersion) {
+			return s.endSearch(c, h.ID, Cancelled, "")
+		}
+		return s.endSearch(c, h.ID, Cancelled, o.Reason)
 	}
 	return s.change(o.Job, func(j *Job) error {
 		if o.Lease != nil && j.Call.Replaced(*o.Lease) {

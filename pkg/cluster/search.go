@@ -36,8 +36,8 @@ type Search struct {
 	Number uint64 `json:"number"` // Searches and jobs are numbered from the same counter.
 	StartSearch
 
-	Phase  Phase         `json:"phase"` // Running, Succeeded, Failed or Cancelled
-	Error  string        `json:"error,omitempty"`
+	Phase  Phase         `json:"phase"`            // Running, Succeeded, Failed or Cancelled
+	Error  string        `json:"error,omitempty"`  // Error says why the search failed, or who cancelled it.
 	Trials []SearchTrial `json:"trials,omitempty"` // The first trial is the baseline.
 	// Best is the id of the job that trained the best completed trial. It is empty if no trial has completed, or if the
 	// search was recovered after a restore and that id now belongs to an unrelated job.
@@ -235,12 +235,16 @@ func (o *EndSearch) apply(s *State, c Command) (string, error) {
 
 // endSearch moves a search to the final phase p, and cancels its unfinished jobs.
 func (s *State) endSearch(c Command, id string, p Phase, failure string) (string, error) {
+	reason := "cancelled with its search"
+	if p == Cancelled && failure != "" {
+		reason = "its search was " + failure
+	}
 	return s.changeSearch(id, func(h *Search) error {
 		h.Phase, h.Error, h.EndedAt, h.EndedAfter = p, failure, c.At, s.passed
 		for _, t := range h.Trials {
 			if j := s.jobs[t.Job]; j != nil && !j.Phase.Ended() {
 				// Ignore the error: cancelling an unfinished job cannot fail.
-				_, _ = (&Cancel{Job: j.ID, Reason: "cancelled with its search"}).apply(s, c)
+				_, _ = (&Cancel{Job: j.ID, Reason: reason}).apply(s, c)
 			}
 		}
 		return nil

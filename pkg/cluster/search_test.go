@@ -126,3 +126,16 @@ func TestFailKeepsEpochs(t *testing.T) {
 		t.Errorf("history %+v", j.History)
 	}
 }
+
+// Coordinators of release 0.10 ignore the reason of a search, so the others must too until all are upgraded.
+func TestReasonOfASearchNeedsItsLogVersion(t *testing.T) {
+	for version, want := range map[uint32]string{searchReasonVersion - 1: "", searchReasonVersion: "cancelled by ada"} {
+		s := searchState{NewState(), t}
+		s.do(&Upgrade{LogVersion: version}, nil)
+		id := s.do(aSearch("a"), nil)
+		s.do(&Cancel{Job: id, Reason: "cancelled by ada"}, nil)
+		if got := s.searches[id].Error; got != want {
+			t.Errorf("log version %d: got %q, want %q", version, got, want)
+		}
+	}
+}

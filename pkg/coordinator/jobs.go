@@ -193,7 +193,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	// Check that the id belongs to a job, because the Cancel operation would also accept the id of a search.
 	l, _, err := s.owned(ctx, r.JobId)
 	if err == nil {
-		err = l.clients.Cancel(r)
+		err = l.clients.Cancel(r, auth.CancelledBy(ctx))
 	}
 	if err != nil {
 		return nil, err

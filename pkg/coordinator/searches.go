@@ -158,7 +158,7 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 	if err := s.jobs.checkOwner(ctx, r.SearchId); err != nil {
 		return nil, err
 	}
-	if _, err := s.c.propose(&cluster.Cancel{Job: r.SearchId}); err != nil {
+	if _, err := s.c.propose(&cluster.Cancel{Job: r.SearchId, Reason: auth.CancelledBy(ctx)}); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	s.jobs.wake()

@@ -274,7 +274,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 		}
 		return t.conclude(&report, best, id)
 	case pb.JobState_JOB_STATE_CANCELLED:
-		return nil, usererr.Hint(fmt.Errorf("search %s was cancelled", id), trials)
+		return nil, usererr.Hint(fmt.Errorf("search %s was %s", id, cmp.Or(last.GetReason(), "cancelled")), trials)
 	}
 	return nil, usererr.Hint(fmt.Errorf("search %s failed: %s", id, last.GetReason()), trials)
 }

@@ -141,7 +141,7 @@ func TestSearchCommands(t *testing.T) {
 	}
 	c.until("the baseline is a job", func() bool { return strings.Contains(lockstep(t, "searches", "tiny-search-1"), "tiny-2") })
 	for _, step := range [][2]string{
-		{"searches", "0/20"}, {"cancel tiny-search-1", "tiny-search-1 is cancelled"}, {"jobs", "cancelled with its search"},
+		{"searches", "0/20"}, {"cancel tiny-search-1", "tiny-search-1 is cancelled"}, {"jobs", "its search was cancelled by the user"},
 		{"delete tiny-search-1", "is deleted"}, {"jobs", "no jobs yet"}, {"searches --json", "[]"},
 	} {
 		if out := lockstep(t, strings.Fields(step[0])...); !strings.Contains(out, step[1]) {

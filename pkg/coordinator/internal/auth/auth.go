@@ -13,6 +13,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"net"
@@ -124,3 +125,8 @@ func CheckWorkerName(ctx context.Context, id string) error {
 
 // VisitorKey is the context key under which a web UI request stores its Caller. The value is absent if TLS is disabled.
 type VisitorKey struct{}
+
+// CancelledBy returns the reason to give to a job or a search that the user of an RPC cancels.
+func CancelledBy(ctx context.Context) string {
+	return "cancelled by " + cmp.Or(UserOf(ctx).Name, "the user")
+}

@@ -64,9 +64,9 @@ func (c *Clients) hold(ctx context.Context, j *cluster.Job, lease uint64) error 
 }
 
 // Cancel cancels a job. The request comes either from a user's command, or from the client program that is running the
-// job.
-func (c *Clients) Cancel(r *pb.CancelRequest) error {
-	op := &cluster.Cancel{Job: r.JobId}
+// job. The job gets the given reason, unless the client program has failed.
+func (c *Clients) Cancel(r *pb.CancelRequest, reason string) error {
+	op := &cluster.Cancel{Job: r.JobId, Reason: reason}
 	if r.Cause != pb.CancelRequest_CAUSE_UNSPECIFIED || r.Lease != 0 {
 		op.Lease = &r.Lease
 	}

@@ -1,7 +1,6 @@
 package submissions
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -190,7 +189,7 @@ func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluste
 			return nil, status.Errorf(codes.FailedPrecondition, "%s is %s; cancel it first", id, u.Phase)
 		}
 
-		ended, err := m.endSubmission(u, to, "cancelled by "+cmp.Or(auth.UserOf(ctx).Name, "the user"))
+		ended, err := m.endSubmission(u, to, auth.CancelledBy(ctx))
 		if ended || err != nil { // If the submission changed its phase in the meantime, loop and look at it again.
 			return u, s.Status(err)
 		}

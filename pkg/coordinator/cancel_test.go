@@ -1,0 +1,50 @@
+package coordinator
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestReasonNamesWhoCancelled(t *testing.T) { synctest.Test(t, testReasonNamesWhoCancelled) }
+
+func testReasonNamesWhoCancelled(t *testing.T) {
+	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
+	node, leader := g.follower(), g.nodes[g.leader()].c
+	g.eventually("upgrade of the log", func() bool { return leader.fsm.Clone().Writes(buildinfo.LogVersion) })
+	sue, ada := g.as(dir, "sue", node), g.as(dir, "ada", node)
+
+	job, err := pb.NewJobsClient(sue).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cancelled, err := pb.NewJobsClient(ada).Cancel(g.ctx(), &pb.CancelRequest{JobId: job.JobId})
+	if got := cancelled.GetJob().GetReason(); got != "cancelled by ada" {
+		t.Errorf("the job has the reason %q, %v", got, err)
+	}
+
+	leader.checker.Prepare = leader.checker.Receive
+	upload := flatsUpload(t, "")
+	if _, err = upload.Send(g.ctx(), sue, func(int64, int64) {}); err == nil {
+		_, err = pb.NewDataSetsClient(sue).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: upload.ID})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	search, err := pb.NewSearchesClient(sue).Submit(g.ctx(), flatsSearch("{trials: 2, fields: {seed: [1, 2]}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.eventually("job of a trial", func() bool { return len(leader.fsm.Jobs()) > 1 })
+	ended, err := pb.NewSearchesClient(ada).Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: search.SearchId})
+	if got := ended.GetSearch().GetReason(); got != "cancelled by ada" {
+		t.Errorf("the search has the reason %q, %v", got, err)
+	}
+	if trial := leader.fsm.Jobs()[1]; trial.Phase != cluster.Cancelled || trial.Reason != "its search was cancelled by ada" {
+		t.Errorf("the trial is %s with the reason %q", trial.Phase, trial.Reason)
+	}
+}
