@@ -112,7 +112,8 @@
 //     openServer (coordinator.go). A handler that runs on the leader usually begins with jobs.leader, and returns its
 //     errors through toStatus (errors.go).
 //  3. If the leader must handle the RPC, check that forwards in forward.go covers it. Followers retry such RPCs, so
-//     they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go.
+//     they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go. If users
+//     change something with it, add it to auditedFields in audit.go, so that it is logged.
 //  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only
 //     machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that
 //     changes a job must also call jobs.checkOwner, or any user could change any job.

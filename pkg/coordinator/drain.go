@@ -5,13 +5,11 @@ import (
 	"context"
 	"slices"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -42,7 +40,6 @@ func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainR
 	if _, err := l.c.propose(&cluster.Drain{Workers: r.WorkerIds, Return: r.Undo}); err != nil {
 		return nil, l.c.toStatus(err)
 	}
-	l.log.Info("workers drained or returned", zap.Strings("workers", r.WorkerIds), zap.Bool("returned", r.Undo), zap.String("by", auth.UserOf(ctx).Name))
 	l.wake()
 	return &pb.DrainResponse{}, nil
 }

@@ -110,8 +110,8 @@ func (l *leader) warnSlow(jobs ...*pb.Job) {
 	}
 }
 
-// audit adds an entry to the job's log that records which user made the given change.
-func (s *jobs) audit(ctx context.Context, job, change string) {
+// noteUser adds an entry to the job's log that records which user made the given change.
+func (s *jobs) noteUser(ctx context.Context, job, change string) {
 	user := auth.UserOf(ctx).Name
 	if user == "" {
 		return
@@ -199,7 +199,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 		return nil, err
 	}
 	if r.Cause != pb.CancelRequest_CAUSE_CLIENT_FAILED {
-		s.audit(ctx, r.JobId, "cancelled")
+		s.noteUser(ctx, r.JobId, "cancelled")
 	}
 	s.wake()
 	job, err := s.get(ctx, r.JobId)
@@ -236,7 +236,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	if _, err := s.c.propose(v.Resume(j)); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.audit(ctx, r.JobId, "resumed")
+	s.noteUser(ctx, r.JobId, "resumed")
 	s.wake()
 	job, err := s.get(ctx, r.JobId)
 	return &pb.ResumeResponse{Job: job}, err
@@ -253,7 +253,6 @@ func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteRespo
 	if _, err := s.c.propose(&cluster.Delete{Job: r.JobId}); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.c.log.Info("job deleted", zap.String("job", r.JobId), zap.String("by", auth.UserOf(ctx).Name))
 	s.wake()
 	return &pb.DeleteResponse{}, nil
 }

@@ -18,7 +18,7 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
 	}
-	if r.Workers != nil || r.Jobs != nil || r.Priority != nil || r.Remove {
+	if changesLimit(r) {
 		if who := auth.UserOf(ctx); who.Role < secure.Admin {
 			return nil, status.Errorf(codes.PermissionDenied, "your certificate has the role %s, and only administrators may change limits: ask one", who.Role)
 		}
@@ -29,6 +29,10 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 		a.jobs.wake()
 	}
 	return &pb.LimitResponse{Users: a.c.users()}, nil
+}
+
+func changesLimit(r *pb.LimitRequest) bool {
+	return r.Workers != nil || r.Jobs != nil || r.Priority != nil || r.Remove
 }
 
 // users returns each user's quota and current usage, according to this node's copy of the state.

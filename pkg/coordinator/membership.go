@@ -108,7 +108,6 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but %s does not know that yet: %v", r.Id, n.Id, err)
 		}
 	}
-	a.c.log.Info("coordinator joined", zap.String("coordinator", r.Id), zap.String("address", r.Address))
 	return &pb.AddResponse{}, nil
 }
 
@@ -246,6 +245,5 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 	if err := a.c.raft.Remove(r.Id, changeTimeout); err != nil {
 		return nil, a.changeStatus(err)
 	}
-	a.c.log.Info("coordinator removed", zap.String("coordinator", r.Id))
 	return &pb.RemoveResponse{}, nil
 }

@@ -59,6 +59,6 @@ func (c *Coordinator) newSubmissions(jobs *jobs) *submissions.Service {
 			return l.submissions, nil
 		},
 		Survey: jobs.survey, EstimateBenchmark: jobs.estimateBenchmark, Attach: jobs.attach,
-		CheckOwner: jobs.checkOwner, Audit: jobs.audit, Wake: jobs.wake,
+		CheckOwner: jobs.checkOwner, Audit: jobs.noteUser, Wake: jobs.wake,
 	}}
 }

@@ -157,6 +157,5 @@ func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credential
 		return nil, s.conf.Status(err)
 	}
 	s.reportIdentity(ctx, cert, r)
-	s.log.Info("certificate renewed", zap.String("name", old.Subject.CommonName), zap.Time("until", cert.NotAfter))
 	return s.credentials(secure.EncodeCertificate(cert))
 }

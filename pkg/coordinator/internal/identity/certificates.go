@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -54,7 +53,6 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 	if err != nil {
 		return nil, s.conf.Status(err)
 	}
-	s.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.Strings("token_ids", tokens), zap.String("by", s.user(ctx)))
 	// Certificates record their issue time in whole seconds. Wait a second, so that a certificate issued after this
 	// call returns is not covered by the revocation.
 	_ = ctxtime.Sleep(ctx, time.Second)

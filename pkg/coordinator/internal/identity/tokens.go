@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -44,7 +43,6 @@ func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.Crea
 	if err := s.putToken(t); err != nil {
 		return nil, s.conf.Status(err)
 	}
-	s.log.Info("token created", zap.String("token_id", t.ID), zap.String("role", t.Role), zap.String("user", t.User), zap.String("by", t.CreatedBy))
 	return &pb.CreateTokenResponse{Token: toToken(t), Authority: authority.Fingerprint(), Coordinators: s.addresses()}, nil
 }
 
@@ -94,7 +92,6 @@ func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.Revo
 	if err := s.putToken(t); err != nil {
 		return nil, s.conf.Status(err)
 	}
-	s.log.Info("token revoked", zap.String("token_id", t.ID), zap.String("by", s.user(ctx)))
 	return &pb.RevokeTokenResponse{}, nil
 }
 

@@ -1,0 +1,125 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// This file logs every RPC with which a user changes the cluster. The interceptors run after those that forward an RPC,
+// so each change is logged once, by the coordinator that makes it. The web UI makes its changes through the same RPCs.
+
+// auditedFields reports whether an RPC is logged, and lists the fields of its request or response that go into the log.
+// Only listed fields are logged, because others may hold secrets, such as a token's hash or the URLs in a job file.
+func auditedFields(method string) (fields []protoreflect.Name, audited bool) {
+	switch method {
+	case pb.Jobs_Submit_FullMethodName:
+		fields = []protoreflect.Name{"job_id", "file_name", "attached"}
+	case pb.Jobs_Cancel_FullMethodName, pb.Jobs_Resume_FullMethodName, pb.History_Delete_FullMethodName, pb.Calls_Collect_FullMethodName:
+		fields = []protoreflect.Name{"job_id"}
+	case pb.Searches_Submit_FullMethodName, pb.Searches_Cancel_FullMethodName:
+		fields = []protoreflect.Name{"search_id"}
+	case pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName:
+		fields = []protoreflect.Name{"name", "version", "labels"}
+	case pb.Group_Limit_FullMethodName:
+		fields = []protoreflect.Name{"user", "workers", "jobs", "priority", "remove"}
+	case pb.Group_Add_FullMethodName, pb.Group_Remove_FullMethodName:
+		fields = []protoreflect.Name{"id", "address"}
+	case pb.Maintenance_Drain_FullMethodName:
+		fields = []protoreflect.Name{"worker_ids", "undo"}
+	case pb.Tokens_Create_FullMethodName, pb.Tokens_Revoke_FullMethodName:
+		fields = []protoreflect.Name{"id", "role", "user", "valid_seconds"}
+	case pb.Certificates_Revoke_FullMethodName:
+		fields = []protoreflect.Name{"name", "keep_serial", "token_ids"}
+	case pb.Pending_Withdraw_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Restore_FullMethodName:
+	default:
+		return nil, false
+	}
+	return fields, true
+}
+
+// changesNothing reports whether a request only asks a question, although its RPC can also make changes.
+func changesNothing(req any) bool {
+	switch r := req.(type) {
+	case *pb.SubmitRequest:
+		return r.ValidateOnly
+	case *pb.SubmitSearchRequest:
+		return r.GetJob().GetValidateOnly()
+	case *pb.LimitRequest:
+		return !changesLimit(r)
+	}
+	return false
+}
+
+func (c *Coordinator) auditUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	reply, err := handler(ctx, req)
+	if !changesNothing(req) {
+		c.audit(ctx, info.FullMethod, err, req, reply)
+	}
+	return reply, err
+}
+
+func (c *Coordinator) auditStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	err := handler(srv, stream)
+	c.audit(stream.Context(), info.FullMethod, err)
+	return err
+}
+
+// audit logs an RPC that has ended, if it is one that changes the cluster. A failed RPC is logged too, because it may
+// have taken effect before it failed.
+func (c *Coordinator) audit(ctx context.Context, method string, err error, messages ...any) {
+	names, audited := auditedFields(method)
+	if !audited {
+		return
+	}
+
+	fields := []zap.Field{zap.String("call", strings.TrimPrefix(method, "/lockstep.v1.")), zap.String("by", auth.UserOf(ctx).Name)}
+	for _, name := range names {
+		if value := fieldText(name, messages); value != "" {
+			fields = append(fields, zap.String(string(name), convert.Truncate(value)))
+		}
+	}
+	if err == nil {
+		c.log.Info("change", fields...)
+		return
+	}
+	reason, _, _ := strings.Cut(status.Convert(err).Message(), "\n")
+	c.log.Info("change failed", append(fields, zap.Stringer("code", status.Code(err)), zap.String("error", convert.Truncate(reason)))...)
+}
+
+// fieldText returns the value of a field in the first of the messages that has it set, or "" if none does. It ignores
+// nested messages, whose own fields have not been checked for secrets.
+func fieldText(name protoreflect.Name, messages []any) string {
+	for _, message := range messages {
+		message, ok := message.(proto.Message)
+		if !ok {
+			continue
+		}
+		m := message.ProtoReflect()
+		field := m.Descriptor().Fields().ByName(name)
+		if field == nil || field.Message() != nil || !m.Has(field) {
+			continue
+		}
+		if !field.IsList() {
+			return m.Get(field).String()
+		}
+
+		list := m.Get(field).List()
+		items := make([]string, list.Len())
+		for i := range items {
+			items[i] = fmt.Sprint(list.Get(i))
+		}
+		return strings.Join(items, ",")
+	}
+	return ""
+}
