@@ -43,8 +43,8 @@ func (h *heir) adoptWordGroups(from *job.Spec) bool {
 // job's own optimizer if it specifies one, and otherwise the inherited optimizer in the second argument.
 func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
 	optimizer := adopted
-	if h.Has("optimizer") {
-		optimizer = h.Net.Optimizer
+	if own := h.Net.Optimizer; own.Kind != "" || own.Fields["lr"] != nil {
+		optimizer = nn.Node{Kind: cmp.Or(own.Kind, adopted.Kind), Fields: own.Fields}
 	}
 
 	factor, rate := draft.Number(group["lr_factor"]), draft.Number(optimizer.Fields["lr"])

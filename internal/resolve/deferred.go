@@ -70,7 +70,7 @@ func checkUnfrozen(given, completed *job.Spec) error {
 		if strings.HasSuffix(path, ".mode") {
 			return given.Explain(nn.Error{Path: path, Msg: fmt.Sprintf(
 				"the default learning rate %v is for a frozen encoder, and too high to fine-tune one; name the encoder with --model instead, or add %s",
-				optimizer.Fields["lr"], remedy.Set("optimizer."+optimizer.Kind+".lr", 0.0001))})
+				optimizer.Fields["lr"], remedy.Set("lr", 0.0001))})
 		}
 	}
 	return nil

@@ -93,7 +93,7 @@ func TestOverridesChangePartsOfDefaults(t *testing.T) {
 		{"table", "data.test.seed=null", "data.test", "map[fraction:0.2 stratify:true]"},
 		{"continued", "data.test.seed=3", "data.test.seed", "3"},
 		{"photos", "augment[0].crop.padding=1", "augment", "[map[crop:1]]"},
-		{"encoder", "model.mode=lora optimizer.adamw.lr=0.0001", "model[0].pretrained.mode", "lora"},
+		{"encoder", "model.mode=lora lr=0.0001", "model[0].pretrained.mode", "lora"},
 		{"texts", "groups[0].lr_factor=7", "groups[0].lr_factor", "7"},
 	} {
 		if got := fmt.Sprint(resolved(t, root, jobs[c.job], strings.Fields(c.set)...).Spec.Value(c.field)); got != c.want {
@@ -103,7 +103,7 @@ func TestOverridesChangePartsOfDefaults(t *testing.T) {
 
 	for _, c := range []struct{ job, set, want string }{
 		{"texts", "data.test.seed=3", "add `--set data.test.fraction=0.1`"},
-		{"encoder", "model.mode=full", "add `--set optimizer.adamw.lr=0.0001`"},
+		{"encoder", "model.mode=full", "add `--set lr=0.0001`"},
 		{"texts", "augment[0]=flip", "the job has no augment"},
 		{"table", "groups[0].lr_factor=7", "the job has no groups"},
 		{"table", "model[99].dropout=0.1", "there is no model[99]"},

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -40,6 +41,10 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 	old := map[string]string{}
 	for _, field := range fieldsOf(before) {
 		old[field.Path] = field.Value
+	}
+	// The user's learning rate moves to another path when the stage chooses the optimizer, but is still the user's.
+	if rate, ok := old[shortname.RatePath]; ok {
+		old["optimizer."+after.Net.Optimizer.Kind+".lr"] = rate
 	}
 
 	record := defaults.Of(after)

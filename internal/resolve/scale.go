@@ -21,8 +21,10 @@ import (
 // namedSettings reports which of the settings in job.AdjustableSettings the job specifies. These are the settings that
 // may be changed to adapt a job to a cluster.
 func namedSettings(spec *job.Spec) map[string]bool {
+	// A learning rate suits only one optimizer, so a job that gives a rate also keeps its default optimizer.
+	hasRate := spec.Net.Optimizer.Fields["lr"] != nil
 	return map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
-		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
+		"lr": hasRate, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": hasRate || spec.Has("optimizer")}
 }
 
 // openSettings returns the settings that may be changed to adapt the job to a cluster. These are the adjustable

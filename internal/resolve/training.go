@@ -76,11 +76,13 @@ func (r *resolver) optimizer(context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 	usual := object{"lr": r.batch.Rate(r.usual.LR), "clip_norm": 1.0}
-	if len(d.Pretrained) == 0 && d.Has("optimizer") {
+	if len(d.Pretrained) == 0 && (d.Has("optimizer") || d.Net.Optimizer.Fields["lr"] != nil) {
+		// A job that gives only its learning rate trains like one that writes this optimizer with that rate.
+		d.Set("optimizer", kind)
 		if r.choseBatchForOwnLayers() {
 			d.NoteReplaced("optimizer", object{"adamw": usual})
 		}
-		return d.Spec, nil
+		return d.Apply()
 	}
 
 	d.Replace("optimizer", object{kind: draft.Overlay(usual, d.Net.Optimizer.Fields)})

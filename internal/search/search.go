@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -120,7 +121,7 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; "+remedy.Set("precision", "float32")+" turns that off")
 	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
-		slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "optimizer") }) {
+		slices.ContainsFunc(s.Fields, func(f tune.Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
 		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")
 	}
 	return append(warnings, j.muonWarnings(trial)...), nil

@@ -159,7 +159,7 @@ func (d *decoder) spec() *Spec {
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},
 	}
 	s.Net = nn.Spec{
-		Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.Node("optimizer"),
+		Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.optimizer(),
 		Schedule: d.Node("schedule"), Metrics: d.Nodes("metrics"), Seed: s.Seed, Lanes: s.Lanes, InTurns: s.Workers.Records > 0, Exact: s.Exact,
 		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],

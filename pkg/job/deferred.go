@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -24,6 +25,10 @@ func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	for _, e := range deferred {
 		path := longPath(root, overridePath(e.key))
 		switch other := otherKind(root, path); {
+		case e.key == shortname.RatePath:
+			if !r.applyRate(root, e, ps) {
+				waiting = append(waiting, e)
+			}
 		case hasTrainingDefaults(root) && (lacksSection(root, path) || r.needsDefault(root, path)):
 			waiting = append(waiting, e)
 		case other != "":
@@ -137,7 +142,12 @@ func withoutReplaced(deferred []entry, later entry) []entry {
 			// earlier override refers to a different element.
 			break
 		}
-		if below && (rest == "" || rest[0] == '.' || rest[0] == '[') {
+
+		replaced := below && (rest == "" || rest[0] == '.' || rest[0] == '[')
+		if e.key == shortname.RatePath { // The rate also applies to an optimizer that a later override chooses.
+			replaced = setsRate(later)
+		}
+		if replaced {
 			deferred = slices.Delete(deferred, i, i+1)
 		}
 	}

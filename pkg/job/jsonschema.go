@@ -23,7 +23,7 @@ func (r Reader) JSONSchema() map[string]any {
 	root := g.mapping(fields, g.value)
 	root["$schema"], root["title"] = "http://json-schema.org/draft-07/schema#", "lockstep job file"
 	root["definitions"] = g.definitions
-	root["patternProperties"] = jsonSchema{`^[a-z_]+[.\[]`: jsonSchema{"description": "replaces the field at this path, as --set does"}}
+	root["patternProperties"] = jsonSchema{`^([a-z_]+[.\[]|(lr|batch_size)$)`: jsonSchema{"description": "replaces the field at this path, as --set does"}}
 	properties := root["properties"].(jsonSchema)
 	properties["name"].(jsonSchema)["pattern"] = "^[a-z0-9][a-z0-9._-]{0,62}$"
 	properties["version"] = alsoUnquoted(properties["version"].(jsonSchema))

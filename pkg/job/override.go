@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 )
 
 // Override formats the setting as a "path=value" override. Decode applies such overrides before it validates the job.
@@ -14,9 +16,9 @@ func (s Setting) Override() string {
 	return s.Path + "=" + b.String()
 }
 
-// foreignPath matches override paths in the style of other tools, such as "optimizer.lr" and "model.3". They are
-// rejected with an error that shows the correct syntax.
-var foreignPath = regexp.MustCompile(`^(optimizer\.lr$|model\.\d)`)
+// foreignPath matches override paths in the style of other tools, such as "model.3". They are rejected with an error
+// that shows the correct syntax.
+var foreignPath = regexp.MustCompile(`^model\.\d`)
 
 // parseOverride parses "path=value" into an entry whose key is the path. The value is parsed as YAML, and the value
 // null removes the field.
@@ -24,13 +26,13 @@ func parseOverride(set string, ps *problems) (entry, bool) {
 	at := place{line: 1, column: 1, set: set}
 	path, text, ok := strings.Cut(set, "=")
 	if !ok {
-		ps.add(at, `expected path=value, as in "optimizer.adam.lr=0.01"`)
+		ps.add(at, `expected path=value, as in "lr=0.01"`)
 		return entry{}, false
 	}
 
-	key := strings.TrimSpace(path)
+	key := shortname.Expand(strings.TrimSpace(path))
 	if overridePath(key) == nil || foreignPath.MatchString(key) {
-		ps.add(at, `%q is not a path; paths look like "optimizer.adam.lr" or "model[3].dropout"`, path)
+		ps.add(at, `%q is not a path; paths look like "data.train" or "model[3].dropout"`, path)
 		return entry{}, false
 	}
 	value := parse([]byte(text), set, ps)
@@ -59,12 +61,13 @@ func overridePath(path string) []seg {
 // name.
 func isPath(key string) bool { return len(overridePath(key)) > 1 }
 
-// takePaths removes and returns the top-level entries whose keys are paths, such as "data.header: false".
+// takePaths removes and returns the top-level entries whose keys are paths, such as "data.header: false", or short
+// names, such as "lr: 0.01".
 func takePaths(root *node) (paths []entry) {
 	var fields []entry
 	for _, e := range root.entries {
-		if isPath(e.key) {
-			paths = append(paths, e)
+		if path := shortname.Expand(e.key); isPath(path) || path != e.key {
+			paths = append(paths, entry{path, e.at, e.value})
 		} else {
 			fields = append(fields, e)
 		}
@@ -106,7 +109,7 @@ func (r Reader) override(root *node, overrides []string, ps *problems) {
 		if e.value.isNull() && lacksSection(root, path) {
 			continue
 		}
-		if r.needsDefault(root, path) {
+		if e.key == shortname.RatePath || r.needsDefault(root, path) {
 			deferred = append(deferred, e)
 			continue
 		}

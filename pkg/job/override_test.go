@@ -139,7 +139,7 @@ func TestPathsInAJobFile(t *testing.T) {
 }
 
 func TestPathsOfOtherToolsGetExamples(t *testing.T) {
-	for _, set := range []string{"optimizer.lr=0.1", "model.3.dense=64"} {
+	for _, set := range []string{"model.3.dense=64"} {
 		_, err := Decode("job.yaml", []byte(openJob), []string{set})
 		if err == nil || !strings.Contains(err.Error(), "paths look like") {
 			t.Errorf("%s: %v", set, err)

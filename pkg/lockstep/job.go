@@ -32,7 +32,8 @@ type Job struct {
 	// file or Text.
 	Model []nn.Node
 	Loss  nn.Node
-	// Set overrides other fields of the job file, like the --set flag. An example is "optimizer.adam.lr=0.01".
+	// Set overrides other fields of the job file, like the --set flag. Examples are "lr=0.01", "batch_size=64"
+	// and "model[0].dense=128".
 	Set []string
 	// DataRoot is the directory or URL for relative data paths. The default is the directory of a
 	// job file, and otherwise the working directory.

@@ -47,7 +47,7 @@ func TestUsageErrors(t *testing.T) {
 		{"data rm clothes", `unknown command "rm"`},
 		{"data a.yaml b.yaml", "accepts 1 arg"},
 		{"jobs --jsn", "unknown flag: --jsn"},
-		{"train a.csv --epochs 3", "--set epochs=VALUE"},
+		{"train a.csv --steps 3", "--set steps=VALUE"},
 		{"submit a.csv --global-batch=8", "--set global_batch=VALUE"},
 		{"jobs --epochs 3", "`lockstep jobs --help`"},
 		{"train absent.yaml", "absent.yaml"},

@@ -295,7 +295,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		a.Because("optimizer."+kind+".ema", "the model averages a tenth of the steps, and at most 100")
 	} else {
 		a.Note(fmt.Sprintf("optimizer is %s, so the job does not get the default %s and its %s; to change only the rate, use %s instead",
-			a.Net.Optimizer.Kind, kind, strings.Join(slices.Sorted(maps.Keys(t.Optimizer)), ", "), remedy.Set("optimizer."+kind+".lr", remedy.Verbatim("RATE"))))
+			a.Net.Optimizer.Kind, kind, strings.Join(slices.Sorted(maps.Keys(t.Optimizer)), ", "), remedy.Set("lr", remedy.Verbatim("RATE"))))
 	}
 	a.SetWhole("schedule", object{"cosine": schedule})
 	a.Because("schedule", "the rate rises for a twentieth of the %d steps, and falls towards the end", steps)

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 )
 
 // Task describes the properties of a job that determine whether the trials of a hyperparameter search can be compared.
@@ -48,7 +50,7 @@ func (s *Search) Check(task Task) (warnings []string, err error) {
 // differ, so that the name "loss" is found in `outputs[0]: [{loss: mse}, {loss: mae}]`.
 func (f *Field) names() []string {
 	var names []string
-	for name := range strings.SplitSeq(f.Path, ".") {
+	for name := range strings.SplitSeq(shortname.Expand(f.Path), ".") {
 		name, _, _ = strings.Cut(name, "[")
 		names = append(names, strings.TrimSpace(name))
 	}

@@ -258,7 +258,7 @@ func Parse(text []byte, trials int, method string) (*Search, error) {
 	}
 	slices.SortFunc(s.Fields, func(a, b Field) int { return cmp.Compare(a.Path, b.Path) })
 	if len(f.Fields) == 0 {
-		errs = append(errs, errors.New("search.fields is missing: the fields to try, such as optimizer.adam.lr: {from: 0.0001, to: 0.1, scale: log}"))
+		errs = append(errs, errors.New("search.fields is missing: the fields to try, such as lr: {from: 0.0001, to: 0.1, scale: log}"))
 	}
 	if !slices.Contains([]string{"bayes", "random", "grid"}, s.Method) {
 		errs = append(errs, fmt.Errorf("search.method is %q; expected bayes, random or grid", s.Method))

@@ -98,7 +98,7 @@ class Client:
 
         Args:
             job: the path of a job file, or its fields. data.train, data.validation and data.test may be DataFrames.
-            overrides: replaces fields by their paths, as --set does: {"optimizer.adam.lr": 0.01}. None removes one.
+            overrides: replaces fields by their paths, as --set does: {"lr": 0.01, "batch_size": 64}. None removes one.
             files: further files, folders or DataFrames, by the paths at which the job reads them.
             data_root: where relative paths start; by default the job file's directory, or the working directory.
             upload: if False, the job reads the files below data_root on the cluster's machines.

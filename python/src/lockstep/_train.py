@@ -89,7 +89,8 @@ def train(
         overrides: replaces fields of the job, as --set does: {"epochs": 5, "data.validation": frame}.
         out: the model file to write. By default it is temporary, and Model.save keeps it.
         progress: shows a progress bar; by default in a terminal or a notebook.
-        flags: those of the command, such as model="hf://owner/name", horizon=14 or anomalies=True. test may be a DataFrame.
+        flags: those of the command, such as lr=0.01, batch_size=64, epochs=5, model="hf://owner/name" or horizon=14.
+            test may be a DataFrame.
     """
     cluster = launched_cluster() if cluster is None else cluster
     check_machines(cluster, overrides or {}, flags, may_have_scale=not is_frame(data) and target is None)

@@ -84,6 +84,7 @@ func newBenchCores(r job.Reader) *cobra.Command {
 	}
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Training(&f, cmd)
 	cmd.Flags().IntSliceVar(&counts, "cores", nil, "numbers of cores, up to 256 (default: 1, 8, 64 and those of this machine)")
 	config.Rename(cmd.Flags().Lookup("cores"), "bench-cores")
 	addBenchRuns(cmd.Flags(), &runs, 3)

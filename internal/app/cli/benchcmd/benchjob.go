@@ -53,6 +53,7 @@ With --json, one object is printed: trials, hashes_agree, exact, busy.`,
 	cliflag.FollowingSession(&b.On.Session, f)
 	cliflag.JobFile(&file, f)
 	cliflag.AutoJob(&file, f)
+	cliflag.Training(&file, cmd)
 	cliflag.Upload(&b.On.Send, f)
 	f.IntVar(&b.Steps, "steps", 20, "steps of each trial, of which the later half is timed")
 	config.Rename(f.Lookup("steps"), "bench-job-steps")

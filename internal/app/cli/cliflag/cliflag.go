@@ -33,7 +33,7 @@ func JSON(cmd *cobra.Command, asJSON *bool) {
 
 // JobFile adds the flags --set and --data-root, which override parts of a job file.
 func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.Overrides, "set", nil, "replace a field of the job file: --set epochs=2 --set optimizer.adam.lr=0.01")
+	flags.StringArrayVar(&f.Overrides, "set", nil, "replace a field of the job file: --set seed=1 --set lr=0.01")
 	flags.StringVar(&f.DataRoot, "data-root", "",
 		"directory for relative data paths, on the cluster or on this machine, or a URL: https://… or s3://… (default: the job file's)")
 }

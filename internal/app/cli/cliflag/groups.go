@@ -7,6 +7,7 @@ import "github.com/lockstep-ml/lockstep/internal/app/wrap"
 func Groups() []wrap.FlagGroup {
 	return []wrap.FlagGroup{
 		{Title: "Data", Flags: []string{"target COLUMN", "quantiles LEVELS", "anomalies", "test FILE", "split-group COLUMN", "split-time COLUMN", "data-root DIR"}},
+		{Title: "Training", Flags: []string{"lr RATE", "batch-size N", "epochs N"}},
 		{Title: "Pretrained models", Flags: []string{"model MODEL", "prompt-column KEY", "answer-column KEY", "text-encoder MODEL", "image-encoder MODEL"}},
 		{Title: "Forecasts", Flags: []string{"time COLUMN", "horizon N", "by COLUMNS", "known COLUMNS", "period PERIOD", "combine HOW", "gaps HOW"}},
 		{Title: "Recommendations", Flags: []string{"user COLUMN", "item COLUMN", "rating COLUMN"}},

@@ -56,6 +56,7 @@ folder with one subfolder of images per class, the data of a language model with
 	}
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Training(&f, cmd)
 	cmd.Flags().StringVarP(&out, "out", "o", "", "job file to write (default: standard output)")
 	cmd.Flags().BoolVar(&force, "force", false, "replace the file if it exists")
 	return cmd

@@ -107,6 +107,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 	cliflag.Session(&session, cmd.Flags())
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Training(&f, cmd)
 	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
 	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
 	cmd.Flags().BoolVar(&explain, "explain", false, "print only the settings of the job, each with its origin and the reason for it")

@@ -65,6 +65,7 @@ func NewCV(r job.Reader) *cobra.Command {
 	f.IntVarP(&v.Count, "folds", "k", 5, "number of folds")
 	cliflag.JobFile(&v.File, f)
 	cliflag.AutoJob(&v.File, f)
+	cliflag.Training(&v.File, cmd)
 	f.Lookup("test").Hidden = true
 	f.IntVarP(&v.On.Local.Workers, "workers", "n", 0, "number of workers on this machine (default: as many as suit the job and the cores)")
 	f.IntVar(&v.On.Local.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")

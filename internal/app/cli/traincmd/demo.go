@@ -62,12 +62,13 @@ Run it again with --workers 1 or --workers 3: the hash is the same.`,
 				return err
 			}
 			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep example digits` writes the job file and the data, to use the model and to change the job")
-			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep demo --set optimizer.adamw.lr=0.03` trains with another learning rate, to compare the two in the web UI")
+			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep demo --lr 0.03` trains with another learning rate, to compare the two in the web UI")
 			runscmd.ServeUntilInterrupt(t.Runs, cmd.Context(), cmd.ErrOrStderr())
 			return nil
 		},
 	}
-	cmd.Flags().StringArrayVar(&t.File.Overrides, "set", nil, "replace a field of the job file: --set epochs=2")
+	cmd.Flags().StringArrayVar(&t.File.Overrides, "set", nil, "replace a field of the job file: --set seed=1")
+	cliflag.Training(&t.File, cmd)
 	cliflag.LocalCluster(cmd.Flags(), &t.On.Local, 1, 2)
 	cmd.Flags().StringVarP(&t.Out, "out", "o", "", "model file to write (default: lockstep-demo/digits.safetensors in the temporary directory)")
 	cliflag.Runs(&t.Runs, cmd.Flags())

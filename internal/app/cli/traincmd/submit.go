@@ -49,7 +49,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 		Example: `  lockstep submit customers.csv --target churn --out churn.safetensors
   lockstep submit examples/digits/job.yaml --watch
   lockstep submit job.yaml --machines all -c 10.0.0.1:7400
-  lockstep submit job.yaml --data-root /data --set epochs=20`,
+  lockstep submit job.yaml --data-root /data --epochs 20`,
 		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
@@ -118,6 +118,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	cliflag.FollowingSession(&on.Session, cmd.Flags())
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Training(&f, cmd)
 	cliflag.Upload(&on.Send, cmd.Flags())
 	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")

@@ -81,7 +81,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
   lockstep train sales.csv --target units --time day --by shop --horizon 7
   lockstep train photos/ --out photos.safetensors
   lockstep train chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct
-  lockstep train job.yaml --workers 3 --set epochs=1 --json`,
+  lockstep train job.yaml --workers 3 --lr 0.01 --epochs 1 --json`,
 		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
@@ -99,6 +99,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 	}
 	cliflag.JobFile(&t.File, cmd.Flags())
 	cliflag.AutoJob(&t.File, cmd.Flags())
+	cliflag.Training(&t.File, cmd)
 	cliflag.LocalCluster(cmd.Flags(), &t.On.Local, 1, 0)
 	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {

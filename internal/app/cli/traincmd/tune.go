@@ -39,7 +39,7 @@ fields to try:
     trials: 30
     metric: accuracy
     fields:
-      optimizer.adam.lr: {from: 0.0001, to: 0.1, scale: log}
+      lr: {from: 0.0001, to: 0.1, scale: log}
       model[0].dense: {from: 32, to: 512}
       model[2].dropout: [0, 0.2, 0.4]
 
@@ -91,6 +91,7 @@ func NewTune(r job.Reader) *cobra.Command {
 	f.StringVar(&t.Method, "method", "", "bayes, random or grid, instead of search.method")
 	f.IntVar(&t.Parallel, "parallel", 0, fmt.Sprintf("maximum number of trials at a time (default: %d for bayes, whose trials depend on it; otherwise one per worker)", tune.DefaultParallel))
 	f.BoolVar(&t.Rate, "lr", false, "search for the learning rate alone")
+	cliflag.Training(&t.File, cmd)
 	f.StringVar(&t.StudyFile, "study", "", "file that stores the trials of a local search (default: the job file's name.study.json)")
 	f.StringVarP(&t.Out, "out", "o", "", "job file to write (default: the job file's name.best.yaml)")
 	cliflag.Runs(&t.Runs, f)

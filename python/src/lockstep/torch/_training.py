@@ -24,6 +24,8 @@ Precision = Literal["float32", "mixed", "int8"]
 
 _STATEFUL = re.compile(r"(schedule|early_stop|groups)\b|optimizer(\.\w+)?$|optimizer\..*\bema$")
 _OF_FIRST_JOB = re.compile(r"(epochs|steps|start|seed)\b")
+# Settings with two names. The checks of fit look for the second, and would take optimizer.lr for another optimizer.
+_SPELLINGS = {"batch_size": "global_batch", "optimizer.lr": "lr"}
 
 
 @dataclass
@@ -171,7 +173,9 @@ def _changed(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> dict[str
         found[path] = value
         with suppress(ValueError):
             found[path] = json.loads(value)
-    return found
+    if flags.get("lr") is not None:
+        found["lr"] = flags["lr"]
+    return {_SPELLINGS.get(path, path): value for path, value in found.items()}
 
 
 def _count(name: str, value: Any) -> int | None:

@@ -33,7 +33,7 @@ def numerical(job: Path, training: Training) -> list[str]:
         resolved = validate(job, "--resolved", *(_ALL_MACHINES.sub(r"\g<1>8", flag) for flag in flags))
         settings += map("=".join, re.findall(r"^(precision|edition|global_batch|lanes): (\w+)$", resolved, re.MULTILINE))
     found = [setting for setting in settings if _NUMERICAL.match(setting)]
-    return found and found + [setting for setting in settings if setting.startswith(("edition=", "global_batch=", "lanes="))]
+    return found and found + [setting for setting in settings if setting.startswith(("edition=", "global_batch=", "batch_size=", "lanes="))]
 
 
 def compare(
