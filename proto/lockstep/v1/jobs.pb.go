@@ -133,7 +133,7 @@ func (x Wait_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Wait_Kind.Descriptor instead.
 func (Wait_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{37, 0}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{39, 0}
 }
 
 type ListPendingRequest struct {
@@ -2233,7 +2233,10 @@ type DownloadRequest struct {
 	// administrators may set it.
 	BaseSha256 string `protobuf:"bytes,3,opt,name=base_sha256,json=baseSha256,proto3" json:"base_sha256,omitempty"`
 	// If true, the download is not the model but the optimizer's final state. See Job.optimizer_sha256.
-	Optimizer     bool `protobuf:"varint,4,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
+	Optimizer bool `protobuf:"varint,4,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
+	// If true and the job has not succeeded, the download is the model of the job's last checkpoint. A worker writes that
+	// model, so one must be alive. This needs release 0.11, and cannot be combined with the three fields above.
+	Unfinished    bool `protobuf:"varint,5,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2296,6 +2299,13 @@ func (x *DownloadRequest) GetOptimizer() bool {
 	return false
 }
 
+func (x *DownloadRequest) GetUnfinished() bool {
+	if x != nil {
+		return x.Unfinished
+	}
+	return false
+}
+
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next piece of the file. Since release 0.10, every piece but the last has a length that is a multiple of 3, so
@@ -2306,7 +2316,9 @@ type DownloadResponse struct {
 	TotalBytes int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	// The hex SHA-256 of the file, sent in the same message as total_bytes. It is empty if the file is the complete
 	// model, because that hash is already available as Job.weights_sha256.
-	Sha256        string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	Sha256 string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// For an unfinished model, the number of steps that the job had completed, sent in the same message as total_bytes.
+	UnfinishedAt  int64 `protobuf:"varint,4,opt,name=unfinished_at,json=unfinishedAt,proto3" json:"unfinished_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2362,6 +2374,147 @@ func (x *DownloadResponse) GetSha256() string {
 	return ""
 }
 
+func (x *DownloadResponse) GetUnfinishedAt() int64 {
+	if x != nil {
+		return x.UnfinishedAt
+	}
+	return 0
+}
+
+type RunsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IDs of the runs, or unique prefixes of them. A run has the ID of its job. If empty, all runs are sent.
+	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// If positive and ids is empty, only this many of the newest runs are sent.
+	Limit int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The file run.json is always sent. If details is true, so are job.yaml, epochs.json and steps.csv.
+	Details bool `protobuf:"varint,3,opt,name=details,proto3" json:"details,omitempty"`
+	// If true, TensorBoard's event files are sent too.
+	Tensorboard   bool `protobuf:"varint,4,opt,name=tensorboard,proto3" json:"tensorboard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunsRequest) Reset() {
+	*x = RunsRequest{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunsRequest) ProtoMessage() {}
+
+func (x *RunsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunsRequest.ProtoReflect.Descriptor instead.
+func (*RunsRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *RunsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *RunsRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *RunsRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
+func (x *RunsRequest) GetTensorboard() bool {
+	if x != nil {
+		return x.Tensorboard
+	}
+	return false
+}
+
+// RunsResponse is a piece of a file of a run. The pieces of one file are sent consecutively and in order.
+type RunsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	RunId string                 `protobuf:"bytes,1,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	// The name of the file in the run's folder.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunsResponse) Reset() {
+	*x = RunsResponse{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunsResponse) ProtoMessage() {}
+
+func (x *RunsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunsResponse.ProtoReflect.Descriptor instead.
+func (*RunsResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *RunsResponse) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *RunsResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RunsResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -2371,7 +2524,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[35]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2536,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[35]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2549,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DescribeRequest) GetJobId() string {
@@ -2422,7 +2575,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[36]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2587,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[36]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2600,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DescribeResponse) GetAbout() []byte {
@@ -2490,7 +2643,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[37]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2655,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[37]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2668,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Wait) GetKind() Wait_Kind {
@@ -2663,7 +2816,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[38]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2828,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[38]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2841,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Job) GetId() string {
@@ -3025,7 +3178,7 @@ type Coordinator struct {
 
 func (x *Coordinator) Reset() {
 	*x = Coordinator{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[39]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3190,7 @@ func (x *Coordinator) String() string {
 func (*Coordinator) ProtoMessage() {}
 
 func (x *Coordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[39]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3203,7 @@ func (x *Coordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinator.ProtoReflect.Descriptor instead.
 func (*Coordinator) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Coordinator) GetId() string {
@@ -3168,7 +3321,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[40]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3333,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[40]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3346,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{40}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Worker) GetId() string {
@@ -3492,18 +3645,31 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12,\n" +
 	"\x12jobs_without_model\x18\x04 \x03(\tR\x10jobsWithoutModel\x12.\n" +
-	"\x13log_upgrade_pending\x18\x05 \x01(\bR\x11logUpgradePending\"\x8a\x01\n" +
+	"\x13log_upgrade_pending\x18\x05 \x01(\bR\x11logUpgradePending\"\xaa\x01\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +
 	"\vbase_sha256\x18\x03 \x01(\tR\n" +
 	"baseSha256\x12\x1c\n" +
-	"\toptimizer\x18\x04 \x01(\bR\toptimizer\"_\n" +
+	"\toptimizer\x18\x04 \x01(\bR\toptimizer\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x05 \x01(\bR\n" +
+	"unfinished\"\x84\x01\n" +
 	"\x10DownloadResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x03R\n" +
 	"totalBytes\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"(\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\x12#\n" +
+	"\runfinished_at\x18\x04 \x01(\x03R\funfinishedAt\"q\n" +
+	"\vRunsRequest\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x18\n" +
+	"\adetails\x18\x03 \x01(\bR\adetails\x12 \n" +
+	"\vtensorboard\x18\x04 \x01(\bR\vtensorboard\"M\n" +
+	"\fRunsResponse\x12\x15\n" +
+	"\x06run_id\x18\x01 \x01(\tR\x05runId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"(\n" +
 	"\x0fDescribeRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"d\n" +
 	"\x10DescribeResponse\x12\x14\n" +
@@ -3629,10 +3795,11 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05Watch\x12\x19.lockstep.v1.WatchRequest\x1a\x1a.lockstep.v1.WatchResponse0\x01\x12=\n" +
 	"\x04Logs\x12\x18.lockstep.v1.LogsRequest\x1a\x19.lockstep.v1.LogsResponse0\x01\x12>\n" +
 	"\x05Nodes\x12\x19.lockstep.v1.NodesRequest\x1a\x1a.lockstep.v1.NodesResponse\x12I\n" +
-	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012\xd5\x01\n" +
+	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012\x94\x02\n" +
 	"\aHistory\x12G\n" +
 	"\bDescribe\x12\x1c.lockstep.v1.DescribeRequest\x1a\x1d.lockstep.v1.DescribeResponse\x12>\n" +
-	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12A\n" +
+	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12=\n" +
+	"\x04Runs\x12\x18.lockstep.v1.RunsRequest\x1a\x19.lockstep.v1.RunsResponse0\x01\x12A\n" +
 	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponse2j\n" +
 	"\vSubmissions\x12[\n" +
 	"\bProgress\x12&.lockstep.v1.SubmissionProgressRequest\x1a'.lockstep.v1.SubmissionProgressResponse2\xe6\x01\n" +
@@ -3656,7 +3823,7 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_jobs_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(CancelRequest_Cause)(0),           // 0: lockstep.v1.CancelRequest.Cause
 	(Wait_Kind)(0),                     // 1: lockstep.v1.Wait.Kind
@@ -3695,72 +3862,74 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*NodesResponse)(nil),              // 34: lockstep.v1.NodesResponse
 	(*DownloadRequest)(nil),            // 35: lockstep.v1.DownloadRequest
 	(*DownloadResponse)(nil),           // 36: lockstep.v1.DownloadResponse
-	(*DescribeRequest)(nil),            // 37: lockstep.v1.DescribeRequest
-	(*DescribeResponse)(nil),           // 38: lockstep.v1.DescribeResponse
-	(*Wait)(nil),                       // 39: lockstep.v1.Wait
-	(*Job)(nil),                        // 40: lockstep.v1.Job
-	(*Coordinator)(nil),                // 41: lockstep.v1.Coordinator
-	(*Worker)(nil),                     // 42: lockstep.v1.Worker
-	nil,                                // 43: lockstep.v1.SubmitRequest.FileDigestsEntry
-	nil,                                // 44: lockstep.v1.Job.NaiveEntry
-	nil,                                // 45: lockstep.v1.Job.BaselineEntry
-	(*timestamppb.Timestamp)(nil),      // 46: google.protobuf.Timestamp
-	(*Upload)(nil),                     // 47: lockstep.v1.Upload
-	(*StepCallbacks)(nil),              // 48: lockstep.v1.StepCallbacks
-	(*StepPoint)(nil),                  // 49: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 50: lockstep.v1.Event
-	(JobState)(0),                      // 51: lockstep.v1.JobState
-	(*Cursor)(nil),                     // 52: lockstep.v1.Cursor
-	(*Member)(nil),                     // 53: lockstep.v1.Member
-	(*EpochResult)(nil),                // 54: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 55: lockstep.v1.Checkpoint
-	(*Disk)(nil),                       // 56: lockstep.v1.Disk
-	(*Backlog)(nil),                    // 57: lockstep.v1.Backlog
-	(*Load)(nil),                       // 58: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 59: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 60: lockstep.v1.TraceResponse
+	(*RunsRequest)(nil),                // 37: lockstep.v1.RunsRequest
+	(*RunsResponse)(nil),               // 38: lockstep.v1.RunsResponse
+	(*DescribeRequest)(nil),            // 39: lockstep.v1.DescribeRequest
+	(*DescribeResponse)(nil),           // 40: lockstep.v1.DescribeResponse
+	(*Wait)(nil),                       // 41: lockstep.v1.Wait
+	(*Job)(nil),                        // 42: lockstep.v1.Job
+	(*Coordinator)(nil),                // 43: lockstep.v1.Coordinator
+	(*Worker)(nil),                     // 44: lockstep.v1.Worker
+	nil,                                // 45: lockstep.v1.SubmitRequest.FileDigestsEntry
+	nil,                                // 46: lockstep.v1.Job.NaiveEntry
+	nil,                                // 47: lockstep.v1.Job.BaselineEntry
+	(*timestamppb.Timestamp)(nil),      // 48: google.protobuf.Timestamp
+	(*Upload)(nil),                     // 49: lockstep.v1.Upload
+	(*StepCallbacks)(nil),              // 50: lockstep.v1.StepCallbacks
+	(*StepPoint)(nil),                  // 51: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 52: lockstep.v1.Event
+	(JobState)(0),                      // 53: lockstep.v1.JobState
+	(*Cursor)(nil),                     // 54: lockstep.v1.Cursor
+	(*Member)(nil),                     // 55: lockstep.v1.Member
+	(*EpochResult)(nil),                // 56: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 57: lockstep.v1.Checkpoint
+	(*Disk)(nil),                       // 58: lockstep.v1.Disk
+	(*Backlog)(nil),                    // 59: lockstep.v1.Backlog
+	(*Load)(nil),                       // 60: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 61: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 62: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	4,  // 0: lockstep.v1.ListPendingResponse.jobs:type_name -> lockstep.v1.PendingJob
-	46, // 1: lockstep.v1.PendingJob.submitted_at:type_name -> google.protobuf.Timestamp
+	48, // 1: lockstep.v1.PendingJob.submitted_at:type_name -> google.protobuf.Timestamp
 	13, // 2: lockstep.v1.PendingJob.progress:type_name -> lockstep.v1.SubmissionProgressResponse
 	14, // 3: lockstep.v1.AnnounceRequest.job:type_name -> lockstep.v1.SubmitRequest
 	13, // 4: lockstep.v1.AnnounceRequest.progress:type_name -> lockstep.v1.SubmissionProgressResponse
-	43, // 5: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	47, // 6: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
-	48, // 7: lockstep.v1.SubmitRequest.step_callbacks:type_name -> lockstep.v1.StepCallbacks
+	45, // 5: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
+	49, // 6: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
+	50, // 7: lockstep.v1.SubmitRequest.step_callbacks:type_name -> lockstep.v1.StepCallbacks
 	16, // 8: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
 	15, // 9: lockstep.v1.SubmitRequest.follows:type_name -> lockstep.v1.Follows
 	17, // 10: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
-	40, // 11: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	40, // 12: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	42, // 11: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	42, // 12: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
 	0,  // 13: lockstep.v1.CancelRequest.cause:type_name -> lockstep.v1.CancelRequest.Cause
-	40, // 14: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	40, // 15: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	40, // 16: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	49, // 17: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	50, // 18: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	41, // 19: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	42, // 20: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	42, // 14: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	42, // 15: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	42, // 16: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	51, // 17: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	52, // 18: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	43, // 19: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	44, // 20: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
 	1,  // 21: lockstep.v1.Wait.kind:type_name -> lockstep.v1.Wait.Kind
-	51, // 22: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	46, // 23: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	46, // 24: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	46, // 25: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	52, // 26: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	53, // 27: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	54, // 28: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	55, // 29: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	44, // 30: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	45, // 31: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
-	39, // 32: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
-	54, // 33: lockstep.v1.Job.result:type_name -> lockstep.v1.EpochResult
-	46, // 34: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	56, // 35: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	57, // 36: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
-	46, // 37: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	58, // 38: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	46, // 39: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	53, // 22: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	48, // 23: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	48, // 24: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	48, // 25: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	54, // 26: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	55, // 27: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	56, // 28: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	57, // 29: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	46, // 30: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	47, // 31: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
+	41, // 32: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
+	56, // 33: lockstep.v1.Job.result:type_name -> lockstep.v1.EpochResult
+	48, // 34: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	58, // 35: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	59, // 36: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	48, // 37: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	60, // 38: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	48, // 39: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
 	14, // 40: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
 	19, // 41: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
 	21, // 42: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
@@ -3770,33 +3939,35 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	31, // 46: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
 	33, // 47: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
 	35, // 48: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	37, // 49: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	59, // 50: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	27, // 51: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	12, // 52: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	2,  // 53: lockstep.v1.Pending.List:input_type -> lockstep.v1.ListPendingRequest
-	5,  // 54: lockstep.v1.Pending.Announce:input_type -> lockstep.v1.AnnounceRequest
-	7,  // 55: lockstep.v1.Pending.Withdraw:input_type -> lockstep.v1.WithdrawRequest
-	9,  // 56: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
-	18, // 57: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	20, // 58: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	22, // 59: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	24, // 60: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	26, // 61: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	30, // 62: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	32, // 63: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	34, // 64: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	36, // 65: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	38, // 66: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	60, // 67: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	28, // 68: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	13, // 69: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	3,  // 70: lockstep.v1.Pending.List:output_type -> lockstep.v1.ListPendingResponse
-	6,  // 71: lockstep.v1.Pending.Announce:output_type -> lockstep.v1.AnnounceResponse
-	8,  // 72: lockstep.v1.Pending.Withdraw:output_type -> lockstep.v1.WithdrawResponse
-	10, // 73: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
-	57, // [57:74] is the sub-list for method output_type
-	40, // [40:57] is the sub-list for method input_type
+	39, // 49: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	61, // 50: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	37, // 51: lockstep.v1.History.Runs:input_type -> lockstep.v1.RunsRequest
+	27, // 52: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	12, // 53: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	2,  // 54: lockstep.v1.Pending.List:input_type -> lockstep.v1.ListPendingRequest
+	5,  // 55: lockstep.v1.Pending.Announce:input_type -> lockstep.v1.AnnounceRequest
+	7,  // 56: lockstep.v1.Pending.Withdraw:input_type -> lockstep.v1.WithdrawRequest
+	9,  // 57: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
+	18, // 58: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	20, // 59: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	22, // 60: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	24, // 61: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	26, // 62: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	30, // 63: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	32, // 64: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	34, // 65: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	36, // 66: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	40, // 67: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	62, // 68: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	38, // 69: lockstep.v1.History.Runs:output_type -> lockstep.v1.RunsResponse
+	28, // 70: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	13, // 71: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	3,  // 72: lockstep.v1.Pending.List:output_type -> lockstep.v1.ListPendingResponse
+	6,  // 73: lockstep.v1.Pending.Announce:output_type -> lockstep.v1.AnnounceResponse
+	8,  // 74: lockstep.v1.Pending.Withdraw:output_type -> lockstep.v1.WithdrawResponse
+	10, // 75: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
+	58, // [58:76] is the sub-list for method output_type
+	40, // [40:58] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name
@@ -3815,7 +3986,7 @@ func file_lockstep_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -58,7 +58,7 @@ type JobsClient interface {
 	Logs(ctx context.Context, in *LogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogsResponse], error)
 	// Nodes lists the coordinators and workers of the cluster.
 	Nodes(ctx context.Context, in *NodesRequest, opts ...grpc.CallOption) (*NodesResponse, error)
-	// Download streams the model of a succeeded job, as a safetensors file.
+	// Download streams the model of a succeeded job, or an unfinished model, as a safetensors file.
 	Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
 }
 
@@ -212,7 +212,7 @@ type JobsServer interface {
 	Logs(*LogsRequest, grpc.ServerStreamingServer[LogsResponse]) error
 	// Nodes lists the coordinators and workers of the cluster.
 	Nodes(context.Context, *NodesRequest) (*NodesResponse, error)
-	// Download streams the model of a succeeded job, as a safetensors file.
+	// Download streams the model of a succeeded job, or an unfinished model, as a safetensors file.
 	Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error
 	mustEmbedUnimplementedJobsServer()
 }
@@ -468,6 +468,7 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 const (
 	History_Describe_FullMethodName = "/lockstep.v1.History/Describe"
 	History_Trace_FullMethodName    = "/lockstep.v1.History/Trace"
+	History_Runs_FullMethodName     = "/lockstep.v1.History/Runs"
 	History_Delete_FullMethodName   = "/lockstep.v1.History/Delete"
 )
 
@@ -486,6 +487,8 @@ type HistoryClient interface {
 	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
 	// has ended, as long as the worker has not trained another job since.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error)
 	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 }
@@ -518,6 +521,25 @@ func (c *historyClient) Trace(ctx context.Context, in *TraceRequest, opts ...grp
 	return out, nil
 }
 
+func (c *historyClient) Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &History_ServiceDesc.Streams[0], History_Runs_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RunsRequest, RunsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type History_RunsClient = grpc.ServerStreamingClient[RunsResponse]
+
 func (c *historyClient) Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteResponse)
@@ -543,6 +565,8 @@ type HistoryServer interface {
 	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
 	// has ended, as long as the worker has not trained another job since.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error
 	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	mustEmbedUnimplementedHistoryServer()
@@ -560,6 +584,9 @@ func (UnimplementedHistoryServer) Describe(context.Context, *DescribeRequest) (*
 }
 func (UnimplementedHistoryServer) Trace(context.Context, *TraceRequest) (*TraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Trace not implemented")
+}
+func (UnimplementedHistoryServer) Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error {
+	return status.Error(codes.Unimplemented, "method Runs not implemented")
 }
 func (UnimplementedHistoryServer) Delete(context.Context, *DeleteRequest) (*DeleteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
@@ -621,6 +648,17 @@ func _History_Trace_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _History_Runs_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RunsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(HistoryServer).Runs(m, &grpc.GenericServerStream[RunsRequest, RunsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type History_RunsServer = grpc.ServerStreamingServer[RunsResponse]
+
 func _History_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteRequest)
 	if err := dec(in); err != nil {
@@ -659,7 +697,13 @@ var History_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _History_Delete_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Runs",
+			Handler:       _History_Runs_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "lockstep/v1/jobs.proto",
 }
 

@@ -368,7 +368,7 @@ var File_lockstep_v1_peer_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/peer.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x19lockstep/v1/session.proto\x1a\x17lockstep/v1/types.proto\"\a\n" +
+	"\x16lockstep/v1/peer.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x19lockstep/v1/session.proto\x1a\x17lockstep/v1/types.proto\"\a\n" +
 	"\x05Frame\"w\n" +
 	"\x11FetchStateRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -399,10 +399,12 @@ const file_lockstep_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"FetchState\x12\x1e.lockstep.v1.FetchStateRequest\x1a\x17.lockstep.v1.StateChunk0\x01\x12G\n" +
 	"\n" +
-	"FetchModel\x12\x1e.lockstep.v1.FetchModelRequest\x1a\x17.lockstep.v1.StateChunk0\x012\x92\x01\n" +
+	"FetchModel\x12\x1e.lockstep.v1.FetchModelRequest\x1a\x17.lockstep.v1.StateChunk0\x012\xda\x01\n" +
 	"\n" +
 	"Inspection\x12D\n" +
-	"\aExamine\x12\x1b.lockstep.v1.ExamineRequest\x1a\x1c.lockstep.v1.ExamineResponse\x12>\n" +
+	"\aExamine\x12\x1b.lockstep.v1.ExamineRequest\x1a\x1c.lockstep.v1.ExamineResponse\x12F\n" +
+	"\n" +
+	"Unfinished\x12\x17.lockstep.v1.Assignment\x1a\x1d.lockstep.v1.DownloadResponse0\x01\x12>\n" +
 	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -429,7 +431,8 @@ var file_lockstep_v1_peer_proto_goTypes = []any{
 	(*FilePart)(nil),          // 7: lockstep.v1.FilePart
 	(*Assignment)(nil),        // 8: lockstep.v1.Assignment
 	(*TraceRequest)(nil),      // 9: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),     // 10: lockstep.v1.TraceResponse
+	(*DownloadResponse)(nil),  // 10: lockstep.v1.DownloadResponse
+	(*TraceResponse)(nil),     // 11: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_peer_proto_depIdxs = []int32{
 	6,  // 0: lockstep.v1.FetchStateRequest.cursor:type_name -> lockstep.v1.Cursor
@@ -440,14 +443,16 @@ var file_lockstep_v1_peer_proto_depIdxs = []int32{
 	1,  // 5: lockstep.v1.Peer.FetchState:input_type -> lockstep.v1.FetchStateRequest
 	2,  // 6: lockstep.v1.Peer.FetchModel:input_type -> lockstep.v1.FetchModelRequest
 	3,  // 7: lockstep.v1.Inspection.Examine:input_type -> lockstep.v1.ExamineRequest
-	9,  // 8: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
-	0,  // 9: lockstep.v1.Peer.Ring:output_type -> lockstep.v1.Frame
-	5,  // 10: lockstep.v1.Peer.FetchState:output_type -> lockstep.v1.StateChunk
-	5,  // 11: lockstep.v1.Peer.FetchModel:output_type -> lockstep.v1.StateChunk
-	4,  // 12: lockstep.v1.Inspection.Examine:output_type -> lockstep.v1.ExamineResponse
-	10, // 13: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
+	8,  // 8: lockstep.v1.Inspection.Unfinished:input_type -> lockstep.v1.Assignment
+	9,  // 9: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
+	0,  // 10: lockstep.v1.Peer.Ring:output_type -> lockstep.v1.Frame
+	5,  // 11: lockstep.v1.Peer.FetchState:output_type -> lockstep.v1.StateChunk
+	5,  // 12: lockstep.v1.Peer.FetchModel:output_type -> lockstep.v1.StateChunk
+	4,  // 13: lockstep.v1.Inspection.Examine:output_type -> lockstep.v1.ExamineResponse
+	10, // 14: lockstep.v1.Inspection.Unfinished:output_type -> lockstep.v1.DownloadResponse
+	11, // 15: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -459,6 +464,7 @@ func file_lockstep_v1_peer_proto_init() {
 		return
 	}
 	file_lockstep_v1_files_proto_init()
+	file_lockstep_v1_jobs_proto_init()
 	file_lockstep_v1_session_proto_init()
 	file_lockstep_v1_types_proto_init()
 	type x struct{}

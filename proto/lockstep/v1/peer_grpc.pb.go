@@ -225,8 +225,9 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Inspection_Examine_FullMethodName = "/lockstep.v1.Inspection/Examine"
-	Inspection_Trace_FullMethodName   = "/lockstep.v1.Inspection/Trace"
+	Inspection_Examine_FullMethodName    = "/lockstep.v1.Inspection/Examine"
+	Inspection_Unfinished_FullMethodName = "/lockstep.v1.Inspection/Unfinished"
+	Inspection_Trace_FullMethodName      = "/lockstep.v1.Inspection/Trace"
 )
 
 // InspectionClient is the client API for Inspection service.
@@ -239,6 +240,8 @@ const (
 type InspectionClient interface {
 	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
+	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
+	Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
 	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
 }
@@ -261,6 +264,25 @@ func (c *inspectionClient) Examine(ctx context.Context, in *ExamineRequest, opts
 	return out, nil
 }
 
+func (c *inspectionClient) Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Inspection_ServiceDesc.Streams[0], Inspection_Unfinished_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Assignment, DownloadResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Inspection_UnfinishedClient = grpc.ServerStreamingClient[DownloadResponse]
+
 func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TraceResponse)
@@ -281,6 +303,8 @@ func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...
 type InspectionServer interface {
 	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)
+	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
+	Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error
 	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
 	mustEmbedUnimplementedInspectionServer()
@@ -295,6 +319,9 @@ type UnimplementedInspectionServer struct{}
 
 func (UnimplementedInspectionServer) Examine(context.Context, *ExamineRequest) (*ExamineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Examine not implemented")
+}
+func (UnimplementedInspectionServer) Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error {
+	return status.Error(codes.Unimplemented, "method Unfinished not implemented")
 }
 func (UnimplementedInspectionServer) Trace(context.Context, *TraceRequest) (*TraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Trace not implemented")
@@ -338,6 +365,17 @@ func _Inspection_Examine_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Inspection_Unfinished_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(Assignment)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(InspectionServer).Unfinished(m, &grpc.GenericServerStream[Assignment, DownloadResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Inspection_UnfinishedServer = grpc.ServerStreamingServer[DownloadResponse]
+
 func _Inspection_Trace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TraceRequest)
 	if err := dec(in); err != nil {
@@ -372,6 +410,12 @@ var Inspection_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Inspection_Trace_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Unfinished",
+			Handler:       _Inspection_Unfinished_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "lockstep/v1/peer.proto",
 }

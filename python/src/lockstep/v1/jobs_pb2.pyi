@@ -129,26 +129,30 @@ class DescribeResponse(_message.Message):
     def __init__(self, about: _Optional[bytes] = ..., examination: _Optional[bytes] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class DownloadRequest(_message.Message):
-    __slots__ = ["base_sha256", "job_id", "optimizer", "without_base"]
+    __slots__ = ["base_sha256", "job_id", "optimizer", "unfinished", "without_base"]
     BASE_SHA256_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_BASE_FIELD_NUMBER: _ClassVar[int]
     base_sha256: str
     job_id: str
     optimizer: bool
+    unfinished: bool
     without_base: bool
-    def __init__(self, job_id: _Optional[str] = ..., without_base: bool = ..., base_sha256: _Optional[str] = ..., optimizer: bool = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., without_base: bool = ..., base_sha256: _Optional[str] = ..., optimizer: bool = ..., unfinished: bool = ...) -> None: ...
 
 class DownloadResponse(_message.Message):
-    __slots__ = ["data", "sha256", "total_bytes"]
+    __slots__ = ["data", "sha256", "total_bytes", "unfinished_at"]
     DATA_FIELD_NUMBER: _ClassVar[int]
     SHA256_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_AT_FIELD_NUMBER: _ClassVar[int]
     data: bytes
     sha256: str
     total_bytes: int
-    def __init__(self, data: _Optional[bytes] = ..., total_bytes: _Optional[int] = ..., sha256: _Optional[str] = ...) -> None: ...
+    unfinished_at: int
+    def __init__(self, data: _Optional[bytes] = ..., total_bytes: _Optional[int] = ..., sha256: _Optional[str] = ..., unfinished_at: _Optional[int] = ...) -> None: ...
 
 class Follows(_message.Message):
     __slots__ = ["epochs", "reference", "steps"]
@@ -379,6 +383,28 @@ class ResumeResponse(_message.Message):
     JOB_FIELD_NUMBER: _ClassVar[int]
     job: Job
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
+
+class RunsRequest(_message.Message):
+    __slots__ = ["details", "ids", "limit", "tensorboard"]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    TENSORBOARD_FIELD_NUMBER: _ClassVar[int]
+    details: bool
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    limit: int
+    tensorboard: bool
+    def __init__(self, ids: _Optional[_Iterable[str]] = ..., limit: _Optional[int] = ..., details: bool = ..., tensorboard: bool = ...) -> None: ...
+
+class RunsResponse(_message.Message):
+    __slots__ = ["data", "name", "run_id"]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    RUN_ID_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    name: str
+    run_id: str
+    def __init__(self, run_id: _Optional[str] = ..., name: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class SubmissionProgressRequest(_message.Message):
     __slots__ = ["request_id"]
