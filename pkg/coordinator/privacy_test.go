@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -126,6 +127,18 @@ func testRecordsAreForTheirOwner(t *testing.T) {
 				if strings.Contains(text, "secret") != sees || !strings.Contains(text, `"confusion":[[7]]`) {
 					t.Errorf("%s gets %s from %s: %v %s", user, text, node, err, d.GetProblem())
 				}
+			}
+
+			// Every user gets the run's settings and metrics, but its files never include the evaluation.
+			var files string
+			stream, err := pb.NewHistoryClient(g.as(dir, user, node)).Runs(g.ctx(), &pb.RunsRequest{Ids: []string{id}, Details: true, Tensorboard: true})
+			for err == nil {
+				var m *pb.RunsResponse
+				m, err = stream.Recv()
+				files += m.GetName() + string(m.GetData())
+			}
+			if err != io.EOF || strings.Contains(files, "secret") || !strings.Contains(files, "run.json") || !strings.Contains(files, "tfevents") {
+				t.Errorf("%s gets the files %q from %s: %v", user, files, node, err)
 			}
 		}
 	}

@@ -128,7 +128,7 @@ func TestJobFileMayBeRewrittenInPlace(t *testing.T) {
 func TestEveryFileFlagIsGuarded(t *testing.T) {
 	namesFile := regexp.MustCompile(`(?i)\b(out|files?|paths?|folders?|dir|directory|certificate|writes?|written|saves?)\b`)
 	decided := strings.Fields("job records set test data-root model text-encoder image-encoder " + // inputs of outfile.Job and outfile.Records
-		"runs checkpoint-dir state-dir dir data-dir data-cache data-roots save-to authority mlflow hf " + // folders with files of their own
+		"runs checkpoint-dir state-dir dir data-dir data-cache data-roots save-to authority mlflow tensorboard hf " + // folders with files of their own
 		"keep-cert labels tools https-cert token-file base " + // inputs of commands without outputs
 		"epoch-file optimizer-file continue-job " + // temporary files of a parent process
 		"mirror split-time keep top advertise join listen copy-checkpoints format input") // not files

@@ -64,3 +64,12 @@ func TestRuns(t *testing.T) {
 		t.Errorf("by the beginning of its name: %s, %v", out, err)
 	}
 }
+
+func TestExportOfNothingFails(t *testing.T) {
+	for _, flag := range []string{"--mlflow", "--tensorboard"} {
+		out, err := typed(t, "runs", "export", flag, t.TempDir(), "--runs", t.TempDir())
+		if err == nil || out != "" || !strings.Contains(err.Error(), "nothing to export") {
+			t.Errorf("%s: %q, %v", flag, out, err)
+		}
+	}
+}

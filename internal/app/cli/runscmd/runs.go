@@ -1,5 +1,5 @@
-// Package runscmd implements the commands for the training runs recorded on this machine. `lockstep runs` lists,
-// compares, exports and deletes them, and `lockstep ui` shows them in a browser.
+// Package runscmd implements the commands for the training runs recorded on this machine or by a cluster. `lockstep
+// runs` lists, compares, exports and deletes them, and `lockstep ui` shows them in a browser.
 package runscmd
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,18 +17,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // runsFlags holds the flags of the commands for recorded runs.
 type runsFlags struct {
-	folder runlog.Folder
-	asJSON bool
+	folder  runlog.Folder
+	session connect.Session
+	asJSON  bool
 }
 
 // NewRuns returns the `lockstep runs` command.
@@ -38,43 +42,48 @@ func NewRuns() *cobra.Command {
 	var asCSV bool
 	cmd := &cobra.Command{
 		Use:   "runs",
-		Short: "List, compare and delete training runs on this machine",
+		Short: "List, compare and export the runs of this machine or a cluster",
 		Long: `List the runs of ` + "`lockstep train`, `demo` and `tune`" + `, the newest first, with
 their validation and test results. In a narrow terminal a run takes several lines.
 
 Each run has a folder with its job file and the metrics of each epoch and step
 (epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
-runs to tensorboard --logdir.`,
+runs to tensorboard --logdir.
+
+With --coordinators or LOCKSTEP_COORDINATORS, the runs are the jobs of that
+cluster, as in its web UI. Then -c "" selects the runs of this machine.`,
 		Example: "  lockstep runs\n  lockstep runs --csv > runs.csv\n  lockstep runs compare digits-20261219-183301 digits-20261219-184512\n  lockstep runs delete digits-20261219-183301",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := k.store()
-			if err != nil {
-				return err
-			}
-			found, err := runs.NewIndex(s).List()
-			if err != nil {
-				return err
-			}
-			var all []runs.Summary
-			for _, r := range found.Rows {
-				if limit > 0 && len(all) == limit {
-					break
-				}
-				if s := r.Summary(); strings.Contains(s.Name, name) {
-					all = append(all, s)
-				}
-			}
-			if asCSV {
-				return writeRunsCSV(cmd.OutOrStdout(), all)
-			}
-			if len(all) == 0 && len(found.Rows) > 0 && !k.asJSON {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "none of the %s in %s has a job whose name contains %q\n", display.Plural(len(found.Rows), "run"), s.Dir, name)
-				return err
-			}
-			return k.list(cmd.OutOrStdout(), s, all)
-		},
 	}
+	want := func([]string) *pb.RunsRequest {
+		if name != "" {
+			return &pb.RunsRequest{} // The limit applies to the runs that match the name.
+		}
+		return &pb.RunsRequest{Limit: int32(min(limit, math.MaxInt32))}
+	}
+	k.reading(cmd, want, func(cmd *cobra.Command, s source, _ []string) error {
+		found, err := runs.NewIndex(s.Store).List()
+		if err != nil {
+			return err
+		}
+		var all []runs.Summary
+		for _, r := range found.Rows {
+			if limit > 0 && len(all) == limit {
+				break
+			}
+			if s := r.Summary(); strings.Contains(s.Name, name) {
+				all = append(all, s)
+			}
+		}
+		if asCSV {
+			return writeRunsCSV(cmd.OutOrStdout(), all)
+		}
+		if len(all) == 0 && len(found.Rows) > 0 && !k.asJSON {
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "none of the %s in %s has a job whose name contains %q\n", display.Plural(len(found.Rows), "run"), s, name)
+			return err
+		}
+		return k.list(cmd.OutOrStdout(), s, all)
+	})
 	cmd.Flags().StringVar(&name, "name", "", "only runs of jobs whose name contains this")
 	cmd.Flags().IntVar(&limit, "limit", 0, "list only this many of the newest runs; 0 for all")
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV: a row for each run, with its results and settings")
@@ -93,13 +102,17 @@ func (k *runsFlags) store() (runs.Store, error) {
 	return s, err
 }
 
-func (k *runsFlags) list(out io.Writer, s runs.Store, all []runs.Summary) error {
+func (k *runsFlags) list(out io.Writer, s source, all []runs.Summary) error {
 	if k.asJSON {
 		ids := make([]string, len(all))
 		for i := range all {
 			ids[i] = all[i].ID
 		}
 		return display.JSONLine(out, s.Read(ids))
+	}
+	if len(all) == 0 && s.cluster {
+		fmt.Fprintln(out, "no runs in the cluster yet; `lockstep submit job.yaml` adds one")
+		return nil
 	}
 	if len(all) == 0 {
 		fmt.Fprintf(out, "no runs in %s yet; `lockstep train job.yaml` adds one\n", s.Dir)
@@ -109,39 +122,34 @@ func (k *runsFlags) list(out io.Writer, s runs.Store, all []runs.Summary) error 
 }
 
 func (k *runsFlags) newShow() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "show RUN",
 		Short: "Show one run: job file, epochs, events",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := k.store()
-			if err != nil {
-				return err
-			}
-			r, err := s.Open(args[0])
-			if err != nil {
-				return usererr.Usage(err)
-			}
-			out := cmd.OutOrStdout()
-			if k.asJSON {
-				return display.JSONLine(out, r)
-			}
-			text, err := s.Job(r.ID)
-			if err != nil {
-				return err
-			}
-			if err := display.Lines(out, runLines(r, s.Dir, display.TerminalWidth(out))); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(out, "\n%s\n", bytes.TrimSpace(text))
-			return err
-		},
 	}
+	return k.reading(cmd, details, func(cmd *cobra.Command, s source, args []string) error {
+		r, err := s.Open(args[0])
+		if err != nil {
+			return usererr.Usage(err)
+		}
+		out := cmd.OutOrStdout()
+		if k.asJSON {
+			return display.JSONLine(out, r)
+		}
+		text, err := s.Job(r.ID)
+		if err != nil {
+			return err
+		}
+		if err := display.Lines(out, runLines(r, s, display.TerminalWidth(out))); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(out, "\n%s\n", bytes.TrimSpace(text))
+		return err
+	})
 }
 
-// runLines formats the details of a run, with the results of its model and of each epoch. The dir argument is the
-// folder that contains all runs.
-func runLines(r *runs.Run, dir string, width int) []string {
+// runLines formats the details of a run, with the results of its model and of each epoch.
+func runLines(r *runs.Run, from source, width int) []string {
 	rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", r.File}, {"settings", strings.Join(r.Settings, " ")}}
 	if t := r.Trial; t != nil {
 		rows = append(rows, []string{"search", t.Search + ", by " + t.Split + " " + t.Metric}, []string{"trial", trialText(t)})
@@ -150,8 +158,11 @@ func runLines(r *runs.Run, dir string, width int) []string {
 	for _, text := range epochTexts(r.Result) {
 		rows = append(rows, []string{"result", text})
 	}
-	rows = append(rows, []string{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)},
-		[]string{"folder", filepath.Join(dir, r.ID)})
+	// A cluster's run records the coordinator's machine, which did not train the job, and its folder is only temporary.
+	if !from.cluster {
+		rows = append(rows, []string{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)},
+			[]string{"folder", filepath.Join(from.Dir, r.ID)})
+	}
 	var lines []string
 	for i, line := range display.AlignedLines(rows, 2) {
 		if slices.Contains([]string{"job file", "model", "weights", "folder"}, rows[i][0]) {
@@ -188,48 +199,44 @@ func epochTexts(e *jobjson.Epoch) (texts []string) {
 }
 
 func (k *runsFlags) newCompare() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "compare RUN RUN…",
 		Short: "Compare settings and results of runs",
 		Args:  cobra.MinimumNArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := k.store()
-			if err != nil {
-				return err
-			}
-			head, files := []string{""}, [][]byte{}
-			all := []*runs.Run{}
-			for _, id := range args {
-				r, err := s.Open(id)
-				if err != nil {
-					return usererr.Usage(err)
-				}
-				text, err := s.Job(r.ID)
-				if err != nil {
-					return err
-				}
-				all, files = append(all, r), append(files, text)
-				head = append(head, r.ID)
-			}
-			settings, err := runs.Compare(files)
-			if err != nil {
-				return err
-			}
-			if k.asJSON {
-				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"runs": all, "settings": settings})
-			}
-			rows := [][]string{head}
-			for _, d := range settings {
-				row := []string{d.Field}
-				for _, v := range d.Values {
-					row = append(row, display.Dash(v))
-				}
-				rows = append(rows, row)
-			}
-			out := cmd.OutOrStdout()
-			return display.Lines(out, comparisonLines(append(rows, resultRows(all)...), display.TerminalWidth(out)))
-		},
 	}
+	return k.reading(cmd, details, func(cmd *cobra.Command, s source, args []string) error {
+		head, files := []string{""}, [][]byte{}
+		all := []*runs.Run{}
+		for _, id := range args {
+			r, err := s.Open(id)
+			if err != nil {
+				return usererr.Usage(err)
+			}
+			text, err := s.Job(r.ID)
+			if err != nil {
+				return err
+			}
+			all, files = append(all, r), append(files, text)
+			head = append(head, r.ID)
+		}
+		settings, err := runs.Compare(files)
+		if err != nil {
+			return err
+		}
+		if k.asJSON {
+			return display.JSONLine(cmd.OutOrStdout(), map[string]any{"runs": all, "settings": settings})
+		}
+		rows := [][]string{head}
+		for _, d := range settings {
+			row := []string{d.Field}
+			for _, v := range d.Values {
+				row = append(row, display.Dash(v))
+			}
+			rows = append(rows, row)
+		}
+		out := cmd.OutOrStdout()
+		return display.Lines(out, comparisonLines(append(rows, resultRows(all)...), display.TerminalWidth(out)))
+	})
 }
 
 // resultRows returns a row for each split and metric that any of the runs has, with a cell per run.
@@ -258,7 +265,7 @@ func resultRows(all []*runs.Run) (rows [][]string) {
 func (k *runsFlags) newDelete() *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete RUN…",
-		Short: "Delete runs and their model copies, but not the --out files",
+		Short: "Delete local runs and their model copies, but not the --out files",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := k.store()

@@ -87,7 +87,7 @@ func TestRunFitsTheTerminal(t *testing.T) {
 	e := jobjson.EpochOf(&pb.EpochResult{TrainMetrics: map[string]float64{"accuracy": 1, "f1": 1, "precision": 1, "recall": 1, "roc_auc": 1}})
 	r := &runs.Run{ID: "a", File: strings.Repeat("/folder", 20), Result: &e, Settings: strings.Fields(strings.Repeat("optimizer.adam.lr=0.1 ", 5))}
 	r.Job.History = []jobjson.Epoch{e}
-	lines := runLines(r, "runs", 80)
+	lines := runLines(r, source{Store: runs.Store{Dir: "runs"}}, 80)
 	for _, line := range lines {
 		if len(line) > 80 && line != "job file  "+r.File {
 			t.Errorf("%d columns: %q", len(line), line)

@@ -1,0 +1,106 @@
+package runscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// source holds the runs that a command reads. The runs of a cluster are a temporary copy.
+type source struct {
+	runs.Store
+	cluster bool
+}
+
+// String returns where the runs are, for messages.
+func (s source) String() string {
+	if s.cluster {
+		return "the cluster"
+	}
+	return s.Dir
+}
+
+// reading completes a command that reads runs, either from this machine or from a cluster. The function want returns
+// which runs and files the command needs from a cluster, and run does the command's work.
+func (k *runsFlags) reading(cmd *cobra.Command, want func(args []string) *pb.RunsRequest, run func(cmd *cobra.Command, s source, args []string) error) *cobra.Command {
+	cliflag.Session(&k.session, cmd.Flags())
+	flag := cmd.Flags().Lookup("coordinators")
+	flag.Usage, flag.DefValue = `read the runs of the cluster with these coordinators, host:port, or "joined" for that of lockstep join`, "[]"
+	k.session.Joined.Addressed = func() bool { return true } // Without the flag, the runs are those of this machine.
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		flags := cmd.Flags()
+		if config.OnCommandLine(flags, "coordinators") && config.OnCommandLine(flags, "runs") {
+			return usererr.Usage(errors.New("--runs reads a folder, and --coordinators a cluster: leave out one of them"))
+		}
+		if !k.onCluster(cmd, args) {
+			s, err := k.store()
+			if err != nil {
+				return err
+			}
+			return run(cmd, source{Store: s}, args)
+		}
+
+		dir, err := os.MkdirTemp("", "lockstep-runs-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		s, err := k.fetch(cmd.Context(), want(args), dir)
+		if err != nil {
+			return err
+		}
+		return run(cmd, source{Store: s, cluster: true}, args)
+	}
+	return cmd
+}
+
+// onCluster reports whether a command should read the runs of a cluster. A cluster that only the environment or a
+// configuration file names does not hide this machine's runs from a command line that asks for them.
+func (k *runsFlags) onCluster(cmd *cobra.Command, ids []string) bool {
+	flags := cmd.Flags()
+	if !flags.Changed("coordinators") || len(k.session.Coordinators) == 0 || config.OnCommandLine(flags, "runs") {
+		return false
+	}
+	if config.OnCommandLine(flags, "coordinators") || len(ids) == 0 {
+		return true
+	}
+	// Only a full ID selects a local run. The job digits-2 is also a prefix of the local run digits-20261219-183301.
+	local, err := k.store()
+	return err != nil || slices.ContainsFunc(ids, func(id string) bool {
+		found, err := local.Find(id)
+		return err != nil || found != id
+	})
+}
+
+// fetch copies runs from the cluster to a new folder in dir.
+func (k *runsFlags) fetch(ctx context.Context, r *pb.RunsRequest, dir string) (s runs.Store, err error) {
+	attempts := 0
+	err = k.session.Follow(ctx, func(ctx context.Context, c *client.Client) error {
+		return c.Runs(ctx, r, func() func(*pb.RunsResponse) error {
+			attempts++
+			s.Dir = filepath.Join(dir, strconv.Itoa(attempts))
+			return s.Receive
+		})
+	})
+	if err != nil {
+		return s, fmt.Errorf("runs: %w", err)
+	}
+	return s, nil
+}
+
+// details requests the named runs with their job files and metrics.
+func details(ids []string) *pb.RunsRequest { return &pb.RunsRequest{Ids: ids, Details: true} }

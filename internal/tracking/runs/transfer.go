@@ -1,0 +1,110 @@
+package runs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// This file copies runs out of a store: from a coordinator to a client, and into a folder for TensorBoard.
+
+// transferPart is the largest number of bytes in one message of a transfer.
+const transferPart = 256 << 10
+
+// Send passes the requested files of the given runs to the callback, in pieces. It skips files that do not exist, as
+// those of a run that has only just begun or is being deleted.
+func (s Store) Send(ids []string, r *pb.RunsRequest, send func(*pb.RunsResponse) error) error {
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		// The recorder writes run.json last. Reading it first ensures that the other files are at least as new.
+		names := []string{runFile}
+		if r.GetDetails() {
+			names = append(names, jobFile, epochsFile, stepsFile)
+		}
+		if r.GetTensorboard() {
+			names = append(names, s.eventFiles(id)...)
+		}
+		for _, name := range names {
+			if err := s.sendFile(id, name, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s Store) sendFile(id, name string, send func(*pb.RunsResponse) error) error {
+	f, err := atomicfile.Open(s.file(id, name))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	for {
+		data, err := io.ReadAll(io.LimitReader(f, transferPart))
+		if err == nil {
+			err = send(&pb.RunsResponse{RunId: id, Name: name, Data: data})
+		}
+		if err != nil || len(data) < transferPart {
+			return err
+		}
+	}
+}
+
+// Receive appends a piece from [Store.Send] to its file. The store must not have had that file before the transfer.
+func (s Store) Receive(m *pb.RunsResponse) error {
+	if name := m.GetName(); name != filepath.Base(name) || !filepath.IsLocal(name) {
+		return fmt.Errorf("run %q has a file with the invalid name %q", m.GetRunId(), name)
+	}
+	if err := os.MkdirAll(s.file(m.GetRunId(), ""), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(s.file(m.GetRunId(), m.GetName()), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(m.GetData())
+	return errors.Join(err, f.Close())
+}
+
+// eventFiles returns the names of the TensorBoard event files that lockstep has written for a run.
+func (s Store) eventFiles(id string) (names []string) {
+	entries, _ := os.ReadDir(s.file(id, "")) // A missing folder has no event files.
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), "events.out.tfevents.") && strings.HasSuffix(e.Name(), ".lockstep") {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// ExportTensorBoard copies the event files of a run to a subfolder of dir that is named after the run. It replaces the
+// files of an earlier export, whose steps TensorBoard would otherwise show twice.
+func (s Store) ExportTensorBoard(id, dir string) error {
+	to, names := Store{Dir: dir}, s.eventFiles(id)
+	if len(names) == 0 {
+		return fmt.Errorf("run %s has no TensorBoard files", id)
+	}
+	if _, err := to.read(id); err == nil {
+		return fmt.Errorf("%s is a folder of runs, which TensorBoard can read as it is: export to another folder", dir)
+	}
+
+	for _, name := range to.eventFiles(id) {
+		if err := os.Remove(to.file(id, name)); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		if err := s.sendFile(id, name, to.Receive); err != nil {
+			return err
+		}
+	}
+	return nil
+}
