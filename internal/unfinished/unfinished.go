@@ -48,6 +48,7 @@ func Load(engine *tensor.Engine, j *prepare.Job, read func(checkpoint.Decoder) (
 	}
 
 	total, _ := j.Length()
+	total += j.RefitSteps(total)
 	step := min(int64(state.Cursor.Epoch)*int64(j.StepsPerEpoch())+int64(state.Cursor.Step), int64(total))
 	if j.Start != nil {
 		j.Spec.PinWeights(j.Start.SHA256)

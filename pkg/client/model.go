@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -45,10 +46,24 @@ func (c *Client) DownloadOptimizer(ctx context.Context, id string, w io.Writer) 
 	return c.download(ctx, &pb.DownloadRequest{JobId: id, Optimizer: true}, w)
 }
 
+// DownloadUnfinished writes the model of the last checkpoint of a running, cancelled or failed job, and returns the
+// number of steps that the job had completed. A worker converts the checkpoint, so one must be alive. If the job has
+// succeeded, DownloadUnfinished writes its final model and returns 0. After an error, discard whatever was written to w.
+func (c *Client) DownloadUnfinished(ctx context.Context, id string, w io.Writer) (step int64, err error) {
+	d := &download{request: &pb.DownloadRequest{JobId: id, Unfinished: true}}
+	err = c.receive(ctx, d, w)
+	return d.unfinishedAt, err
+}
+
 func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Writer) error {
+	return c.receive(ctx, &download{request: r}, w)
+}
+
+// receive carries out a download, and verifies the file's hash.
+func (c *Client) receive(ctx context.Context, d *download, w io.Writer) error {
+	r := d.request
 	h, id := sha256.New(), r.JobId
-	r.JobId = c.known.of(id)
-	d := &download{request: r, to: io.MultiWriter(w, h)}
+	r.JobId, d.to = c.known.of(id), io.MultiWriter(w, h)
 	err := c.follow(ctx, id, d.attempt)
 	want := cmp.Or(r.BaseSha256, d.sha256)
 	if err == nil && want == "" {
@@ -95,6 +110,8 @@ type download struct {
 	sha256  string
 	to      io.Writer
 	written int64
+	// unfinishedAt is the step of an unfinished model, or 0 for any other file.
+	unfinishedAt int64
 }
 
 // attempt makes one attempt to download the file. The stream always starts at the beginning, so attempt skips the bytes
@@ -112,7 +129,10 @@ func (d *download) attempt(ctx context.Context, conn *grpc.ClientConn) (worked b
 	_, err = each(stream, func(m *pb.DownloadResponse) error {
 		idle.Stop()
 		defer idle.Reset(idleTimeout)
-		d.sha256 = cmp.Or(m.Sha256, d.sha256)
+		if m.TotalBytes > 0 && d.written > 0 && m.UnfinishedAt != d.unfinishedAt {
+			return errors.New("the download was interrupted, and the job's last checkpoint has changed since: download it again")
+		}
+		d.sha256, d.unfinishedAt = cmp.Or(m.Sha256, d.sha256), cmp.Or(m.UnfinishedAt, d.unfinishedAt)
 		n, err := d.to.Write(m.Data[min(d.written-got, int64(len(m.Data))):])
 		got, total, worked = got+int64(len(m.Data)), max(total, m.TotalBytes), worked || n > 0
 		d.written += int64(n)

@@ -80,8 +80,18 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if r.Optimizer && !auth.UserOf(stream.Context()).SeesRecordsOf(j.Owner) {
 		return status.Errorf(codes.PermissionDenied, "the optimizer's state of %s is as private as its data; ask its owner or an administrator for the file", j.ID)
 	}
+	if r.Unfinished && (r.WithoutBase || r.BaseSha256 != "" || r.Optimizer) {
+		return status.Error(codes.InvalidArgument, "an unfinished model is always self-contained, and has no optimizer state")
+	}
+	if j.Phase != cluster.Succeeded && r.Unfinished {
+		return l.downloadUnfinished(j, stream)
+	}
 	if j.Phase != cluster.Succeeded {
-		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
+		advice := ""
+		if len(j.Checkpoints) > 0 {
+			advice = "; `lockstep download --unfinished` writes the model of its last checkpoint"
+		}
+		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded%s", j.ID, j.Phase, advice)
 	}
 	if r.BaseSha256 != "" && auth.UserOf(stream.Context()).Role < secure.Admin {
 		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")

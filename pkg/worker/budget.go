@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -26,7 +27,7 @@ type budget struct {
 	// job is the id of the job whose trainer is allocated, or empty.
 	job       string
 	training  float64 // bytes reserved for the trainer
-	examining float64
+	examining float64 // bytes reserved for models that are being examined, or converted from a checkpoint
 	copying   float64 // bytes reserved for a copy of the state that is being saved
 }
 
@@ -43,7 +44,7 @@ func (b *budget) train(job string, need float64, cache int64) int64 {
 	if b.limit > 0 {
 		cache = max(min(cache, b.limit-int64(need)), 0)
 	}
-	// Wait without a timeout. The memory is held by a test run of a finished model, which has its own deadline.
+	// Wait without a timeout. The memory is held by a test run or a download of a model, which have their own deadlines.
 	_ = b.await(context.Background(), func() bool {
 		b.job, b.training = job, need+float64(cache)
 		return b.examining == 0 || !b.exceeds(b.training+b.examining)
@@ -78,17 +79,27 @@ func (b *budget) examine(ctx context.Context, job string, need float64) (release
 	// Ignore a timeout. If the job's trainer is still allocated, the check below requires that the trainer and the
 	// model fit into memory together.
 	_ = b.await(ctx, func() bool { return b.job != job })
+	return b.borrow(need)
+}
+
+// borrow reserves memory for a model that the worker does not train, if it fits beside the current reservations. The
+// caller must call the returned function once it has dropped all references to the memory.
+func (b *budget) borrow(need float64) (release func(), err error) {
+	need = math.Ceil(need) // Whole numbers add up exactly, so the sum of the reservations returns to 0.
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.exceeds(b.training + b.copying + need) {
+	if b.exceeds(b.training + b.copying + b.examining + need) {
+		if b.job == "" {
+			return nil, fmt.Errorf("the model needs about %.1f GB, and less of this worker's memory is free", need/1e9)
+		}
 		return nil, fmt.Errorf("the model needs about %.1f GB, and job %s leaves less of this worker's memory", need/1e9, b.job)
 	}
-	b.examining = need
+	b.examining += need
 	return func() {
 		machine.Reclaim(need)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.examining = 0
+		b.examining -= need
 	}, nil
 }
 

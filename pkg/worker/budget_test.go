@@ -28,3 +28,25 @@ func TestBudget(t *testing.T) {
 		}
 	})
 }
+
+// Several models may be in memory beside the trainer, as long as all of them fit.
+func TestBorrowedMemoryAddsUp(t *testing.T) {
+	b := &budget{limit: 100}
+	b.train("a-1", 50, 0)
+	first, err := b.borrow(20.1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	second, err := b.borrow(20.2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.borrow(20); err == nil {
+		t.Error("a third model exceeds the limit, but got its memory")
+	}
+	first()
+	second()
+	if b.examining != 0 {
+		t.Errorf("%g bytes are still reserved", b.examining)
+	}
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	"github.com/lockstep-ml/lockstep/internal/unfinished"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -36,7 +37,9 @@ type peerServer struct {
 	timeout  time.Duration
 	model    func(context.Context, *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error)
 	examiner *examiner
-	times    *timeline.Recorder
+	// withUnfinished converts a job's checkpoint to a model, and passes the model to the callback.
+	withUnfinished func(context.Context, *pb.Assignment, func(*unfinished.Model) error) error
+	times          *timeline.Recorder
 }
 
 // newServer returns the worker's gRPC server. Its keepalive timeout is very long, because clients may stop reading

@@ -207,7 +207,8 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 // register adds the services of a worker to its server.
 func (w *worker) register(server *grpc.Server, others *peers) {
 	pb.RegisterFilesServer(server, w.disk.Server())
-	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w), times: w.times}).register(server)
+	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w),
+		withUnfinished: w.withUnfinished, times: w.times}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
 	pb.RegisterLinkMeterServer(server, linkMeter{endpoint: others.endpoint})
 	pb.RegisterTunnelsServer(server, w.dialer.endpoint)

@@ -164,6 +164,20 @@ def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
     job.cancel()
 
 
+def test_unfinished_model(client: lockstep.Client) -> None:
+    job = client.submit(job_for(houses(50), epochs=1_000_000))
+    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
+        job.download("final.safetensors")
+    deadline = time.monotonic() + TIMEOUT
+    while not any("checkpoint" in event.message for event in job.logs()) and time.monotonic() < deadline:
+        time.sleep(0.1)
+    job.cancel()
+
+    model = job.download("so-far.safetensors", unfinished=True)
+    assert b"unfinished_at" in model.read_bytes()
+    assert len(lockstep.predict(model, houses(5))) == 5
+
+
 def test_failed_job(client: lockstep.Client) -> None:
     job = client.submit(job_for(houses(50), optimizer={"sgd": {"lr": 1e6}}, epochs=20))
     with pytest.raises(lockstep.JobFailed, match=f"{job.id} failed: .+"):

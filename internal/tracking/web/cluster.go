@@ -177,7 +177,7 @@ func (s *server) steer(resume bool) http.HandlerFunc {
 // Content-Length header.
 func (s *server) download(w http.ResponseWriter, r *http.Request) {
 	begun := false
-	err := s.conf.Model(r.Context(), r.PathValue("id"), func(size int64) io.Writer {
+	err := s.conf.Model(r.Context(), r.PathValue("id"), r.URL.Query().Has("unfinished"), func(size int64) io.Writer {
 		begun = true
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))

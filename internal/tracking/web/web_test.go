@@ -268,14 +268,15 @@ func TestRunsAreDeleted(t *testing.T) {
 
 // A model arrives whole, and what is wrong is told if it does not begin.
 func TestModelsAreSent(t *testing.T) {
-	h := Handler(Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: cluster{nil}, Model: func(_ context.Context, job string, begin func(int64) io.Writer) error {
-		if job != "a" {
+	h := Handler(Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: cluster{nil}, Model: func(_ context.Context, job string, unfinished bool, begin func(int64) io.Writer) error {
+		if job != "a" && !unfinished {
 			return errors.New("no job " + job)
 		}
 		_, err := io.WriteString(begin(7), "weights")
 		return err
 	}})
-	for path, want := range map[string]string{"/api/jobs/a/model": "200 7 weights", "/api/jobs/b/model": `404 -1 {"error":"no job b"}`} {
+	for path, want := range map[string]string{"/api/jobs/a/model": "200 7 weights", "/api/jobs/b/model?unfinished": "200 7 weights",
+		"/api/jobs/b/model": `404 -1 {"error":"no job b"}`} {
 		r := get(t, h, path, nil)
 		text, err := io.ReadAll(r.Body)
 		if got := fmt.Sprint(r.StatusCode, " ", r.ContentLength, " ", string(text)); got != want || err != nil {

@@ -57,7 +57,7 @@ class Job:
         return [Event(e.at.ToDatetime(timezone.utc), e.node, e.message) for m in messages for e in m.events]
 
     def cancel(self) -> Status:
-        """End the job. Its last checkpoint is kept."""
+        """End the job. Its last checkpoint is kept, for resume() and download(path, unfinished=True)."""
         request = jobs_pb2.CancelRequest(job_id=self._reference)
         return status_of(self._connection.call("Jobs/Cancel", request, jobs_pb2.CancelResponse).job)
 
@@ -123,15 +123,23 @@ class Job:
             raise JobFailed(f"{self.id} failed: {status.error or status.reason}")
         return status
 
-    def download(self, path: StrPath, *, timeout: float | None = None, progress: bool | None = None) -> Path:
-        """Write the model of a succeeded job to a file. It is replaced only after the SHA-256 was verified."""
+    def download(
+        self, path: StrPath, *, unfinished: bool = False, timeout: float | None = None, progress: bool | None = None
+    ) -> Path:
+        """Write the model of a succeeded job to a file. It is replaced only after the SHA-256 was verified.
+
+        With unfinished=True, a running, cancelled or failed job gives the model of its last checkpoint. A worker must be alive for that.
+        """
         path, deadline = Path(path), Deadline(timeout)
         check_output(path, certificates=self._connection.certificates)
         partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
         try:
-            got = self._receive(partial, deadline, progress)
-            request = jobs_pb2.GetRequest(job_id=self._reference)
-            want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline, follows=self.id).job.weights_sha256
+            got, want = self._receive(partial, unfinished, deadline, progress)
+            if not want:
+                request = jobs_pb2.GetRequest(job_id=self._reference)
+                want = self._connection.call(
+                    "Jobs/Get", request, jobs_pb2.GetResponse, deadline, follows=self.id
+                ).job.weights_sha256
             if not want:
                 raise FailedPrecondition(
                     f"the cluster went back to before the end of {self.id}, as in a restore; download its model once it has succeeded again"
@@ -142,14 +150,22 @@ class Job:
         finally:
             partial.unlink(missing_ok=True)
 
-    def _receive(self, path: Path, deadline: Deadline, progress: bool | None) -> str:
-        """Write the model to a file, and return its hex digest."""
-        request, digest = jobs_pb2.DownloadRequest(job_id=self._reference), hashlib.sha256()
+    def _receive(self, path: Path, unfinished: bool, deadline: Deadline, progress: bool | None) -> tuple[str, str]:
+        """Write the model to a file. Return its hex digest, and the digest that the cluster announces for an unfinished model."""
+        request, digest = jobs_pb2.DownloadRequest(job_id=self._reference, unfinished=unfinished), hashlib.sha256()
+        announced = ""
         with path.open("xb") as file, bytes_bar(progress, "downloading") as shown:
 
             def attempt(endpoint: Endpoint) -> Iterator[bytes]:
+                nonlocal announced
                 received = 0  # every attempt starts at the first byte
                 for message in endpoint.receive("Jobs/Download", request, jobs_pb2.DownloadResponse):
+                    if message.total_bytes:
+                        if file.tell() and message.sha256 != announced:
+                            raise Error(
+                                f"the download was interrupted, and the last checkpoint of {self.id} has changed since; download it again"
+                            )
+                        announced = message.sha256
                     shown.total = message.total_bytes or shown.total
                     new = message.data[file.tell() - received :]
                     received += len(message.data)
@@ -160,4 +176,4 @@ class Job:
                 file.write(data)
                 digest.update(data)
                 shown.update(len(data))
-        return digest.hexdigest()
+        return digest.hexdigest(), announced

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -54,6 +55,9 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 					return display.JSONLine(cmd.OutOrStdout(), jobjson.JobOf(j))
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", j.GetId(), jobjson.State(j.GetState()))
+				if len(args) == 1 {
+					adviseAfterCancel(cmd, j)
+				}
 				return err
 			})
 		},
@@ -142,12 +146,24 @@ const WithoutBaseUsage = "write a small file without the frozen weights, which n
 func NewDownload() *cobra.Command {
 	var s connect.Session
 	var path string
-	var withoutBase bool
+	var withoutBase, unfinished bool
 	cmd := &cobra.Command{
 		Use:   "download JOB",
 		Short: "Download the model of a job, or of the winner of a search",
+		Long: `Download the model of a job that has succeeded, or of the winner of a search.
+
+With --unfinished, download the model of the last checkpoint of a running,
+cancelled or failed job. It can predict, and another job can start from it with
+start.weights. A worker converts the checkpoint, so one must be alive and have
+enough free memory to train the job.`,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if unfinished && withoutBase {
+				return usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
+			}
+			if path == "" && unfinished {
+				path = unfinishedPath(args[0])
+			}
 			if path == "" {
 				path = args[0] + ".safetensors"
 			}
@@ -155,7 +171,13 @@ func NewDownload() *cobra.Command {
 				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := outfile.Download(ctx, outfile.From(c, "", withoutBase), args[0], path); err != nil {
+				var err error
+				if unfinished {
+					err = downloadUnfinished(ctx, c, args[0], path, cmd.ErrOrStderr())
+				} else {
+					err = outfile.Download(ctx, outfile.From(c, "", withoutBase), args[0], path)
+				}
+				if err != nil {
 					return err
 				}
 				if withoutBase {
@@ -167,7 +189,8 @@ func NewDownload() *cobra.Command {
 		},
 	}
 	cliflag.FollowingSession(&s, cmd.Flags())
-	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors)")
+	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors, or JOB-unfinished.safetensors)")
+	cmd.Flags().BoolVar(&unfinished, "unfinished", false, "write the model of the last checkpoint of a job that has not succeeded")
 	cmd.Flags().BoolVar(&withoutBase, "without-base", false, WithoutBaseUsage)
 	return cmd
 }

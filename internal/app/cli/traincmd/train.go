@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -135,6 +136,9 @@ func (t *trainCommand) addResumeFlags(f *pflag.FlagSet) {
 // cluster then keeps the checkpoints.
 func (t *trainCommand) useLaunch(cmd *cobra.Command) error {
 	if t.unfinished { // With --unfinished nothing is trained, and the checkpoint is read from this machine.
+		if launch, _ := launchenv.Inside(); launch != nil {
+			pipe.Notify(cmd.ErrOrStderr(), "warning: --unfinished reads only the checkpoints of trainings outside `lockstep run`")
+		}
 		return nil
 	}
 	if err := useLaunch(cmd, &t.On); err != nil || t.On.Launch == nil {

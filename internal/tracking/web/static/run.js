@@ -63,7 +63,7 @@ export class RunPage {
       this.head.replaceChildren(...heading(found));
       this.panels.show([{ run: found, label: found.id }]);
       // What the user may have focused or selected is replaced only if it differs.
-      replace(this.buttons, `${found.summary.state} ${resumable(found.summary)} ${this.runs.cluster} ${found.steps.length > 0}`, () => steering(found, this.runs));
+      replace(this.buttons, `${found.summary.state} ${resumable(found.summary)} ${this.runs.cluster} ${found.steps.length > 0} ${hasUnfinishedModel(found)}`, () => steering(found, this.runs));
       replace(this.facts, `${found.run.events?.length} ${found.run.events?.at(-1)?.at} ${found.run.model} ${found.summary.workers}`, () => facts(found, this.events));
       await this.describe(ended(found.summary) ? found.summary.updated_at : 'goes on');
     } catch (error) {
@@ -82,8 +82,12 @@ function replace(element, key, make) {
 // resumable reports whether to offer Resume. A job that waits for its client would gain nothing, or lose its callback.
 const resumable = (s) => ['cancelled', 'failed', 'waiting'].includes(s.state) && !s.waits_for_client;
 
+// hasUnfinishedModel reports whether to offer the model of a job's last checkpoint.
+const hasUnfinishedModel = ({ summary, run }) => summary.state !== 'succeeded' && run.job.checkpoints?.length > 0;
+
 // steering returns the buttons for a run: those for jobs of a cluster, or one that deletes it.
-function steering({ id, summary: s, file, steps }, runs) {
+function steering(found, runs) {
+  const { id, summary: s, file, steps } = found;
   const { cluster } = runs;
   const told = h('span', { role: 'status', className: 'error' });
   const order = (path, then) => async (e) => {
@@ -104,6 +108,8 @@ function steering({ id, summary: s, file, steps }, runs) {
     cluster && !ended(s) ? button('Cancel', order(`${job}/cancel`)) : null,
     cluster && resumable(s) ? button('Resume', order(`${job}/resume`)) : null,
     cluster && s.state === 'succeeded' ? h('a', { className: 'button', href: `${job}/model`, download: `${id}.safetensors` }, 'Download the model') : null,
+    cluster && hasUnfinishedModel(found)
+      ? h('a', { className: 'button', href: `${job}/model?unfinished`, download: `${id}-unfinished.safetensors` }, 'Download the unfinished model') : null,
     steps.length ? h('a', { className: 'button', href: `${run}/steps.csv`, download: `${id}.csv` }, 'Steps as CSV') : null,
     cluster ? button('Edit and submit again', () => edit(file, id)) : null,
     !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];

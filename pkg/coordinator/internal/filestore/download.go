@@ -44,7 +44,7 @@ type Models struct {
 func (s Models) Download(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (err error) {
 	var f blobstore.File
 	var content io.ReadCloser
-	keepAlive(stream, func() { f, content, err = s.openModel(stream.Context(), j, r) })
+	KeepAlive(stream, func() { f, content, err = s.openModel(stream.Context(), j, r) })
 	if errors.Is(err, blobstore.ErrFull) {
 		return s.conf.Status(s.relayModel(j, r, stream))
 	}
@@ -74,7 +74,7 @@ func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_Do
 	}
 	var f blobstore.File
 	var content io.ReadCloser
-	keepAlive(stream, func() { f, content, err = s.openStored(stream.Context(), j, r) })
+	KeepAlive(stream, func() { f, content, err = s.openStored(stream.Context(), j, r) })
 	if err != nil {
 		return s.conf.Status(err)
 	}
@@ -170,9 +170,9 @@ func noOptimizer(j *cluster.Job, err error) error {
 	return status.Errorf(codes.FailedPrecondition, "no coordinator has the optimizer's state of %s now (%v): start those that are down, restore a backup with models, or train the job again", j.ID, err)
 }
 
-// keepAlive runs the given function, and meanwhile sends empty messages on the download stream so that the client does
+// KeepAlive runs the given function, and meanwhile sends empty messages on the download stream so that the client does
 // not time out.
-func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
+func KeepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	ctx, cancel := context.WithCancel(stream.Context())

@@ -229,12 +229,12 @@ func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
 
 // Model downloads a job's trained model. It calls the given function once with the model's size in bytes, and writes
 // the model to the writer that the function returns. It implements [web.Config.Model].
-func (b Backend) Model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
+func (b Backend) Model(ctx context.Context, job string, unfinished bool, begin func(size int64) io.Writer) error {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
 		return err
 	}
-	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: job})
+	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: job, Unfinished: unfinished})
 	if err != nil {
 		return withoutStatus(err)
 	}
