@@ -24,6 +24,7 @@ type Evaluator struct {
 
 // NewEvaluator returns an Evaluator that uses e and has seen no records yet.
 func NewEvaluator(e *Executor) *Evaluator {
+	e.run.SharePrefix()
 	return &Evaluator{exec: e, sums: graph.NewAccumulator(e.run.Plan), out: make([]int32, e.run.Plan.Spec.Lanes*2*e.run.Plan.Layout.Totals)}
 }
 

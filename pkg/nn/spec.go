@@ -79,6 +79,12 @@ type Spec struct {
 	// other position. Without Mixed, that optimization is always on and does not affect the result. With Mixed it needs
 	// this flag, because it changes the result: layers with few rows stay in float32.
 	SkipUnreadPositions bool
+	// Prefix lists tokens with which many records of a causal language model begin, such as a system prompt. Training
+	// and evaluation then compute these tokens once per batch instead of once per record. Records that begin otherwise,
+	// or that have a loss on these tokens, are computed in full. The gradient changes only by rounding.
+	//
+	// If the network cannot share a prefix (see Plan.PrefixObstacle), the plan has a warning instead.
+	Prefix []int32
 }
 
 func (s *Spec) forGraph() graph.Spec {
@@ -86,7 +92,7 @@ func (s *Spec) forGraph() graph.Spec {
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
-		OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions}
+		OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions, Prefix: s.Prefix}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting

@@ -111,6 +111,7 @@ func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error)
 	}
 	t.grad = training.NewGradient(eng, plan.g, mem, maxLanes)
 	t.exec.run.Back = exec.NewBackprop(t.opt, t.grad, t.stats)
+	t.exec.run.SharePrefix()
 	t.layers = training.NewCommitter(t.stats, t.params, 0)
 	if plan.g.Calibrates() {
 		t.calibration = newCalibration(t)
@@ -188,9 +189,9 @@ func (t *Trainer) Finite() bool {
 // computation. The function sum must replace the contents of its argument by their element-wise sum over all ranks. A
 // trainer that computes the whole batch itself needs no such function.
 //
-// Gradient calls sum for batch_norm, Spec.Outputs, sparse gradients and the contrastive loss. Evaluate calls it for the
-// contrastive loss, and EvalResult calls it for roc_auc. Every rank makes the same number of calls in a step, and in
-// the same order relative to the ready calls of Gradient.
+// Gradient calls sum for batch_norm, Spec.Outputs, Spec.Prefix, sparse gradients and the contrastive loss. Evaluate
+// calls it for the contrastive loss, and EvalResult calls it for roc_auc. Every rank makes the same number of calls in
+// a step, and in the same order relative to the ready calls of Gradient.
 func (t *Trainer) ShareWith(sum func(words []int32) error) {
 	t.exec.run.Back.Share, t.eval.sum = sum, sum
 }

@@ -88,6 +88,9 @@ func (t *Trainer) completeSums() (Outcome, error) {
 	if err := s.CheckFinite(); err != nil {
 		return Outcome{Repeat: statsOverflowed}, err
 	}
+	if err := t.grad.Prefix.CheckFinite(s); err != nil {
+		return Outcome{}, err
+	}
 	if t.grad.Overflowed(s) || statsOverflowed {
 		return Outcome{Repeat: true}, nil
 	}

@@ -123,6 +123,9 @@ func (t *Trainer) state(frozen bool) []Tensor {
 	if e := t.grad.Exponents; len(e) > 0 {
 		all = append(all, Tensor{Name: "exponents", Shape: []int{len(e)}, I32: e})
 	}
+	if s := t.grad.Prefix; s != nil {
+		all = append(all, Tensor{Name: "prefix.exponents", Shape: []int{len(s.Exponents)}, I32: s.Exponents})
+	}
 	if b := t.stats.Brief; b != nil {
 		all = append(all, Tensor{Name: training.ExponentsName, Shape: []int{len(b.Exponents)}, I32: b.Exponents})
 	}

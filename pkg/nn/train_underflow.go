@@ -90,7 +90,8 @@ func (t *Trainer) floatGradient(b *Batch) ([]tensor.Grad, error) {
 	if err := g.Begin(b, nil); err != nil {
 		return nil, err
 	}
-	floats := &training.Gradient{Eng: g.Eng, Plan: g.Plan, MaxLanes: g.MaxLanes, Maxima: g.Maxima, Views: make([]tensor.Grad, len(g.Views))}
+	floats := &training.Gradient{Eng: g.Eng, Plan: g.Plan, MaxLanes: g.MaxLanes, Exponents: g.Exponents, Maxima: g.Maxima, Prefix: g.Prefix,
+		Views: make([]tensor.Grad, len(g.Views))}
 	for _, j := range t.plan.g.Order {
 		v := &g.Views[j]
 		floats.Views[j] = tensor.Grad{Float: unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(v.Int))), len(v.Int)), Rows: v.Rows}

@@ -69,6 +69,11 @@ func (e *Executor) Backpropagate(b *record.Batch, ready func(bucket int)) error 
 	if err := e.Run(b, &k.stats.Accumulator, true); err != nil {
 		return err
 	}
+	if e.prefix != nil {
+		if err := e.prefix.backward(e, b); err != nil {
+			return err
+		}
+	}
 	k.flush(e.Plan.Trained)
 	return nil
 }
@@ -107,7 +112,7 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 // turn prepares the gradient for a pass over one part of batch b, the lanes (slices) in [from, to). It returns an error
 // if more lanes follow, but a layer needs the whole batch at once.
 func (k *backprop) turn(b *record.Batch, from, to int) error {
-	k.lastTurn = to == len(b.Lanes)
+	k.lastTurn = to == len(b.Lanes) && k.plan.Prefix == nil // The backward pass of a shared prefix comes after all lanes.
 	if !k.lastTurn && len(k.shared) > 0 {
 		return fmt.Errorf("nn: batch_norm over the batch needs all %d rows at once, but the trainer was made for fewer", b.Len())
 	}

@@ -12,5 +12,6 @@
 //
 // Three optimizations save memory or time without changing any result: the logits of a large vocabulary are computed in
 // chunks (chunked.go), the outputs of leading frozen layers can be cached for each record (cache.go), and a KVCache
-// continues a text without recomputing it (kvcache.go). A step allocates no memory.
+// continues a text without recomputing it (kvcache.go). A prompt that many records begin with can be computed only
+// once per step (prefix.go), which changes the rounding of the gradient. A step allocates no memory.
 package exec

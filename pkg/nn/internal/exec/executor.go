@@ -22,6 +22,7 @@ type Executor struct {
 	// Trainer.
 	Back   *backprop
 	joined joined
+	prefix *sharedPrefix // prefix is nil unless the executor computes a shared prefix (see SharePrefix).
 }
 
 // NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most maxRows records at once.
@@ -97,6 +98,10 @@ func (e *Executor) bind(b *record.Batch) {
 // executor can hold, Run computes its lanes (slices of the batch) in several turns. That does not change the result,
 // because sums over rows are computed lane by lane anyway.
 func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) error {
+	if s := e.prefix; s != nil {
+		s.hasKV, s.hasActivations = false, false // The parameters may have changed since the last batch.
+		defer s.leave(e)
+	}
 	for from, to := 0, 0; from < len(b.Lanes); from = to {
 		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.Mem.maxRows; {
 			to++
@@ -109,12 +114,30 @@ func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) err
 				return err
 			}
 		}
-		e.Part.cut(e.Plan, b, from, to)
 		e.Step.rowsBefore, e.Step.allRows = b.Rows[from], b.Len()
+		if err := e.load(b, from, to, train); err != nil {
+			return err
+		}
 		if err := e.Step.run(sums, train); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// load makes the lanes [from, to) of b the part of the batch that is being computed. If the executor shares a prefix, it
+// computes that prefix first, and removes it from the records.
+func (e *Executor) load(b *record.Batch, from, to int, train bool) error {
+	if e.prefix == nil {
+		e.Part.cut(e.Plan, b, from, to)
+		return nil
+	}
+
+	if err := e.prefix.prepare(e, b, b.Rows[from], b.Rows[to], train); err != nil {
+		return err
+	}
+	e.Part.cut(e.Plan, b, from, to)
+	e.prefix.strip(e)
 	return nil
 }
 

@@ -16,17 +16,34 @@ type Workspace struct {
 
 	// Shared is the arena that holds all activations and their gradients, at the offsets that graph.MemoryPlan assigns.
 	Shared []float32
-	// These slices hold the activations, their recomputed copies and their gradients. They are indexed by
-	// graph.Value.Root. An entry is nil if the value has no such buffer.
-	Acts, recomputed, gradients [][]float32
+	blocks *graph.MemoryPlan
+	buffers
 
-	Units []nodeMemory
 	Room  layer.Room
 	words []int32 // a dummy destination for the batch statistics that layers write outside of training
 	loss  lossMemory
 	// chunker computes the logits of a large vocabulary in chunks. It is nil if the plan does not chunk them.
 	chunker *chunker
 }
+
+// buffers holds the slices of a workspace's arena that the layers read and write.
+type buffers struct {
+	// These slices hold the activations, their recomputed copies and their gradients. They are indexed by
+	// graph.Value.Root. An entry is nil if the value has no such buffer.
+	Acts, recomputed, gradients [][]float32
+
+	Units []nodeMemory
+}
+
+// region is memory for the activations of size/unit records. That number can be a fraction if all activations are
+// sequences, in which case unit is their maximum length and size is a number of positions.
+type region struct {
+	memory     []float32
+	size, unit int
+}
+
+// cacheLine is the size of a cache line, in float32 elements.
+const cacheLine = 16
 
 // nodeMemory holds the buffers of one node.
 type nodeMemory struct {
@@ -72,47 +89,59 @@ func (m *Workspace) allocate(p *graph.Plan, rows, lanes int) {
 
 // AllocateBlocks allocates the activations, their gradients and the buffers of the nodes.
 func (m *Workspace) AllocateBlocks(blocks *graph.MemoryPlan) {
-	m.Shared = m.Arena.Float32(m.maxRows * blocks.Size)
-	buffers := func(blocks []*graph.Block) [][]float32 {
+	size := m.maxRows * blocks.Size
+	if blocks.Plan.Prefix != nil {
+		size += cacheLine // The arena is then also divided into two regions, and the second begins at a cache line.
+	}
+	m.Shared, m.blocks = m.Arena.Float32(size), blocks
+	m.buffers = m.layOut(region{m.Shared, m.maxRows, 1})
+}
+
+// layOut places the blocks of the workspace's memory plan in region r.
+func (m *Workspace) layOut(r region) buffers {
+	each := func(blocks []*graph.Block) [][]float32 {
 		all := make([][]float32, len(blocks))
 		for i, b := range blocks {
-			all[i] = m.buffer(b)
+			all[i] = r.buffer(b)
 		}
 		return all
 	}
-	m.Acts, m.recomputed, m.gradients = buffers(blocks.Values), buffers(blocks.Recomputed), buffers(blocks.Gradients)
-	m.Units = make([]nodeMemory, len(blocks.Nodes))
-	for i := range m.Units {
-		m.Units[i] = m.newUnit(blocks.Plan, &blocks.Plan.Nodes[i], blocks.Nodes[i])
+	all := buffers{Acts: each(m.blocks.Values), recomputed: each(m.blocks.Recomputed), gradients: each(m.blocks.Gradients)}
+	for i := range m.blocks.Nodes {
+		all.Units = append(all.Units, m.newUnit(r, all.gradients, i))
 	}
+	return all
 }
 
 // buffer returns the memory of a block, or nil if the block is nil.
-func (m *Workspace) buffer(b *graph.Block) []float32 {
+func (r region) buffer(b *graph.Block) []float32 {
 	if b == nil {
 		return nil
 	}
-	from, to := m.maxRows*b.Offset, m.maxRows*(b.Offset+b.Size)
-	return m.Shared[from:to:to]
+	from, to := r.size*b.Offset/r.unit, r.size*(b.Offset+b.Size)/r.unit
+	return r.memory[from:to:to]
 }
 
-func (m *Workspace) newUnit(p *graph.Plan, n *graph.Node, blocks graph.NodeBlocks) nodeMemory {
+// newUnit returns the buffers of node i in region r, given the gradients of all values in that region.
+func (m *Workspace) newUnit(r region, gradients [][]float32, i int) nodeMemory {
+	p := m.blocks.Plan
+	n, blocks := &p.Nodes[i], m.blocks.Nodes[i]
 	u := nodeMemory{NodeBlocks: blocks, sinks: make([]sink, len(blocks.How))}
 	u.node = layer.Node{Fitted: &n.Fitted, Number: n.Number, Params: n.ParamIndices, Buffers: n.BufferIndices,
 		X: make([][]float32, len(n.In)), DX: make([][]float32, len(n.In)), Adds: make([]bool, len(n.In)),
-		Scratch: [2][]float32{m.buffer(blocks.Scratch[0]), m.buffer(blocks.Scratch[1])}}
+		Scratch: [2][]float32{r.buffer(blocks.Scratch[0]), r.buffer(blocks.Scratch[1])}}
 	if shape := p.Values[n.In[0]].Shape; len(shape) > 0 {
 		u.node.Steps = shape[0]
 	}
 	for _, b := range blocks.Keep {
-		u.node.Keep = append(u.node.Keep, m.buffer(b))
+		u.node.Keep = append(u.node.Keep, r.buffer(b))
 	}
 	for j, how := range blocks.How {
-		switch d := m.gradients[p.Values[n.In[j]].Root]; how {
+		switch d := gradients[p.Values[n.In[j]].Root]; how {
 		case graph.WriteFirst, graph.WritePassed, graph.WriteAdd:
 			u.sinks[j].buf, u.node.Adds[j] = d, how == graph.WriteAdd
 		case graph.WriteSum:
-			u.sinks[j] = sink{buf: m.buffer(blocks.Sums[j]), sum: d}
+			u.sinks[j] = sink{buf: r.buffer(blocks.Sums[j]), sum: d}
 		}
 	}
 	for _, size := range n.KeepInts {

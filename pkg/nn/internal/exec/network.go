@@ -63,6 +63,9 @@ func (n *Network) reportProgress(i int) bool {
 	case s.Train:
 		done /= 3
 	}
+	if s.E.prefix != nil && s.E.prefix.view.Itself {
+		done = 0 // Only the records count toward the progress.
+	}
 	if s.Err == nil {
 		s.Err = s.E.Back.Progress((float64(s.rowsBefore) + float64(done*float64(s.Rows()))) / float64(max(s.allRows, 1)))
 	}

@@ -70,7 +70,7 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 		v.Words, v.Stride = e.Back.stats.LayerWords(n, nth)
 		v.Pooled = e.Back.stats.LayerPooled(n, nth)
 	}
-	v.Back = p.back
+	v.Back, v.Prefix = p.back, e.prefix.viewFor(e, i, p.back)
 	if p.back {
 		p.enterBackward()
 	}
@@ -82,7 +82,7 @@ func (p *Pass) enterBackward() {
 	e, v, n := p.E, p.view(), p.N
 	v.DY = cut(e.Mem.gradients[e.Plan.Values[n.OutValue].Root], e.Plan.Values[n.OutValue].Elements(p.Batch))
 	v.Grads = e.Back.Grad.Views
-	if p.fixed {
+	if p.fixed || e.prefix.skipsParameters(e, p.index) {
 		v.Grads = nil
 	}
 	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false

@@ -89,6 +89,7 @@ func (p compiler) compile(trainedInInt8 bool) {
 	p.findFixed()
 	p.findMaskedLayer()
 	p.Chunked = p.FindChunkedHead(chunkedClasses, chunkRows)
+	p.findPrefix()
 	p.placeParams()
 	p.placeSums()
 	p.Layout = p.newLayout()

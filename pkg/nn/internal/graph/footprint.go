@@ -17,7 +17,7 @@ func (p *Plan) Footprint() Footprint { return Footprint{p} }
 // FixedValues returns the constant part of a trainer's memory, in 4-byte values, for batches of at most maxRows
 // records. BatchValues gives the part that grows with each record and each lane (a slice of the batch).
 func (p Footprint) FixedValues(maxRows int) float64 {
-	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
+	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows) + p.prefixValues()
 	if l, ok := p.Heads[0].Objective.(objective.Gatherer); ok {
 		values += l.Values(p.Spec.Lanes)
 	}

@@ -35,6 +35,7 @@ type Plan struct {
 	BufferSize int
 	Heads      []Head
 	Chunked    *ChunkedHead // nil unless the logits are computed in chunks
+	Prefix     *Prefix      // nil unless a step computes the first tokens of its records only once
 	// TowerInputs is set only for the contrastive loss, which applies a copy of the model to each input of a record. It
 	// holds the index of the input that each copy reads.
 	TowerInputs []int

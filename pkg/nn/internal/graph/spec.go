@@ -23,6 +23,7 @@ type Spec struct {
 	GradientBits                         int
 	Tested, InTurns, Exact, Int8, Mixed  bool
 	OutlierChannels, SkipUnreadPositions bool
+	Prefix                               []int32
 }
 
 // Recipe holds the networks, inputs and buffers that a training recipe needs. Most of its fields are documented at

@@ -131,7 +131,7 @@ func (l positions) Forward(p *Pass) {
 	x, y, table := p.X(0), p.Y(), table[(l.offset+p.past())*l.dim:]
 	for r := range p.Rows() {
 		start, n := p.span(r)
-		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[:n*l.dim])
+		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[p.removed(r)*l.dim:][:n*l.dim])
 	}
 }
 
@@ -145,7 +145,7 @@ func (l positions) Backward(p *Pass) {
 		for r := range p.Rows() {
 			start, n := p.span(r)
 			for i := range n {
-				rows[start+i] = int32(l.offset + i)
+				rows[start+i] = int32(l.offset + p.removed(r) + i)
 			}
 		}
 		p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), rows[:len(p.DY())/l.dim], l.dim, l.size*l.dim, p.LanePositions())

@@ -24,6 +24,9 @@ type sdpaHead struct {
 	count    int // count is the number of consecutive heads that are computed at once.
 	row      int // row is the index of the record in the batch.
 	first, n int // first and n are the record's first position in the batch and its length.
+	// past is the number of positions before the first query. They are either in the KV cache or a shared prefix, and
+	// shared is their number in the second case.
+	past, shared int
 
 	// k and v hold the keys and the values, and dk and dv their gradients. Each has the shape (keys, head width). The
 	// keys already have rotary embeddings applied.
@@ -82,8 +85,8 @@ func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int) {
 
 // allocate carves the head's buffers out of the engine's scratch memory.
 func (h *sdpaHead) allocate() {
-	h.ld = paddedKeys(h.keysFor(h.n))
-	keys, block, scores, all := h.Scratch(h.n, h.past)
+	h.ld = paddedKeys(h.keyCount())
+	keys, block, scores, all := h.Scratch(h.shared+h.n, h.cached)
 	free := h.eng.Scratch(h.count * all)
 	take := func(n int) (part []float32) {
 		part, free = free[:h.count*n], free[h.count*n:]
@@ -122,16 +125,17 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	}
 	dx, w := h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
 	if operand != operandV {
-		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
+		h.table.rotate(h.eng, d[:m*w], h.spare, h.past+from, true)
 	}
 	h.eng.CopyStrided(tensor.Strided{X: dx, Step: stride}, tensor.Strided{X: d, Step: w}, m, w)
 }
 
-// loadKeys loads the record's keys and values. If there is a KV cache, it appends them to the cache, so that the
-// queries also attend to the earlier positions.
+// loadKeys loads the record's keys and values, after those of its shared prefix. If there is a KV cache, it appends
+// them to the cache, so that the queries also attend to the earlier positions.
 func (h *sdpaHead) loadKeys() {
-	h.load(h.k, operandK, h.head, 0, h.keysFor(h.n))
-	h.load(h.v, operandV, h.head, 0, h.keysFor(h.n))
+	h.loadPrefix()
+	h.load(h.k[h.shared*h.width:], operandK, h.head, 0, h.keysFor(h.n))
+	h.load(h.v[h.shared*h.width:], operandV, h.head, 0, h.keysFor(h.n))
 	if h.p.v.Cache == nil {
 		h.transpose(h.kT, h.k)
 		return
@@ -142,7 +146,7 @@ func (h *sdpaHead) loadKeys() {
 // transpose writes the transpose of x, a matrix of keys or values, to dst. The rows of dst are padded with zeros to the
 // length h.ld.
 func (h *sdpaHead) transpose(dst, x []float32) {
-	clear(x[h.keysFor(h.n)*h.columns():])
+	clear(x[h.keyCount()*h.columns():])
 	h.eng.Transpose(dst, x, h.ld, h.columns())
 }
 
@@ -290,12 +294,12 @@ func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
 func (h *sdpaHead) run() {
 	h.allocate()
 	h.loadKeys()
-	// The query blocks accumulate into the gradients of the keys, the values, the bias and the mask, so zero those
-	// first.
+	h.savePrefix()
+	// The query blocks accumulate into the gradients of the keys, the values, the bias and the mask, so initialize
+	// those first.
 	if h.dy != nil {
 		h.transpose(h.vT, h.v)
-		clear(h.dk)
-		clear(h.dv)
+		h.beginKeyGradients(0, h.keyCount())
 	}
 	if h.biased && h.dx[biasInput] != nil {
 		h.clearBiasGradient()
@@ -307,15 +311,14 @@ func (h *sdpaHead) run() {
 		b := h.block(i)
 		if h.dy != nil {
 			h.backwardQueries(b)
-			h.backwardKeys(b, 0, h.keysFor(h.n))
+			h.backwardKeys(b, 0, h.keyCount())
 		} else {
 			h.forward(b)
 		}
 	}
 	// The key and value gradients are complete only after the last query block.
 	if h.dy != nil {
-		h.store(h.dk, operandK, h.head, 0, h.keysFor(h.n))
-		h.store(h.dv, operandV, h.head, 0, h.keysFor(h.n))
+		h.storeKeyGradients(0, h.keyCount())
 	}
 	if h.p.v.Cache != nil {
 		h.evict()

@@ -18,6 +18,7 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 type sdpaSplit struct {
 	b       *sdpaBatch
 	longest int // longest is the length of the longest record.
+	whole   int // whole is the length of the longest record if its shared prefix is counted too.
 	cuts    int // cuts is the number of tasks per head.
 	stage   sdpaStage
 	// first is the index of the first query block in the current round. The backward pass handles a few query blocks
@@ -40,9 +41,10 @@ const (
 
 // choose reports whether the heads of this pass should be split among several threads, and sets the number of tasks per
 // head.
-func (s *sdpaSplit) choose(b *sdpaBatch, longest int) bool {
+func (s *sdpaSplit) choose(b *sdpaBatch, longest, whole int) bool {
 	heads, threads := max(b.p.Rows()*b.kvHeads, 1), b.p.Engine().Threads()
-	s.b, s.longest, s.cuts = b, longest, threads/heads
+	s.b, s.cuts = b, threads/heads
+	s.longest, s.whole = longest, whole
 	switch {
 	case b.p.v.Cache != nil, b.biased && b.dx[biasInput] != nil, b.masks > 0 && b.dx[b.maskInput()] != nil:
 		return false // Different query blocks would write to the same memory, so they cannot run in parallel.
@@ -80,7 +82,7 @@ func (s *sdpaSplit) run(work int) {
 
 // headSize returns the number of elements that one key/value head occupies in s.shared.
 func (s *sdpaSplit) headSize() int {
-	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
+	keys, block, scores, _ := s.b.Scratch(s.whole, 0)
 	return 2*keys + s.cuts*(block+2*scores)
 }
 
@@ -88,7 +90,7 @@ func (s *sdpaSplit) headSize() int {
 // index of the head in the batch. The last argument is the index of the query block among those that are currently
 // being processed.
 func (s *sdpaSplit) share(h *sdpaHead, i, present int) {
-	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
+	keys, block, scores, _ := s.b.Scratch(s.whole, 0)
 	head := s.shared[i*s.headSize():]
 	own := head[2*keys+present*(block+2*scores):]
 	h.dk, h.dv, h.q, h.dprobs, *h.dropped() = head[:keys], head[keys:][:keys], own[:block], own[block:][:scores], own[block+scores:][:scores]
@@ -108,6 +110,9 @@ func (s *sdpaSplit) Run(eng *tensor.Engine, task int) {
 	case s.first+cut >= h.blocks():
 	case s.stage == stageForward:
 		h.loadKeys()
+		if cut == 0 {
+			h.savePrefix()
+		}
 		for block := cut; block < h.blocks(); block += s.cuts {
 			h.forward(h.block(block))
 		}
@@ -123,22 +128,20 @@ func (s *sdpaSplit) Run(eng *tensor.Engine, task int) {
 // The tasks take interleaved ranges of keys to balance the load, because causal query blocks attend only to the earlier
 // keys.
 func (s *sdpaSplit) addToKeys(h *sdpaHead, i, cut int) {
-	keys, w := h.keysFor(h.n), h.width
+	keys := h.keyCount()
 	step := min((keys+s.cuts*keyAlignment-1)/(s.cuts*keyAlignment)*keyAlignment, QueryBlock)
 	for from := cut * step; from < keys; from += s.cuts * step {
 		to := min(from+step, keys)
 		s.share(h, i, 0)
 		if s.first == 0 {
-			clear(h.dk[from*w : to*w])
-			clear(h.dv[from*w : to*w])
+			h.beginKeyGradients(from, to)
 		}
 		for block := s.first; block < min(s.first+s.cuts, h.blocks()); block++ {
 			s.share(h, i, block-s.first)
 			h.backwardKeys(h.block(block), from, to)
 		}
 		if s.last {
-			h.store(h.dk[from*w:], operandK, h.head, from, to-from)
-			h.store(h.dv[from*w:], operandV, h.head, from, to-from)
+			h.storeKeyGradients(from, to)
 		}
 	}
 }

@@ -54,6 +54,8 @@ type View struct {
 	Past  int       // Past is the number of earlier positions in the KV cache.
 	Cache []float32 // Cache is the layer's part of the KV cache, or nil if there is no cache.
 
+	Prefix Prefix // Prefix describes the leading tokens that the records share, if the step computes them only once.
+
 	// Shared is the buffer for all-reduces inside the layer, as in batch normalization. It has the same number of
 	// entries for each lane.
 	Shared []int32

@@ -70,6 +70,7 @@ func Exponent(x float32) int {
 
 // Reset sets the fixed-point exponents of all gradients to LowestExponent, as they are before the first step.
 func (g *Gradient) Reset() {
+	g.Prefix.reset()
 	for j := range g.Exponents {
 		g.Exponents[j] = LowestExponent
 	}
@@ -102,6 +103,9 @@ func ProbeRecords(p *graph.Plan, records int) int {
 // Estimate chooses a fixed-point exponent for each parameter's gradient that has none yet. It uses the largest gradient
 // values that a trial run on a few records has measured.
 func (g *Gradient) Estimate(s *Stats) {
+	// The sums of a shared prefix have overflowed if they had no exponent yet, and this gives them one.
+	g.Prefix.overflowed()
+
 	p := g.Plan
 	for _, j := range p.Order {
 		if g.Exponents[j] != LowestExponent {
@@ -137,6 +141,7 @@ func mayCancel(p *graph.Plan, j int) bool {
 // parameters. The caller must then discard the sums and repeat the step. Every rank has the same statistics s, so all
 // ranks reach the same decision.
 func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
+	repeat = g.Prefix.overflowed()
 	for _, j := range g.Plan.Order {
 		if largest, _ := s.largest(j); g.Plan.Spec.Exact && !g.fits(j, s) {
 			g.Exponents[j] = max(int32(Exponent(largest)+g.Plan.FixedPoint().Margin(j)), g.Exponents[j]+1)
@@ -163,6 +168,8 @@ func (g *Gradient) fits(j int, s *Stats) bool {
 // Follow predicts the fixed-point exponents of the gradients for the next step, from the largest gradient values of the
 // update that the optimizer has just made.
 func (g *Gradient) Follow(s *Stats, o *Optimizer) {
+	g.Prefix.follow(o.updatesOf(0))
+
 	p, probeAgain := g.Plan, startsTiny(g.Plan)
 	for _, j := range p.Order {
 		switch largest, _ := s.largest(j); {

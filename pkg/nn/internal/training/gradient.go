@@ -132,6 +132,8 @@ type Gradient struct {
 	// Quantizer reduces the gradient of every step to fewer than 32 bits. It is nil if the job does not quantize each
 	// step.
 	Quantizer *quantizer
+	// Prefix holds the gradient of the keys and values of a shared prefix. It is nil if the plan has no prefix.
+	Prefix *PrefixSums
 }
 
 // skew returns the offset from the start of a cache line, in elements, at which the flat gradient array should begin.
@@ -155,6 +157,7 @@ func skew(p *graph.Plan) int {
 func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes int) *Gradient {
 	g := &Gradient{Eng: eng, Plan: p, MaxLanes: maxLanes, Exponents: make([]int32, len(p.Params)), Zeroed: true, Sparse: newSparseSums(p),
 		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), meanFactor: make([]float64, len(p.Nets))}
+	g.Prefix = newPrefixSums(p, mem)
 	g.Reset()
 	if p.Spec.Exact {
 		from := skew(p)
@@ -224,6 +227,9 @@ func (g *Gradient) dense(j int) tensor.Grad {
 // that, Begin calls the given function, which is an all-reduce. With a single rank, the function is nil.
 func (g *Gradient) Begin(b *record.Batch, share func(words []int32) error) error {
 	clear(g.Maxima)
+	if err := g.Prefix.begin(g.Eng, b); err != nil {
+		return err
+	}
 	// An update zeroes the sums as it reads them. They need clearing here only if the previous gradient was discarded,
 	// as it is after a probe or an overflow.
 	if !g.Zeroed {

@@ -1,0 +1,105 @@
+package graph
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+)
+
+// Prefix describes the tokens with which many records begin, and the keys and values that attention keeps for them. The
+// file exec/prefix.go explains how a step computes them only once.
+type Prefix struct {
+	Tokens []int32
+	// Bounds divides the keys and values of all layers into matrices of the shape (len(Tokens), head width). Each
+	// key/value head has two of them, and matrix i has the elements [Bounds[i], Bounds[i+1]).
+	Bounds []int
+	// First holds, for each node, the index of its first matrix. A further entry holds the number of all matrices.
+	First []int
+}
+
+// Matrices returns the number of matrices of keys and values.
+func (p *Prefix) Matrices() int { return len(p.Bounds) - 1 }
+
+// Size returns the number of elements in all keys and values.
+func (p *Prefix) Size() int { return p.Bounds[p.Matrices()] }
+
+// Words returns the length of the vector in which the ranks sum the gradient of the keys and values. The gradient is
+// followed by the largest magnitude that each matrix has in each of the given number of lanes.
+func (p *Prefix) Words(lanes int) int { return p.Size() + p.Matrices()*lanes }
+
+// PrefixObstacle implements nn.Plan.PrefixObstacle. It returns the reason why the network cannot share a prefix, or "".
+func (p *Plan) PrefixObstacle() string {
+	text, head := p.Features[0], &p.Heads[0]
+	_, crossEntropy := head.Objective.(objective.CrossEntropy)
+	isText := len(p.Features) == 1 && text.Variable && text.Tokens > 0 && len(text.Shape) == 1
+	predictsTokens := len(p.Targets) == 1 && head.Truth.Along != "" && len(head.Truth.Shape) == 1 && head.Truth.Names == nil && !head.Truth.Mixed
+	switch {
+	case !isText || !predictsTokens || !crossEntropy || !p.Recipe.Supervised || p.MultiOutput():
+		return "the job does not train a language model"
+	case p.Local.Steps > 0:
+		return "with local_steps, every lane has weights of its own"
+	}
+
+	attends := false
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		heads, _, shares := layer.SharesPrefix(n.Layer)
+		attends = attends || heads > 0
+		out := &p.Values[n.OutValue]
+		switch {
+		case n.Random && n.Factor > 0:
+			return fmt.Sprintf("layer %s (%s) draws random numbers for each record, as dropout does", n.OwnName(), n.Kind)
+		case n.Sequence != layer.PerPosition && !shares, n.custom, n.Loss, n.Words > 0, !out.Variable, out.Lengths != nil:
+			return fmt.Sprintf("layer %s (%s) cannot compute a record without its first tokens", n.OwnName(), n.Kind)
+		}
+	}
+	if !attends {
+		return "the network has no attention"
+	}
+	return ""
+}
+
+// findPrefix sets Plan.Prefix if the spec has a prefix and the network can share it. Otherwise the records are computed
+// in full, which gives the same gradient apart from rounding, so a warning is enough.
+func (p compiler) findPrefix() {
+	tokens := p.Spec.Prefix
+	if len(tokens) == 0 {
+		return
+	}
+
+	obstacle := p.PrefixObstacle()
+	if _, outside := Outside(tokens, p.Features[0].Tokens); obstacle == "" && (outside || len(tokens) >= p.Features[0].Shape[0]) {
+		obstacle = "no record can begin with these tokens"
+	}
+	if obstacle != "" {
+		p.Warnings.Addf("shared_prefix", "has no effect, because %s; remove it", obstacle)
+		return
+	}
+
+	prefix := &Prefix{Tokens: slices.Clone(tokens), Bounds: []int{0}, First: []int{0}}
+	for _, n := range p.Nodes {
+		heads, width, _ := layer.SharesPrefix(n.Layer)
+		for range 2 * heads {
+			prefix.Bounds = append(prefix.Bounds, prefix.Size()+len(tokens)*width)
+		}
+		prefix.First = append(prefix.First, prefix.Matrices())
+	}
+	p.Prefix = prefix
+
+	// The backward pass of the prefix adds to the gradient of one lane a second time, and the integer sums need room for
+	// that.
+	for j := range p.Params {
+		p.Params[j].Uses = 2 * max(p.Params[j].Uses, 1)
+	}
+}
+
+// prefixValues returns the number of 4-byte values that a trainer allocates for the keys and values of the prefix, and
+// for their gradient.
+func (p Footprint) prefixValues() float64 {
+	if p.Prefix == nil {
+		return 0
+	}
+	return float64(p.Prefix.Size() + p.Prefix.Words(2*p.Spec.Lanes))
+}
