@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 )
 
 const privateCookie = "lockstep-ui"
@@ -71,10 +73,7 @@ func (p *Private) owns(local, remote string) bool {
 	if p.sockets == nil {
 		return false
 	}
-	uid, ok := socketUser(p.sockets, local, remote)
-	if !ok { // Try again: a row can be missed if the table changes while it is read.
-		uid, ok = socketUser(p.sockets, local, remote)
-	}
+	uid, ok := localuser.Owner(p.sockets, local, remote)
 	return ok && (uid == p.uid || uid == 0)
 }
 

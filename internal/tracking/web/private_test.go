@@ -2,6 +2,7 @@ package web
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -56,7 +57,7 @@ func TestPrivateAdmitsOnlyItsUser(t *testing.T) {
 		p, table := NewPrivate(file), &fstest.MapFile{}
 		switch p.sockets = (fstest.MapFS{"tcp": table}); system {
 		case "Linux":
-			table.Data = fmt.Appendf(nil, "0: %s 00000000:0000 0A 0:0 0:0 0 %d 0 7 1\n", tableAddress(s.Listener.Addr().String(), false), p.uid)
+			table.Data = fmt.Appendf(nil, "0: 0100007F:%04X 00000000:0000 0A 0:0 0:0 0 %d 0 7 1\n", s.Listener.Addr().(*net.TCPAddr).Port, p.uid)
 		case "other":
 			p.sockets = nil
 		}

@@ -1,4 +1,8 @@
-package web
+// Package localuser tells the users of one machine apart by the TCP connections between their programs.
+//
+// Linux lists the owner of every socket in /proc/net. A server on loopback can therefore keep other users out without
+// TLS or a token, and its own user can still call it with any tool. Other systems have no such list.
+package localuser
 
 import (
 	"bufio"
@@ -10,9 +14,16 @@ import (
 	"strings"
 )
 
-// socketUser returns the ID of the user who owns the TCP socket with the given local and remote addresses. It reads
-// Linux's tables in /proc/net.
-func socketUser(tables fs.FS, local, remote string) (uid int, ok bool) {
+// Owner returns the ID of the user who owns the TCP socket with the given local and remote addresses. The tables are
+// those in Linux's /proc/net.
+func Owner(tables fs.FS, local, remote string) (uid int, ok bool) {
+	if uid, ok = lookUp(tables, local, remote); ok {
+		return uid, true
+	}
+	return lookUp(tables, local, remote) // A row can be missed if the table changes while it is read.
+}
+
+func lookUp(tables fs.FS, local, remote string) (uid int, ok bool) {
 	for _, name := range []string{"tcp", "tcp6"} { // An IPv6 socket can connect to an IPv4 address.
 		f, err := tables.Open(name)
 		if err != nil {
