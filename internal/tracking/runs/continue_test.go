@@ -32,7 +32,7 @@ func continued(t *testing.T, s Store, id string, job *pb.Job, steps ...int64) {
 
 // A run that was interrupted, or damaged, goes on until its job has ended.
 func TestContinue(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	running := &pb.Job{Id: "digits-10", State: pb.JobState_JOB_STATE_RUNNING}
 	ended := &pb.Job{Id: "digits-10", State: pb.JobState_JOB_STATE_SUCCEEDED, EndedAt: timestamppb.New(time.Unix(1e9, 0))}
 	continued(t, s, "digits-10", running, 1, 2)
@@ -55,7 +55,7 @@ func TestContinue(t *testing.T) {
 
 // A training that never began leaves no folder.
 func TestNeverBegan(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	continued(t, s, "digits", nil)
 	if entries, err := os.ReadDir(s.Dir); err != nil || len(entries) != 0 {
 		t.Errorf("%v is left, %v", entries, err)
@@ -64,7 +64,7 @@ func TestNeverBegan(t *testing.T) {
 
 // A run whose recorder was killed counts as interrupted, and one that is recorded does not.
 func TestKilled(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	index := NewIndex(s)
 	r, err := s.Continue("digits")
 	if err != nil {
@@ -100,9 +100,6 @@ func TestKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(interrupted)
-	if err := r.board.Close(); err != nil {
-		t.Fatal(err)
-	}
 	if r, err = s.Continue("digits"); err != nil {
 		t.Fatal(err)
 	}
@@ -111,4 +108,23 @@ func TestKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(interrupted)
+}
+
+// A store whose owner knows what is being recorded needs no lock files to find an abandoned run.
+func TestStoreWithoutLockFiles(t *testing.T) {
+	recording := true
+	s := Store{Dir: t.TempDir(), Recording: func(string) bool { return recording }}
+	r, err := s.Continue("digits")
+	if err == nil {
+		err = r.Update(&pb.Job{Id: "digits", State: pb.JobState_JOB_STATE_QUEUED}, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"queued", interrupted} {
+		if run, err := s.Open("digits"); err != nil || run.Job.State != want {
+			t.Errorf("got %+v and %v, want a run that is %s", run, err, want)
+		}
+		recording = false
+	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestASuccessorTakesInTheRunBeforeIt(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, EndedAt: timestamppb.Now(), Epochs: 1, History: []*pb.EpochResult{{GlobalStep: 2}}}
 	continued(t, s, "a-1", job, 1, 2)
 

@@ -62,7 +62,7 @@ func forge(t *testing.T, s Store, id string) {
 
 // An index takes over what another knew, and reads again what has changed since.
 func TestIndexIsKept(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	const n = maxUnsaved + 10
 	many(t, s, n)
 	if got := states(t, s); got["succeeded"] != n {
@@ -83,7 +83,7 @@ func TestIndexIsKept(t *testing.T) {
 
 // An index file that is damaged, outdated or missing is rebuilt.
 func TestIndexIsRebuilt(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	const n = maxUnsaved + 10
 	many(t, s, n)
 	states(t, s)
@@ -122,7 +122,7 @@ func TestIndexIsRebuilt(t *testing.T) {
 // While another process holds the file, as one that is suspended would, lists are complete. The
 // rows are saved once it is free.
 func TestIndexIsLocked(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	const n = maxUnsaved + 10
 	many(t, s, n)
 	other, err := bolt.Open(filepath.Join(s.Dir, indexFile), 0o600, nil)
@@ -141,7 +141,7 @@ func TestIndexIsLocked(t *testing.T) {
 
 // Deleted runs leave the file.
 func TestIndexForgets(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	many(t, s, maxUnsaved+10)
 	states(t, s)
 	if err := NewIndex(s).Prune(3, func(string) bool { return false }); err != nil {
@@ -155,7 +155,7 @@ func TestIndexForgets(t *testing.T) {
 // Several indexes use the file at once. Its lock belongs to the open file, so they exclude each
 // other as processes do.
 func TestIndexIsShared(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	const n = maxUnsaved + 10
 	many(t, s, n)
 	var at sync.WaitGroup

@@ -20,6 +20,11 @@ const recorderLockTimeout = time.Second
 
 // lock marks the run as being recorded until the result is closed.
 func (s Store) lock(id string) (io.Closer, error) {
+	if s.Recording != nil {
+		// To other processes, an unlocked file from an earlier release would mean that the run was abandoned.
+		_ = os.Remove(s.file(id, lockFile))
+		return io.NopCloser(nil), nil
+	}
 	for began := time.Now(); time.Since(began) <= recorderLockTimeout; time.Sleep(time.Millisecond) {
 		lock, err := filelock.TryLock(s.file(id, lockFile))
 		switch {
@@ -36,6 +41,9 @@ func (s Store) lock(id string) (io.Closer, error) {
 
 // recording reports whether any process is recording the run. It returns true if that is unknown.
 func (s Store) recording(id string) bool {
+	if s.Recording != nil {
+		return s.Recording(id)
+	}
 	path := s.file(id, lockFile)
 	if _, err := os.Stat(path); err != nil {
 		return true

@@ -16,7 +16,7 @@ import (
 
 // The layout is that of MLflow; testdata/mlflow_runs.py shows what MLflow reads.
 func TestMLflow(t *testing.T) {
-	s, to := Store{t.TempDir()}, MLflow{t.TempDir()}
+	s, to := Store{Dir: t.TempDir()}, MLflow{t.TempDir()}
 	loss := 0.25
 	job := &pb.Job{Id: "digits-1", Name: "digits", SpecYaml: []byte("name: digits\nmodel: [{dense: 8}]\ndata: {columns: {a/b: \"x\\ny\"}}\n"),
 		State: pb.JobState_JOB_STATE_FAILED, SubmittedAt: timestamppb.New(time.Unix(1e9, 0)), EndedAt: timestamppb.New(time.Unix(1e9+60, 0)),

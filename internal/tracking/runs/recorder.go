@@ -40,8 +40,8 @@ type Recorder struct {
 	before  []jobjson.Epoch // the epochs of the earlier jobs that the current job continues
 	job     *pb.Job
 	steps   Series
-	epochs  int // the number of epochs that have been written for TensorBoard
-	board   *os.File
+	epochs  int       // the number of epochs that have been written for TensorBoard
+	board   string    // the path of the TensorBoard event file
 	lock    io.Closer // holds the run's lock file while it is being recorded
 	scalars scalars
 	written time.Time
@@ -116,11 +116,11 @@ func (s Store) record(r Run) (*Recorder, error) {
 	if rec.lock, err = s.lock(r.ID); err != nil {
 		return nil, err
 	}
-	if rec.board, err = os.Create(filepath.Join(rec.dir, fmt.Sprintf("events.out.tfevents.%d.lockstep", now.Unix()))); err != nil {
+	rec.board = filepath.Join(rec.dir, fmt.Sprintf("events.out.tfevents.%d.lockstep", now.Unix()))
+	rec.scalars.begin(now)
+	if err := os.WriteFile(rec.board, rec.scalars.take(), 0o666); err != nil {
 		return nil, errors.Join(fmt.Errorf("keep runs: %w", err), rec.lock.Close())
 	}
-	rec.scalars.out = rec.board
-	rec.scalars.begin(now)
 	return rec, nil
 }
 
@@ -154,6 +154,7 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 		rec.boardEpoch(now, e)
 		rec.epochs = int(e.GetEpoch()) + 1
 	}
+	rec.scalars.appendTo(rec.board)
 	if !urgent && now.Sub(rec.written) < writeEvery {
 		return nil
 	}
@@ -198,13 +199,13 @@ func (rec *Recorder) Log(events []*pb.Event) {
 // run that never got a job, for example because its data were invalid, is removed.
 func (rec *Recorder) Close(events []*pb.Event, model string) error {
 	if rec.job == nil && rec.run.Job.State == "" {
-		return errors.Join(rec.board.Close(), rec.lock.Close(), os.RemoveAll(rec.dir))
+		return errors.Join(rec.lock.Close(), os.RemoveAll(rec.dir))
 	}
 	rec.run.Model = model
 	rec.Log(events)
 	now := time.Now()
 	rec.closed = now
-	return errors.Join(rec.write(now), rec.scalars.err, rec.board.Close(), rec.lock.Close())
+	return errors.Join(rec.write(now), rec.scalars.err, rec.lock.Close())
 }
 
 // boardStep writes a step for TensorBoard.

@@ -25,7 +25,7 @@ func point(step int64) *pb.StepPoint {
 
 // A run can be read as it was recorded, also if its loss is not a number.
 func TestRecord(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	loss := 0.5
 	job := &pb.Job{Id: "digits-1", Name: "digits", SpecYaml: []byte("name: digits\n"), SubmittedAt: timestamppb.New(time.Unix(1e9, 0)), History: []*pb.EpochResult{
 		{TrainLoss: 2, TestLoss: &loss, GlobalStep: 100, Kept: true}, {Epoch: 1, TrainLoss: math.NaN(), GlobalStep: 200}}}
@@ -70,7 +70,7 @@ func TestRecord(t *testing.T) {
 
 // A run is written every second, but a file only if its text has changed.
 func TestUnchangedFilesStay(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	r, err := s.Begin(Run{ID: "digits"})
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestUnchangedFilesStay(t *testing.T) {
 // What is no run of the store is not found, read or removed.
 func TestNoRun(t *testing.T) {
 	dir := t.TempDir()
-	s := Store{filepath.Join(dir, "runs")}
+	s := Store{Dir: filepath.Join(dir, "runs")}
 	if list, err := NewIndex(s).List(); err != nil || list.Total != 0 {
 		t.Errorf("no folder: %v, %v", list, err)
 	}
@@ -147,13 +147,14 @@ func TestSeries(t *testing.T) {
 // The committed file is what TensorBoard reads: see testdata/events.py.
 func TestTensorBoard(t *testing.T) {
 	var out bytes.Buffer
-	s := scalars{out: &out}
+	var s scalars
 	at := time.Unix(1_700_000_000, 0)
 	s.begin(at)
 	for step := range int64(3) {
 		s.add(at.Add(time.Duration(step)*time.Second), step*1000, "train/loss", 1/float64(step+1))
 	}
 	s.add(at, 2000, "test/accuracy", 0.96875)
+	out.Write(s.take())
 	const file = "testdata/events.out.tfevents.1700000000"
 	if *update {
 		if err := os.WriteFile(file, out.Bytes(), 0o644); err != nil {
@@ -167,7 +168,7 @@ func TestTensorBoard(t *testing.T) {
 }
 
 func BenchmarkList(b *testing.B) {
-	s := Store{b.TempDir()}
+	s := Store{Dir: b.TempDir()}
 	many(b, s, 10_000)
 	x := NewIndex(s)
 	for b.Loop() {

@@ -21,7 +21,12 @@ import (
 )
 
 // Store is a folder of runs.
-type Store struct{ Dir string }
+type Store struct {
+	Dir string
+	// Recording, if not nil, reports whether a run is being recorded. A process that is the only one to record in Dir
+	// sets it. Runs then need no lock files, which would each take a file descriptor for as long as their job is queued.
+	Recording func(id string) bool
+}
 
 // DefaultDir returns the folder for the runs of this user.
 func DefaultDir() (string, error) {

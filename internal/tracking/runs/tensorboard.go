@@ -2,9 +2,10 @@ package runs
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
-	"io"
 	"math"
+	"os"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -13,7 +14,7 @@ import (
 // scalars writes scalar values to a TensorBoard event file. Each record in the file consists of a length, the length's
 // checksum, an Event protocol buffer, and the Event's checksum.
 type scalars struct {
-	out     io.Writer
+	pending []byte // the records that have not been written to the file yet
 	message []byte
 	err     error // the error of the first write that failed
 }
@@ -53,7 +54,7 @@ func appendTime(m []byte, at time.Time) []byte {
 	return protowire.AppendFixed64(m, math.Float64bits(float64(at.UnixMicro())/1e6))
 }
 
-// write writes one record.
+// write adds one record to the pending ones.
 func (s *scalars) write(message []byte) {
 	if s.err != nil {
 		return
@@ -62,7 +63,29 @@ func (s *scalars) write(message []byte) {
 	record = binary.LittleEndian.AppendUint32(record, masked(record))
 	record = append(record, message...)
 	record = binary.LittleEndian.AppendUint32(record, masked(message))
-	_, s.err = s.out.Write(record)
+	s.pending = append(s.pending, record...)
+}
+
+// take returns the pending records, and forgets them.
+func (s *scalars) take() []byte {
+	records := s.pending
+	s.pending = nil
+	return records
+}
+
+// appendTo appends the pending records to an event file. It does not keep the file open, because a coordinator records
+// all of its queued jobs at once.
+func (s *scalars) appendTo(path string) {
+	if len(s.pending) == 0 {
+		return
+	}
+	records := s.take()
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		_, err = f.Write(records)
+		err = errors.Join(err, f.Close())
+	}
+	s.err = err
 }
 
 // masked returns the masked CRC-32C checksum that TensorBoard's record format requires.

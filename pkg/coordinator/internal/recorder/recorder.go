@@ -6,7 +6,7 @@
 // what it receives to a run, which is a directory in the format of package runs. Each coordinator therefore has all
 // metrics, whichever of them is the leader.
 //
-// Recording takes one goroutine and one stream for each job that has not ended.
+// Recording takes one goroutine and one stream for each job that has not ended, but keeps no file open.
 package recorder
 
 import (
@@ -84,10 +84,11 @@ type Recorder struct {
 
 // New returns a Recorder. It records nothing until Run is called.
 func New(conf Config) *Recorder {
-	store := runs.Store{Dir: conf.Dir}
-	return &Recorder{Config: conf, Store: store, Index: runs.NewIndex(store), busy: map[string]bool{},
-		catchingUp: make(slots, 4), beginning: make(slots, 2), describing: make(slots, 8),
-		trials: hpsearch.Labeler{State: conf.Searches, Runs: store, Log: conf.Log}}
+	r := &Recorder{Config: conf, busy: map[string]bool{}, catchingUp: make(slots, 4), beginning: make(slots, 2), describing: make(slots, 8)}
+	r.Store = runs.Store{Dir: conf.Dir, Recording: r.Recording}
+	r.Index = runs.NewIndex(r.Store)
+	r.trials = hpsearch.Labeler{State: conf.Searches, Runs: r.Store, Log: conf.Log}
+	return r
 }
 
 // Run records jobs until ctx is canceled. It returns after all files have been written.
