@@ -30,7 +30,8 @@ import (
 //	           fails all RPCs, as if it were dead       RPCs in progress wait
 //
 // A fenced node does not even forward RPCs, because it would not learn that a caller's certificate has been revoked. A
-// stalled scheduling loop is treated like a hung disk (see internal/watchdog).
+// stalled scheduling loop is treated like a hung disk (see internal/watchdog). For a disk that is only nearly full, see
+// fulldisk.go.
 
 // diskCheckEvery is how often the node checks whether it can write to its disk.
 const diskCheckEvery = time.Second

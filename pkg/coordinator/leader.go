@@ -91,6 +91,7 @@ func (c *Coordinator) trackLeadership(ctx context.Context) {
 				l.running.Go(l.submissions.Supervise)
 				l.running.Go(l.sessions.RenewMemo)
 				l.running.Go(l.awaitUpgrade)
+				l.running.Go(l.handOverWhenFull)
 				l.running.Go(l.loop)
 				c.leading.Store(l)
 				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.Recent())))

@@ -44,7 +44,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: convert.ToTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
-		LogVersion: a.c.fsm.LogVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
+		LogVersion: a.c.fsm.LogVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: a.c.storeRoom(), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure, out.Stalled = err.Error(), errors.Is(err, watchdog.ErrStalled)

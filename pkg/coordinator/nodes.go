@@ -81,7 +81,7 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 		node.Trouble = logTrouble + err.Error()
 	}
 	if c.raft.Disk().Err() == nil {
-		node.Disk, node.StoreAvailableBytes, node.Backlog = c.conf.disk(), int64(c.files.Room()), c.files.Backlog()
+		node.Disk, node.StoreAvailableBytes, node.Backlog = c.conf.disk(), c.storeRoom(), c.files.Backlog()
 	}
 }
 

@@ -105,9 +105,17 @@ func (s *Store) fitsLocked(need int64) bool {
 	return err == nil && need <= s.unused(used, pending)
 }
 
-// maxReserve caps the disk space that a store leaves free for other data, such as the Raft log. The store leaves 5% of
-// the disk or maxReserve bytes, whichever is less.
+// maxReserve is the largest [Reserve], in bytes.
 const maxReserve = 256 << 20
+
+// Reserve returns the space that a store leaves free for other data, such as the Raft log, on a disk of the given size.
+func Reserve(total int64) int64 { return min(total/20, maxReserve) }
+
+// NearlyFull reports whether a store is about to refuse files because of its disk, rather than because of its size
+// limit. It takes the free and total bytes of the disk, and the result of [Store.Room].
+func NearlyFull(free, total, room int64) bool {
+	return free < 3*Reserve(total) && room < Reserve(total)
+}
 
 // evictLocked evicts the least recently used files to make space for new data. need is the number of bytes to be
 // written, which must fit both the store's limit and the disk. linked is the size of files to be hard-linked, which
@@ -124,15 +132,15 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 		return s.full(used-spare+need, len(keep)+len(s.pins))
 	}
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
-		reserve := min(total/20, maxReserve)
+		reserve := Reserve(total)
 		if need+pending+reserve-free > spare && s.Reclaim != nil {
 			s.Reclaim()
 			free, _ = s.Faults.DiskSpace(s.dir)
 		}
 		short = need + pending + reserve - free
 		if short > spare {
-			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
-				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))
+			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of %s",
+				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve), s.Machine)
 		}
 	}
 	return s.evictOldestLocked(max(short, used+need-s.limit), parts, keep)
@@ -150,7 +158,7 @@ func (s *Store) FreeDisk(need int64) error {
 	}
 
 	_, _, pending := s.usage(parts, nil)
-	return s.evictOldestLocked(need+pending+min(total/20, maxReserve)-free, parts, s.keep())
+	return s.evictOldestLocked(need+pending+Reserve(total)-free, parts, s.keep())
 }
 
 // partsLocked lists the partly received files, with the space reserved for each. It also drops stale reservations,
@@ -220,7 +228,7 @@ func (s *Store) Usable(freed int64) int64 {
 // reserved, and pending is the portion of them that has not been written yet.
 func (s *Store) unused(used, pending int64) int64 {
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
-		return min(s.limit-used, free-pending-min(total/20, maxReserve))
+		return min(s.limit-used, free-pending-Reserve(total))
 	}
 	return s.limit - used
 }
@@ -338,7 +346,11 @@ func (s *Store) full(need int64, inUse int) error {
 	if inUse > 0 {
 		others = ", with those of named datasets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
 	}
-	return fmt.Errorf("%w: they take %s%s, and this machine keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, Bytes(s.limit))
+	return fmt.Errorf("%w: they take %s%s, and %s keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, s.Machine, Bytes(s.limit))
+}
+
+func (s *Store) noUploadsError() error {
+	return fmt.Errorf("%w: %s accepts none (flag --sent-data)", ErrFull, s.Machine)
 }
 
 // Bytes formats a byte count in human-readable form, such as "1.5 GiB".

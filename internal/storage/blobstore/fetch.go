@@ -46,7 +46,7 @@ func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout tim
 // FetchList is like [Store.Fetch], but downloads only the file list and not the files in it.
 func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout time.Duration) (*List, error) {
 	if s.noUploads && !strings.HasPrefix(id, shardScheme) {
-		return nil, errNoUploads
+		return nil, s.noUploadsError()
 	}
 	list, err := ListFile(id)
 	if err == nil {

@@ -67,8 +67,8 @@ func (s *Store) spareInodesLocked(files []File, n int64) ([]storedFile, error) {
 	}
 	spare := slices.DeleteFunc(append(s.unpinnedLocked(), parts...), func(k storedFile) bool { return keep[k.name] || s.pins[k.name] })
 	if int64(len(spare)) < n {
-		return nil, fmt.Errorf("%w: the disk lacks %d inodes for %d files; pack small files into .tar files, or free inodes on the disk of this machine",
-			ErrFull, n-int64(len(spare)), len(files))
+		return nil, fmt.Errorf("%w: the disk lacks %d inodes for %d files; pack small files into .tar files, or free inodes on the disk of %s",
+			ErrFull, n-int64(len(spare)), len(files), s.Machine)
 	}
 
 	slices.SortFunc(spare, func(a, b storedFile) int { return a.used.Compare(b.used) })

@@ -92,7 +92,7 @@ func (l *List) encode() (text []byte, id string, err error) {
 // their paths may be relative to root. The store does not need to have the listed files.
 func (s *Store) PutList(ctx context.Context, root string, files []Entry) (id string, err error) {
 	if s.noUploads {
-		return "", errNoUploads
+		return "", s.noUploadsError()
 	}
 	l := &List{Root: pathscope.UploadPath("/", root)}
 	if !pathscope.IsAbs(root) || !isPath(l.Root) {

@@ -73,7 +73,7 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
 	if s.Store.noUploads && !r.GetOutput() {
-		return nil, toStatus(errNoUploads)
+		return nil, toStatus(s.Store.noUploadsError())
 	}
 	files := FilesOf(r.GetFiles())
 	// Unless the sender has promised to send files again on request, verify the stored copies now. If damage were found

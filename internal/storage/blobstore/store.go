@@ -27,8 +27,7 @@ var (
 	// ErrInvalid means that a hash, a path or an id is malformed: correct the request.
 	ErrInvalid = errors.New("invalid upload")
 	// ErrAbsent means that no machine has the files: send them again.
-	ErrAbsent    = errors.New("no other machine has these files")
-	errNoUploads = fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
+	ErrAbsent = errors.New("no other machine has these files")
 	// ErrLost is an ErrAbsent for which every machine has answered that it lacks the files. Retrying will not help.
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that a chunk cannot be stored, because earlier bytes of the file are missing or no space was
@@ -63,6 +62,8 @@ type Store struct {
 	// store.
 	BeforeGrowth func(size int64)
 	Faults       machine.Faults
+	// Machine is how errors refer to the machine that holds the store. Users of a cluster read them elsewhere.
+	Machine string
 	// Disposable means that other programs may delete the store's files at any time, even while a job is using them. If
 	// it is set, [Store.Deletions] also checks the hard links through which jobs read their files (see [Tree]).
 	Disposable bool
@@ -102,7 +103,7 @@ type writer struct {
 // selects DefaultLimit. A negative limit also selects DefaultLimit, but makes the store refuse uploads. inUse, if not
 // nil, returns the ids of file lists whose files must not be evicted.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
-	s := &Store{Cache: datacache.Dir(dir), dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
+	s := &Store{Machine: "this machine", Cache: datacache.Dir(dir), dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
 		inodes: inodes, ledger: newLedger(), open: map[*Tree]bool{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // Remove any hard links that a killed process left behind.
 	_, unmade := s.makeFolders()
@@ -261,7 +262,7 @@ func (s *Store) add(f File, have int64, data []byte) error {
 	if err = errors.Join(err, part.Close()); err != nil {
 		// Delete the partial file, because other data such as the Raft log needs the space.
 		err = errors.Join(err, os.Remove(part.Name()))
-		return fmt.Errorf("%w: %w; free space on the disk of this machine", ErrFull, err)
+		return fmt.Errorf("%w: %w; free space on the disk of %s", ErrFull, err, s.Machine)
 	}
 	return nil
 }

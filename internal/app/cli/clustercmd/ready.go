@@ -35,8 +35,9 @@ func newReady() *cobra.Command {
 		Short: "Wait until all coordinators and workers are alive, as between the steps of an upgrade",
 		Long: `Wait until there is a leader, all coordinators are alive and have all stored files, and
 at least --workers workers are alive. Of three coordinators, any one may then be lost.
-A cluster that refuses all of its workers is not ready. It fails after two minutes without
-progress. Run it after each machine of an upgrade: it says how far that has come.
+A cluster is not ready if it refuses all of its workers, or has no disk space for new jobs.
+The command fails after two minutes without progress. Run it after each machine of an
+upgrade: it says how far that has come.
 A model that no coordinator has gets a warning, and delays nothing.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,6 +111,11 @@ func printReadyNotes(info io.Writer, nodes *pb.NodesResponse) {
 	if lost := lostModels(nodes); lost != "" {
 		fmt.Fprintln(info, "lockstep: warning:", lost)
 	}
+	for _, n := range nodes.GetCoordinators() {
+		if nearlyFull(n) {
+			fmt.Fprintf(info, "lockstep: warning: the disk of coordinator %s is nearly full, so it may get no copies of new files; free space there\n", n.GetId())
+		}
+	}
 	if refused := refusedWorkers(nodes); refused != "" {
 		fmt.Fprintln(info, "lockstep: warning: workers are refused for their version:", refused)
 	}
@@ -139,6 +145,26 @@ func backlog(c *pb.Coordinator) string {
 		blobstore.Bytes(b.GetBytes()), strings.Join(b.GetNames(), ", "), b.GetProblem()), ": ")
 }
 
+func nearlyFull(c *pb.Coordinator) bool {
+	return blobstore.NearlyFull(c.GetDisk().GetFreeBytes(), c.GetDisk().GetTotalBytes(), c.GetStoreAvailableBytes())
+}
+
+// blockingDisks returns the coordinators whose disks are full, if that makes the cluster refuse every job. A job needs
+// space on the leader and on a quorum.
+func blockingDisks(coordinators []*pb.Coordinator) (full []string) {
+	leaderIsFull := false
+	for _, c := range coordinators {
+		if nearlyFull(c) && c.GetStoreAvailableBytes() <= 0 {
+			full = append(full, c.GetId())
+			leaderIsFull = leaderIsFull || c.GetLeader()
+		}
+	}
+	if !leaderIsFull && 2*len(full) < len(coordinators) {
+		return nil
+	}
+	return full
+}
+
 // notReadyReason describes why the cluster is not ready, such as a dead coordinator or too few workers. It returns ""
 // if nothing is missing.
 func notReadyReason(nodes *pb.NodesResponse, workers int) string {
@@ -150,6 +176,9 @@ func notReadyReason(nodes *pb.NodesResponse, workers int) string {
 		case n.GetTrouble() != "":
 			lost = append(lost, "coordinator "+n.GetId()+" takes no part: "+n.GetTrouble())
 		}
+	}
+	if full := blockingDisks(nodes.GetCoordinators()); len(full) > 0 {
+		lost = append(lost, "new jobs are refused until disk space is freed on coordinator "+strings.Join(full, " and "))
 	}
 	alive := 0
 	for _, w := range nodes.GetWorkers() {

@@ -80,3 +80,26 @@ func TestReadyAndNodesShowTheUpgrade(t *testing.T) {
 		})
 	}
 }
+
+func TestReadyNeedsDiskSpace(t *testing.T) {
+	for _, test := range []struct{ full, failure string }{
+		{}, {full: "c2"}, {"c1", "freed on coordinator c1"}, {"c2 c3", "freed on coordinator c2 and c3"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := &pb.NodesResponse{}
+			for _, id := range []string{"c1", "c2", "c3"} {
+				c := &pb.Coordinator{Id: id, Alive: true, Leader: id == "c1", Disk: &pb.Disk{FreeBytes: 50e6, TotalBytes: 100e6}, StoreAvailableBytes: 45e6}
+				if strings.Contains(test.full, id) {
+					c.Disk.FreeBytes, c.StoreAvailableBytes = 2e6, -3e6
+				}
+				nodes.Coordinators = append(nodes.Coordinators, c)
+			}
+			var out strings.Builder
+			err := awaitReady(t.Context(), func(context.Context) (*pb.NodesResponse, error) { return nodes, nil }, 0, &out)
+			warned := strings.Contains(out.String(), "the disk of coordinator c2 is nearly full")
+			if (err == nil) != (test.failure == "") || !strings.HasSuffix(fmt.Sprint(err), test.failure) || warned != (test.full == "c2") {
+				t.Errorf("full disks %q: %v\n%s", test.full, err, &out)
+			}
+		})
+	}
+}

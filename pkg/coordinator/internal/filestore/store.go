@@ -163,6 +163,7 @@ func Open(conf Config) (_ *Store, err error) {
 	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), mirror: d.mirror, reserving: make(chan struct{}, 1)}
 	s.admission.checking = make(chan struct{}, 1)
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
+	n.Blobs.Machine = "coordinator " + conf.ID
 	n.Blobs.Cache = datacache.Dir(conf.Prepared)
 	if conf.Limit <= 0 {
 		n.Blobs.UseWholeDisk()
