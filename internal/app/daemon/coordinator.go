@@ -31,8 +31,9 @@ Coordinators schedule jobs, and store uploads, checkpoints and models. One is
 enough for a cluster; a group of three keeps its quorum after the loss of any
 one. Start every coordinator of a group with the same --peers.
 
-Without flags it serves this machine only, at the address where workers and
-commands look for it, and keeps its data below ~/.lockstep/nodes.`,
+Without flags it listens where workers and commands look for it, and keeps its
+data below ~/.lockstep/nodes. On Linux it then serves only your own user; with
+--listen it serves everybody who can connect.`,
 		Example: "  coordinator\n" +
 			"  coordinator --id c1 --listen 10.0.0.1:7400 --peers c1=10.0.0.1:7400,c2=10.0.0.2:7400,c3=10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
@@ -46,6 +47,14 @@ commands look for it, and keeps its data below ~/.lockstep/nodes.`,
 					return err
 				}
 				conf.DataDir, c.defaultDir = dir, dir
+
+				private, err := PrivateByDefault(dir)
+				if err != nil {
+					return err
+				}
+				if !choosesAccess(cmd.Flags()) {
+					c.private = private
+				}
 			}
 
 			if forgetOthers {
@@ -62,8 +71,10 @@ commands look for it, and keeps its data below ~/.lockstep/nodes.`,
 				if conf.Children.Program, err = childProgram(ctx); err != nil {
 					return err
 				}
-				if conf.Authority == "" {
-					warnIfExposed(log, conf.Security, conf.Listen)
+				if conf.Authority == "" || c.private {
+					if conf.Listener, err = c.listenIfPrivate(log, conf.Listen, conf.Security); err != nil {
+						return err
+					}
 				}
 				return coordinator.Run(ctx, conf)
 			})

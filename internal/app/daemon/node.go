@@ -38,6 +38,7 @@ type common struct {
 	logLevel  string
 	logFormat string
 	untilEOF  bool
+	private   bool
 	// defaultDir is the data directory that was chosen automatically. It is empty if the user set --data-dir.
 	defaultDir string
 	// before, if not nil, is called before the node starts. It may change the node's TLS settings.
@@ -47,6 +48,7 @@ type common struct {
 func (c *common) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.logLevel, "log-level", "info", "minimum log level: debug, info, warn or error")
 	f.StringVar(&c.logFormat, "log-format", "auto", "json, text, or auto: text if standard error is a terminal")
+	f.BoolVar(&c.private, "private", false, "serve only your own user and root; needs Linux (default: on for a new cluster without --listen, --data-dir and TLS)")
 	f.BoolVar(&c.untilEOF, "until-eof", false, "stop when standard input ends")
 }
 
@@ -110,13 +112,6 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	defer background.Wait()
 	defer stop()
 	return unlessStopped(ctx, node(ctx, log))
-}
-
-// warnIfExposed logs a warning about who can connect to the node, if it listens without TLS.
-func warnIfExposed(log *zap.Logger, security secure.Config, listen string) {
-	if warning := secure.Exposure(security, listen); warning != "" {
-		log.Warn(warning)
-	}
 }
 
 // unlessStopped returns nil if err only reports the cancellation of ctx, which is a requested shutdown. Otherwise it

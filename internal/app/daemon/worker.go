@@ -112,7 +112,9 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		defer renewing.Wait()
 		defer stop()
 		renewing.Go(func() { w.keepRenewed(ctx) })
-		warnIfExposed(log, w.conf.Secure, w.conf.Listen)
+		if w.conf.Listener, err = w.listenIfPrivate(log, w.conf.Listen, w.conf.Secure); err != nil {
+			return err
+		}
 		return worker.Run(ctx, w.conf)
 	})
 }

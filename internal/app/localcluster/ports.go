@@ -1,12 +1,14 @@
 package localcluster
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 )
 
 // ports returns a listen address for each process: first the coordinators, and then the workers.
@@ -31,7 +33,7 @@ func (c *Cluster) ports() ([]string, error) {
 	for _, a := range taken {
 		l, err := net.Listen("tcp", a)
 		if err != nil {
-			return nil, fmt.Errorf("%w; stop the program that listens there, or choose another --port", err)
+			return nil, cmp.Or(localuser.PortError(a), fmt.Errorf("%w; stop the program that listens there, or choose another --port", err))
 		}
 		if err := l.Close(); err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 )
 
@@ -50,16 +51,18 @@ func Environ(c Config) []string {
 // Exposure returns a warning about who can access a node that listens on the given address without TLS. It returns ""
 // if TLS is enabled, or if ServerTLS would refuse the address anyway.
 func Exposure(c Config, listen string) string {
-	who := "every user of this machine"
+	who, remedy := "every user of this machine", "`lockstep up --listen` starts a cluster that admits only its members"
 	switch {
 	case c.Enabled():
 		return ""
 	case Loopback(listen):
+		if runtime.GOOS == "linux" {
+			remedy = "--private keeps other users out, and " + remedy
+		}
 	case c.Insecure:
 		who = "everybody who can connect to " + listen
 	default:
 		return ""
 	}
-	return fmt.Sprintf("no TLS: %s can control this cluster, download its models, and read your files through jobs; "+
-		"`lockstep up --listen` starts a cluster that admits only its members", who)
+	return fmt.Sprintf("no TLS: %s can control this cluster, download its models, and read your files through jobs; %s", who, remedy)
 }

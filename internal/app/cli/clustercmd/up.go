@@ -15,12 +15,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -31,7 +33,7 @@ process that dies is restarted.
 They listen on loopback: coordinators on the ports from --port, workers on those
 from --port + 100. Submit jobs from another terminal; the commands find this
 cluster automatically unless --port was given. With --dir, the next cluster in that
-directory still has the jobs.
+directory still has the jobs. On Linux, a new cluster serves only your own user.
 
 With --listen, other machines and users can join: it runs a coordinator and a
 worker with mutual TLS, and prints the line for the others. The cluster is kept
@@ -139,15 +141,33 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}
 	}
+	if err := u.defaultToPrivate(); err != nil {
+		return err
+	}
 	u.config.Security = &secure.Config{}
 	cluster, err := localcluster.Start(cmd.Context(), u.config)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(cluster.Stop(), err) }()
-	fmt.Fprintln(u.info, "lockstep:", secure.Exposure(cluster.Security(), cluster.Coordinators()[0]))
+	if u.settings.value("private") != "true" {
+		fmt.Fprintln(u.info, "lockstep:", secure.Exposure(cluster.Security(), cluster.Coordinators()[0]))
+	}
 	describe(cmd.OutOrStdout(), cluster)
 	return cluster.Supervise(cmd.Context(), u.info)
+}
+
+// defaultToPrivate sets --private for a cluster without TLS, unless the user has set it or --dir holds a cluster that
+// has always been open.
+func (u *upCommand) defaultToPrivate() (err error) {
+	private := localuser.Supported()
+	if u.config.Dir != "" {
+		private, err = daemon.PrivateByDefault(filepath.Join(u.config.Dir, "c1"))
+	}
+	if !private || u.settings.flags.Changed("private") {
+		return err
+	}
+	return u.settings.flags.Set("private", "true")
 }
 
 // lockDir creates a cluster's directory and locks it against other `lockstep up` processes. Closing the result releases

@@ -43,6 +43,7 @@ func inapplicable(listens bool) map[string]string {
 	}
 	if listens {
 		why["insecure"] = "with --listen all connections use TLS"
+		why["private"] = "with --listen the cluster admits only its members"
 		return why
 	}
 	for _, name := range []string{"advertise", "authority", "join", "token", "id", "worker-listen", "worker-advertise", "unattended"} {
