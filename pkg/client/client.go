@@ -16,7 +16,7 @@
 //
 // Every call is safe to retry: Submit carries a request ID that prevents duplicates, and the other calls can simply be
 // repeated. Watch, Logs and Download resume where they were interrupted. Once the cluster has responded to this client,
-// these three also wait out longer outages; see Config.ReconnectTimeout.
+// these three, uploads and submissions also wait out longer outages; see Config.ReconnectTimeout.
 //
 // # Job IDs
 //
@@ -68,8 +68,9 @@ type Config struct {
 	// Patience is how long a call is retried while no coordinator responds. Zero means 10 s. It should be longer than a
 	// leader election, which takes about two seconds.
 	Patience time.Duration
-	// ReconnectTimeout is how long Watch, WatchSearch, downloads and Logs with follow wait for the cluster during an
-	// outage. It applies instead of Patience once the cluster has responded to any call from this client.
+	// ReconnectTimeout is how long SendFiles, Submit, SubmitSearch, Watch, WatchSearch, downloads and Logs with follow
+	// wait for the cluster during an outage. It applies instead of Patience once the cluster has responded to any call
+	// from this client.
 	//
 	// A negative value means no limit. Zero means that Patience applies if Patience is set, and otherwise that there is
 	// no limit.

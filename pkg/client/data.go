@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -52,7 +53,7 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 			return p.ID, nil
 		}
 
-		err = c.send(ctx, p, progress)
+		err = c.send(ctx, p, progress, c.reconnectTimeout)
 		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.Aborted || reread {
 			return p.ID, err
 		}
@@ -87,7 +88,7 @@ const minCheckedFiles = 256
 
 // checkRoom returns an error if the cluster does not have enough disk space for an upload. It ignores other reasons for
 // rejecting the upload, which the later calls will report.
-func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
+func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload, limit time.Duration) error {
 	if p.Bytes < minChecked && p.Files < minCheckedFiles {
 		return nil
 	}
@@ -103,21 +104,21 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 	// first ask without the estimate, and repeat the check only if space is scarce. Uploads of very many files skip
 	// this first check, because for them a successful check already evicts other files.
 	if p.Files < blobstore.MaxAnnounced {
-		scarce, err := c.askForRoom(ctx, p, request)
+		scarce, err := c.askForRoom(ctx, p, request, limit)
 		if !scarce || blobstore.TableBytes(ctx) == 0 {
 			return err
 		}
 	}
 	request.TableBytes = blobstore.TableBytes(ctx)
-	_, err := c.askForRoom(ctx, p, request)
+	_, err := c.askForRoom(ctx, p, request, limit)
 	return err
 }
 
 // askForRoom asks the cluster whether it has enough disk space for an upload, and returns an error if it does not. The
 // result scarce is true if space is tight or insufficient. If the upload is a table, the caller should then ask again,
 // with an estimate of its size after preprocessing.
-func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest) (scarce bool, err error) {
-	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest, limit time.Duration) (scarce bool, err error) {
+	err = c.retryFor(ctx, limit, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.SendList(ctx, conn)
 		if err == nil {
 			var answer *pb.CheckRoomResponse
@@ -133,14 +134,14 @@ func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *p
 	return scarce, err
 }
 
-// send uploads the files of p that the cluster does not have yet.
-func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progress) error {
-	if err := c.checkRoom(ctx, p); err != nil {
+// send uploads the files of p that the cluster does not have yet. It waits at most for limit during an outage.
+func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progress, limit time.Duration) error {
+	if err := c.checkRoom(ctx, p, limit); err != nil {
 		return err
 	}
 
 	again := 0
-	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	return c.retryFor(ctx, limit, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))
 		// OutOfRange means that a concurrent upload has restarted the same file, so try again.
 		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ {

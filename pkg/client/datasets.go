@@ -37,7 +37,7 @@ func (c *Client) addData(ctx context.Context, name string, labels *string, files
 		return nil, err
 	}
 	for sent := 1; ; sent++ {
-		if err := c.send(ctx, p, progress); err != nil {
+		if err := c.send(ctx, p, progress, c.patience); err != nil {
 			return nil, err
 		}
 		var answer *pb.AddDataResponse

@@ -167,7 +167,7 @@ func (c *Client) RestoreParts(ctx context.Context, id string, model *pb.CommitRe
 		files = append(files, blobstore.FileOf(model.File))
 	}
 	for _, f := range files {
-		if err := c.send(ctx, blobstore.Output(f, func() (io.ReadCloser, error) { return open(f.SHA256) }), nil); err != nil {
+		if err := c.send(ctx, blobstore.Output(f, func() (io.ReadCloser, error) { return open(f.SHA256) }), nil, c.patience); err != nil {
 			return err
 		}
 	}

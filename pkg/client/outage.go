@@ -61,6 +61,18 @@ func (c *Client) follow(ctx context.Context, id string, do func(context.Context,
 	return unmark(err)
 }
 
+// reach makes sure that the cluster has responded to this client, before a call that may run for long without a
+// response. If that call then fails, the client knows that the cause is an outage and not a wrong address.
+func (c *Client) reach(ctx context.Context) error {
+	if c.contact.reached.Load() {
+		return nil
+	}
+	if _, err := c.Nodes(ctx); errors.Is(err, ErrUnreachable) {
+		return err
+	}
+	return nil // The call that follows reports any other error better.
+}
+
 // lostError wraps ErrUnreachable with the ID of the job or search that the client was waiting for.
 type lostError struct {
 	id    string
@@ -74,5 +86,13 @@ func (e lostError) Unwrap() error { return e.cause }
 func (e lostError) Followed() string { return e.id }
 
 // refusesCertificate reports whether a coordinator rejected the TLS handshake. Waiting longer does not fix such an
-// error.
+// error. gRPC passes on only the text of the error from crypto/tls, so this is the one place that has to look at it.
 func refusesCertificate(err error) bool { return strings.Contains(err.Error(), "remote error: tls:") }
+
+// certificateError wraps the ErrUnreachable that a client returns after the cluster has rejected its TLS handshake.
+type certificateError struct{ error }
+
+func (e certificateError) Unwrap() error { return e.error }
+
+// CertificateRefused is a marker method that lets other packages recognize this error with errors.As.
+func (certificateError) CertificateRefused() {}

@@ -76,7 +76,11 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 		// yet.
 		case cached:
 		case silence > patience:
-			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, fromStatus(err))
+			failure := fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, fromStatus(err))
+			if refusesCertificate(err) {
+				return certificateError{failure}
+			}
+			return failure
 		case silence >= outageAfter && !reported:
 			c.contact.report(fromStatus(err))
 			reported = true

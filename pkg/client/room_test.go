@@ -53,7 +53,7 @@ func TestTableIsCountedOnlyIfItMatters(t *testing.T) {
 				counted = true
 				return estimate
 			})
-			if err := client.checkRoom(ctx, upload); err != nil {
+			if err := client.checkRoom(ctx, upload, client.patience); err != nil {
 				t.Fatal(err)
 			}
 

@@ -17,9 +17,13 @@ func (c *Client) SubmitSearch(ctx context.Context, r *pb.SubmitSearchRequest) (a
 		r = proto.CloneOf(r)
 		r.Job.RequestId = rand.Text()
 	}
-	err = c.searches(ctx, func(ctx context.Context, s pb.SearchesClient) error {
-		answer, err = s.Submit(ctx, r)
-		return err
+	if err := c.reach(ctx); err != nil {
+		return nil, err
+	}
+
+	err = c.retryFor(ctx, c.reconnectTimeout, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		answer, err = pb.NewSearchesClient(conn).Submit(ctx, r)
+		return false, err
 	})
 	c.known.put(answer.GetSearchId(), answer.GetReference())
 	return answer, err

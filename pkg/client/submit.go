@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -26,7 +28,8 @@ const generatedID = "lockstep-generated:"
 // same r again therefore returns the same job, while submitting a modified r queues a new job. If you choose the
 // request ID yourself and reuse it with a different job or different data, the cluster returns InvalidArgument.
 //
-// If r.Detach is set, the cluster prepares and queues the job even if ctx ends first.
+// Submit waits through an outage of the cluster, for at most Config.ReconnectTimeout. If r.Detach is set, the cluster
+// prepares and queues the job even if Submit gives up or ctx ends first.
 //
 // If r.AttachKey is set, a restarted program that repeats the request gets its unfinished job back instead of a new
 // job. Call Watch right after Submit, because no other request can attach to the job while Watch is running. If
@@ -44,16 +47,31 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 		r.RequestId = prefix + rand.Text()
 	}
 	defer announcementIn(ctx).pause()()
-	if show != nil {
-		polling, stop := context.WithCancel(ctx)
-		var poller sync.WaitGroup
-		poller.Go(func() { c.pollSubmission(polling, r.RequestId, show) })
-		defer func() { stop(); poller.Wait() }()
+	if err := c.reach(ctx); err != nil {
+		return nil, err
 	}
-	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err = jobs.Submit(ctx, r)
-		return err
+
+	polling, stop := context.WithCancel(ctx)
+	var poller sync.WaitGroup
+	var id string
+	goesOn := r.Detach && !r.ValidateOnly
+	if show != nil || goesOn {
+		poller.Go(func() { id = c.pollSubmission(polling, r.RequestId, show) })
+	}
+	err = c.retryFor(ctx, c.reconnectTimeout, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		answer, err = pb.NewJobsClient(conn).Submit(ctx, r)
+		return false, err
 	})
+	stop()
+	poller.Wait()
+
+	// The cluster continues with a detached job when it returns, so keep the user from submitting that job again.
+	if goesOn && errors.Is(err, ErrUnreachable) {
+		if id != "" {
+			return nil, lostError{id, err}
+		}
+		return nil, fmt.Errorf("the job may have been accepted, so look at the list of jobs before you submit it again: %w", err)
+	}
 	c.known.put(answer.GetJobId(), answer.GetReference())
 	if err == nil && (r.AttachKey != "" || r.WantsLease) {
 		renews := r.WantsLease && r.AttachKey != "" && !r.Supervised
@@ -62,20 +80,24 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 	return answer, err
 }
 
-// pollSubmission polls the progress of a Submit request once per second and passes it to show. It stops when ctx ends
-// or a poll fails, which happens on clusters of older releases. It discards the error, because Submit itself reports
-// any error that matters.
-func (c *Client) pollSubmission(ctx context.Context, requestID string, show Progress) {
+// pollSubmission polls the progress of a Submit request once per second and passes it to show, which may be nil. It
+// returns the id of the job that the cluster is preparing, or "" if it has not learned that id.
+//
+// It stops when ctx ends or the cluster rejects a poll, as older releases do. It discards the error, because Submit
+// itself reports any error that matters.
+func (c *Client) pollSubmission(ctx context.Context, requestID string, show Progress) (id string) {
 	poll := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})
-		if p.GetDoing() != "" {
+		id = cmp.Or(p.GetJobId(), id)
+		if p.GetDoing() != "" && show != nil {
 			show(p.Doing, p.Done, p.Total)
 		}
 		return false, err
 	}
 	for ctxtime.Sleep(ctx, time.Second) == nil {
-		if c.retryConn(ctx, poll) != nil {
-			return
+		if c.retryFor(ctx, c.reconnectTimeout, poll) != nil {
+			break
 		}
 	}
+	return id
 }

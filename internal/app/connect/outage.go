@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -34,34 +33,19 @@ func (s *Session) reportOutage(cause error) {
 // isOutage reports whether err means that the cluster is temporarily unreachable. TLS errors do not count, because
 // waiting does not fix them.
 func isOutage(err error) bool {
-	return errors.Is(err, client.ErrUnreachable) && !strings.Contains(err.Error(), "tls: ")
+	return errors.Is(err, client.ErrUnreachable) && !errors.As(err, new(interface{ CertificateRefused() }))
 }
 
-// AwaitCluster waits for the end of a cluster outage that made a call fail inside [Session.Follow]. It returns nil once
-// the cluster responds again, and gives up after the same reconnect timeout that applies to watching a job. If the
-// failure was not caused by an outage, AwaitCluster returns it immediately.
-func (s *Session) AwaitCluster(ctx context.Context, c *client.Client, failure error) error {
-	limited, limit := ctx, cmp.Or(s.ReconnectTimeout, s.Patience)
-	if limit > 0 {
-		var cancel context.CancelFunc
-		// Use a timer instead of a context deadline. gRPC would send a deadline to the coordinator, where it could
-		// expire first and cause a different error.
-		limited, cancel = context.WithCancel(ctx)
-		defer cancel()
-
-		// Subtract the time that the failed call has already spent waiting for the cluster.
-		left := limit - cmp.Or(s.Patience, talkPatience)
-		defer time.AfterFunc(left, cancel).Stop()
+// awaitCluster waits until the cluster responds to a new client, for at most the session's reconnect timeout. The client
+// cannot do that by itself, because it waits out only the outages of a cluster that it has already reached.
+func (s *Session) awaitCluster(ctx context.Context, c *client.Client) error {
+	began, limit := time.Now(), cmp.Or(s.ReconnectTimeout, s.Patience)
+	for {
+		_, err := c.Nodes(ctx)
+		if !isOutage(err) || limit > 0 && time.Since(began) >= limit {
+			return err
+		}
 	}
-
-	err := failure
-	for isOutage(err) {
-		_, err = c.Nodes(limited)
-	}
-	if err != nil && limited.Err() != nil {
-		return cmp.Or(ctx.Err(), failure)
-	}
-	return err
 }
 
 // followedError is the error that the client returns when it gives up watching a job or a hyperparameter search.

@@ -65,8 +65,8 @@ func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *clien
 }
 
 // Follow connects to the cluster and calls the given function, which may run for as long as a job does. It fails
-// quickly if no coordinator responds at the start. After that, RPCs that watch a job wait for the cluster to come back
-// from an outage.
+// quickly if no coordinator responds at the start. After that, RPCs that submit or watch a job wait for the cluster to
+// come back from an outage.
 func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	err := s.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Nodes(ctx)
@@ -75,12 +75,22 @@ func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *cl
 	if err != nil {
 		return err
 	}
+	return s.Reconnect(ctx, do)
+}
 
+// Reconnect is like [Session.Follow], for a cluster that has already responded to this command. The address is then
+// known to be right, so Reconnect also waits for a cluster that is down at the start.
+func (s *Session) Reconnect(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	conf := client.Config{Patience: s.Patience, ReconnectTimeout: s.ReconnectTimeout, OnOutage: s.OnOutage}
 	if conf.OnOutage == nil {
 		conf.OnOutage = s.reportOutage
 	}
-	return s.withConfig(ctx, conf, do)
+	return s.withConfig(ctx, conf, func(ctx context.Context, c *client.Client) error {
+		if err := s.awaitCluster(ctx, c); err != nil {
+			return err
+		}
+		return do(ctx, c)
+	})
 }
 
 // Talk connects to the cluster and calls the given function, without adding a deadline to ctx. Use it for commands that

@@ -111,7 +111,7 @@ func (c *Conn) endEarlier(ctx context.Context, id string) error {
 // is in progress.
 func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	goesOn, err := c.Announce(ctx, request, func(ctx context.Context) error {
-		answer, err = c.submitThroughOutages(ctx, spec, request)
+		answer, err = c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
 		return err
 	})
 	if ctx.Err() != nil && errors.Is(err, client.ErrUnreachable) {
@@ -122,23 +122,6 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 		pipe.Notify(c.on.Log, "%s goes on; `lockstep watch %[1]s` follows it, and `lockstep cancel %[1]s` ends it", goesOn)
 	}
 	return answer, err
-}
-
-// submitThroughOutages uploads and submits a job. If the command can attach to earlier jobs, it retries after a cluster
-// outage. That is safe, because the retry attaches to the job if the cluster had already queued it.
-func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
-	root := request.GetDataRoot()
-	for outages := 0; ; outages++ {
-		answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
-		if err == nil || !c.Attaches() || outages == SendAgain {
-			return answer, err
-		}
-
-		if err := c.on.Session.AwaitCluster(ctx, c.Client, err); err != nil {
-			return nil, err
-		}
-		request.DataRoot = root // Restore the local data root, which an upload replaces with its id on the cluster.
-	}
 }
 
 // reportAttached tells the user if the command attached to the job of an earlier command.

@@ -20,7 +20,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// failingCoordinator is unavailable from the first Submit on, until it has refused some calls of Nodes.
+// failingCoordinator is unavailable from the first Submit on, until it has refused some calls.
 type failingCoordinator struct {
 	pb.UnimplementedJobsServer
 	submitted atomic.Bool
@@ -36,7 +36,7 @@ func (f *failingCoordinator) Nodes(context.Context, *pb.NodesRequest) (*pb.Nodes
 
 func (f *failingCoordinator) Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	f.submitted.Store(true)
-	if f.refusals.Load() > 0 {
+	if f.refusals.Add(-1) >= 0 {
 		return nil, status.Error(codes.Unavailable, "no leader")
 	}
 	return &pb.SubmitResponse{JobId: "a-1"}, nil
@@ -52,7 +52,7 @@ func TestOutageWhileSubmitting(t *testing.T) {
 		"the cluster returns": {AttachCancelled, -1, 5, nil},
 		"the limit ends":      {AttachUnfinished, 50 * time.Millisecond, math.MaxInt32, client.ErrUnreachable},
 		"only a patience":     {AttachUnfinished, 0, 5, client.ErrUnreachable},
-		"no attaching":        {AttachNever, -1, 5, client.ErrUnreachable},
+		"no attaching":        {AttachNever, -1, 5, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -53,6 +53,7 @@ type Target struct {
 
 	// expansion records which concrete machine settings replaced "machines: all" in the job that Read loaded.
 	expansion jobfile.Expansion
+	answered  bool // answered is true once the running cluster has responded to this command.
 }
 
 // Read loads a job for this target, and returns it with the request that submits it. If the target is a running
@@ -62,7 +63,9 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
 			t.identifyCall(r)
-			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
+			err := t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
+			t.answered = t.answered || err == nil
+			return err
 		}
 	}
 	// Show reading progress, because loading an automatic job reads its table.
@@ -172,7 +175,11 @@ func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, 
 // starts it first and stops it afterwards.
 func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error) error {
 	if t.Remote {
-		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error {
+		follow := t.Session.Follow
+		if t.answered { // The cluster may have gone down while the job's data were being read.
+			follow = t.Session.Reconnect
+		}
+		return follow(ctx, func(ctx context.Context, c *client.Client) error {
 			var holders sync.WaitGroup
 			defer holders.Wait()
 			holding, release := context.WithCancel(ctx)

@@ -728,7 +728,9 @@ type SubmissionProgressResponse struct {
 	// The number of items that are done.
 	Done int64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	// The total number of items, or 0 if it is unknown.
-	Total         int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	Total int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// The id that the job will have once it is queued, or empty if it has none yet.
+	JobId         string `protobuf:"bytes,4,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -782,6 +784,13 @@ func (x *SubmissionProgressResponse) GetTotal() int64 {
 		return x.Total
 	}
 	return 0
+}
+
+func (x *SubmissionProgressResponse) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
 }
 
 type SubmitRequest struct {
@@ -3531,11 +3540,12 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\bReplaced\":\n" +
 	"\x19SubmissionProgressRequest\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x01 \x01(\tR\trequestId\"\\\n" +
+	"request_id\x18\x01 \x01(\tR\trequestId\"s\n" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xc8\a\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x15\n" +
+	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\xc8\a\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +

@@ -30,8 +30,8 @@ class Client:
             $LOCKSTEP_TLS_CERT and $LOCKSTEP_TLS_KEY, or the files from `lockstep join`; without any, nothing is encrypted.
         timeout: seconds after which a call that has no timeout parameter raises DeadlineExceeded.
         patience: seconds for which a call is retried while no coordinator answers, before it raises Unreachable; by default 15.
-        reconnect_timeout: replaces patience in wait, watch and download, and limits the wait of lockstep.train for this cluster.
-            By default there is no limit, unless patience is given, which then applies to wait, watch and download.
+        reconnect_timeout: replaces patience in submit, tune, wait, watch and download, and limits the wait of lockstep.train for this cluster.
+            By default there is no limit, unless patience is given, which then applies to those calls.
     """
 
     def __init__(
@@ -130,7 +130,7 @@ class Client:
 
     def _submit(self, submission: Submission, *, validate_only: bool) -> jobs_pb2.SubmitResponse:
         def call(request: jobs_pb2.SubmitRequest) -> jobs_pb2.SubmitResponse:
-            return self._connection.call("Jobs/Submit", request, jobs_pb2.SubmitResponse, submission.deadline)
+            return self._connection.call("Jobs/Submit", request, jobs_pb2.SubmitResponse, submission.deadline, submits=True)
 
         return submission.send(self._connection, call, validate_only=validate_only, detach=not validate_only)
 
@@ -159,7 +159,7 @@ class Client:
 
         def call(request: jobs_pb2.SubmitRequest) -> searches_pb2.SubmitSearchResponse:
             whole = searches_pb2.SubmitSearchRequest(job=request, search_yaml=section, parallel=parallel)
-            return self._connection.call("Searches/Submit", whole, searches_pb2.SubmitSearchResponse, submission.deadline)
+            return self._connection.call("Searches/Submit", whole, searches_pb2.SubmitSearchResponse, submission.deadline, submits=True)
 
         answer = submission.send(self._connection, call)
         for warning in answer.warnings:

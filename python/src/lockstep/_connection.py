@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 
 from lockstep._errors import DeadlineExceeded, Unreachable, from_rpc
 from lockstep._progress import say
+from lockstep.v1 import jobs_pb2
 
 StrPath = str | os.PathLike[str]
 T = TypeVar("T")
@@ -107,7 +108,8 @@ class Connection:
         self.addresses = tuple(addresses)
         self.timeout = timeout
         self.certificates: Sequence[StrPath | None] = ()  # the files that tls was read from
-        self.reconnect_timeout = patience  # replaces it in calls that follow a job or a search
+        self.reconnect_timeout = patience  # replaces it in calls that submit or follow a job or a search
+        self._reached = False  # whether the cluster has ever answered
         self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
         self._current = 0
@@ -122,21 +124,32 @@ class Connection:
         other._current = self._current
         return other
 
-    def call(self, method: str, request: Message, response: type[M], deadline: Deadline | None = None, follows: str = "") -> M:
+    def reach(self, deadline: Deadline) -> None:
+        """Raise Unreachable if the cluster has never answered and does not answer now. Later failures are then outages, not wrong addresses."""
+        if not self._reached:
+            self.call("Jobs/Nodes", jobs_pb2.NodesRequest(), jobs_pb2.NodesResponse, deadline)
+
+    def call(
+        self, method: str, request: Message, response: type[M], deadline: Deadline | None = None, follows: str = "", *, submits: bool = False
+    ) -> M:
         """Make a unary call that may be repeated."""
 
         def attempt(endpoint: Endpoint) -> Iterator[M]:
             yield endpoint.unary(method, request, response)
 
-        (answer,) = self.retry(attempt, deadline or Deadline(self.timeout), follows)
+        (answer,) = self.retry(attempt, deadline or Deadline(self.timeout), follows, submits=submits)
         return answer
 
-    def retry(self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline, follows: str = "") -> Generator[T, None, None]:
+    def retry(
+        self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline, follows: str = "", *, submits: bool = False
+    ) -> Generator[T, None, None]:
         """Yield the items of attempts until one ends without an error.
 
         It gives up once every coordinator has failed, and nothing was yielded for the time of patience. With follows, the id
-        of a job or a search, it waits for reconnect_timeout instead, and says so, unless the certificate is refused.
+        of a job or a search, it waits for reconnect_timeout instead, and says so, unless the certificate is refused. So does
+        a call that submits, which is one that uploads or queues a job.
         """
+        purpose = "submit the job" if submits else follows and f"follow {follows}"
         failures: dict[str, str] = {}  # by address, since the last item
         failing_since, reported = 0.0, False
         while True:
@@ -147,6 +160,7 @@ class Connection:
                         say("lockstep: the cluster answers again")
                         reported = False
                     failures.clear()
+                    self._reached = True
                     yield item
                 return
             except grpc.RpcError as error:
@@ -160,12 +174,12 @@ class Connection:
 
             if failures.keys() == set(self.addresses):
                 silence = time.monotonic() - failing_since
-                if silence >= self._patience and (not follows or _refuses_certificate(failures)):
+                if silence >= self._patience and (not purpose or _refuses_certificate(failures)):
                     raise Unreachable(self._explain(failures))
-                if follows and silence >= self.reconnect_timeout:
+                if purpose and silence >= self.reconnect_timeout:
                     raise Unreachable(self._explain_loss(follows, failures))
-                if follows and silence >= _OUTAGE_AFTER and not reported:
-                    say(f"lockstep: waiting for the cluster to return, to follow {follows}: {failures[self.addresses[n]]}")
+                if purpose and silence >= _OUTAGE_AFTER and not reported:
+                    say(f"lockstep: waiting for the cluster to return, to {purpose}: {failures[self.addresses[n]]}")
                     reported = True
             time.sleep(_RETRY_PAUSE)
 
@@ -183,10 +197,10 @@ class Connection:
         return f"no coordinator answered for {self._patience:g} s; {remedy}{_lines(failures)}"
 
     def _explain_loss(self, followed: str, failures: dict[str, str]) -> str:
-        return (
-            f"stopped waiting for {followed}: no coordinator answered for {self.reconnect_timeout:g} s (reconnect_timeout); "
-            f"it is not cancelled, so repeat this call once the cluster is back{_lines(failures)}"
-        )
+        silence = f"no coordinator answered for {self.reconnect_timeout:g} s (reconnect_timeout)"
+        if not followed:
+            return silence + _lines(failures)
+        return f"stopped waiting for {followed}: {silence}; it is not cancelled, so repeat this call once the cluster is back{_lines(failures)}"
 
 
 def _refuses_certificate(failures: dict[str, str]) -> bool:

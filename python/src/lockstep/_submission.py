@@ -56,14 +56,20 @@ class Submission:
         if not self.upload and (encoder.frames or self.files):
             raise ValueError("DataFrames and files must be uploaded; leave out upload=False")
 
+        connection.reach(self.deadline)
         try:
             if self.upload:
                 request.upload.root = os.path.abspath(self.data_root or folder)
                 return self._with_files(connection, call, request, encoder.frames)
             request.data_root = os.fspath(self.data_root or os.path.abspath(folder))
             return call(request)
+        except Unreachable as error:
+            if validate_only:
+                raise
+            advice = f'the cluster may have accepted the job; repeat the call with request_id="{request.request_id}", which cannot queue it twice'
+            raise Unreachable(f"{error}\n{advice}") from None
         except (Exception, KeyboardInterrupt) as error:  # a client that gives up leaves no job, unlike one that is lost
-            if detach and not isinstance(error, Unreachable):
+            if detach:
                 withdraw(connection, request, only_upload=not isinstance(error, (KeyboardInterrupt, DeadlineExceeded)))
             raise
 

@@ -63,7 +63,7 @@ class Upload:
         if sum(sizes.values()) >= _MIN_CHECKED_BYTES or len(sizes) >= _MIN_CHECKED_FILES:
             request.packed_images = sum(count_images(path, self._deadline) for path in self._by_hash.values())
             try:
-                connection.call("Uploads/CheckRoom", request, files_pb2.CheckRoomResponse, self._deadline)
+                connection.call("Uploads/CheckRoom", request, files_pb2.CheckRoomResponse, self._deadline, submits=True)
             except (ResourceExhausted, Unreachable):
                 raise
             except Error:  # an earlier release lacks the call, and the submission explains other objections
@@ -91,7 +91,7 @@ class Upload:
                     if missing:
                         self._send_parts(endpoint, missing, shown.update)
 
-            for _ in connection.retry(attempt, self._deadline):
+            for _ in connection.retry(attempt, self._deadline, submits=True):
                 pass
 
     def _send_parts(self, endpoint: Endpoint, parts: Sequence[files_pb2.FilePart], sent: Callable[[int], object]) -> None:

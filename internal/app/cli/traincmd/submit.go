@@ -32,7 +32,7 @@ from this machine, and workers get them by themselves. What the cluster already
 has is not sent again, also after a broken transfer. With --out, the command
 follows the job and writes its model to a file.
 
-With --watch or --out, it waits for a cluster that stops answering. If the command
+The command waits for a cluster that stops answering. With --watch or --out, if it
 ends before its job, the same command attaches to that job and queues no other,
 even if the job has succeeded meanwhile.`
 

@@ -131,10 +131,16 @@ type progressServer struct {
 
 // Progress returns how far the preparation of one of the calling user's jobs has advanced.
 func (s *progressServer) Progress(ctx context.Context, r *pb.SubmissionProgressRequest) (*pb.SubmissionProgressResponse, error) {
-	if m := s.Leading(); m != nil {
-		if p := m.requests.get(callKey(ctx, r.RequestId)).progress; p != nil {
-			return p, nil
-		}
+	m := s.Leading()
+	if m == nil {
+		return &pb.SubmissionProgressResponse{}, nil
 	}
-	return &pb.SubmissionProgressResponse{}, nil
+
+	key := callKey(ctx, r.RequestId)
+	p := m.requests.get(key).progress
+	answer := &pb.SubmissionProgressResponse{Doing: p.GetDoing(), Done: p.GetDone(), Total: p.GetTotal()}
+	if u := m.submission(key); u != nil && u.Phase == cluster.Preparing {
+		answer.JobId = u.ID
+	}
+	return answer, nil
 }

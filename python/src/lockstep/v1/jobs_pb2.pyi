@@ -413,14 +413,16 @@ class SubmissionProgressRequest(_message.Message):
     def __init__(self, request_id: _Optional[str] = ...) -> None: ...
 
 class SubmissionProgressResponse(_message.Message):
-    __slots__ = ["doing", "done", "total"]
+    __slots__ = ["doing", "done", "job_id", "total"]
     DOING_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     doing: str
     done: int
+    job_id: str
     total: int
-    def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
+    def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., job_id: _Optional[str] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
     __slots__ = ["attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
