@@ -187,6 +187,7 @@ func TestEasierTrials(t *testing.T) {
 		field, want string
 	}{
 		{pairs, "global_batch: [2, 16]", "error"},
+		{pairs, "batch_size: [2, 16]", "error"},
 		{pairs, "data.columns.hard: [text, ignore]", "warning"},
 		{pairs, "data.length: [8, 16]", ""},
 		{table, "global_batch: [2, 16]", ""},
