@@ -12,7 +12,7 @@ from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, FailedPrecondition, JobCancelled, JobFailed
 from lockstep._outfile import check_output
 from lockstep._predict import F, predict
-from lockstep._progress import bytes_bar, set_status, steps_bar
+from lockstep._progress import bytes_bar, log_steps, set_status, steps_bar
 from lockstep._remedy import spell
 from lockstep._scratch import scratch
 from lockstep._status import Event, Status, Update, status_of, step_row
@@ -97,7 +97,7 @@ class Job:
     def wait(self, *, timeout: float | None = None, progress: bool | None = None) -> Status:
         """Wait until the job has succeeded, or raise JobFailed. After a timeout or Ctrl-C the job keeps running.
 
-        progress shows a progress bar; by default in a terminal or a notebook. Each of Status.warnings becomes a Python warning, once.
+        progress is as in lockstep.train. Each of Status.warnings becomes a Python warning, once.
         """
         warned: set[str] = set()
         with steps_bar(progress, self.id) as shown, closing(self.watch(timeout=timeout)) as updates:
@@ -111,10 +111,12 @@ class Job:
                 if update.steps:
                     loss = f", loss {update.steps[-1]['loss']:.4g}"
                 doing = f"epoch {min(status.epoch + 1, status.epochs)}/{status.epochs}{loss}"
-                set_status(shown, doing if status.state == "running" else status.reason)
+                doing = doing if status.state == "running" else status.reason
+                set_status(shown, doing)
                 shown.total = status.step if status.state == "succeeded" else status.steps
                 shown.n = round(status.step + status.step_fraction, 2) if status.step_fraction else status.step
                 shown.update(0)
+                log_steps(shown, doing)
                 if status.state in ("queued", "waiting"):  # no update may follow for a long time
                     shown.refresh()
         if status.state == "cancelled":

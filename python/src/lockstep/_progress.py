@@ -1,10 +1,13 @@
 """Progress bars for terminals and notebooks."""
 
 import sys
+import time
 import warnings
 from typing import Any
 
 from lockstep._text import escape
+
+_LINE_EVERY = 5  # seconds between two lines of progress in a log file, as in the command
 
 
 def bar(progress: bool | None, description: str, **options: Any) -> Any:
@@ -30,9 +33,22 @@ def say(line: str) -> None:
 
 
 def steps_bar(progress: bool | None, description: str) -> Any:
-    """Return a bar that moves within a long step, but counts whole steps."""
+    """Return a bar that moves within a long step, but counts whole steps. In a log file, log_steps prints lines in its place."""
     layout = "{l_bar}{bar}| {n:.0f}/{total_fmt} [{elapsed}<{remaining}, {rate_fmt}{postfix}]"
-    return bar(progress, description, unit="step", miniters=0, bar_format=layout)
+    shown = bar(progress, description, unit="step", miniters=0, bar_format=layout)
+    shown.log_name = description if progress is None and shown.disable else None
+    shown.logged_at = time.monotonic()
+    return shown
+
+
+def log_steps(shown: Any, doing: str) -> None:
+    """Print the state of a steps_bar as a plain line every few seconds, if the bar is hidden only because there is no terminal."""
+    if shown.log_name is None or time.monotonic() - shown.logged_at < _LINE_EVERY:
+        return
+
+    shown.logged_at = time.monotonic()
+    steps = f"step {int(shown.n)}/{shown.total}, " if shown.total else ""
+    say(f"{shown.log_name}: {steps}{doing}")
 
 
 def bytes_bar(progress: bool | None, description: str) -> Any:

@@ -19,7 +19,7 @@ from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._pipe import Child, Ending, Event, Reply
 from lockstep._program import as_flags
-from lockstep._progress import say, set_status, steps_bar
+from lockstep._progress import log_steps, say, set_status, steps_bar
 from lockstep._queries import address_flags, launched_cluster
 from lockstep._remedy import spell
 from lockstep._spec import Encoder
@@ -88,7 +88,7 @@ def train(
             Inside `lockstep run`, the default is its cluster.
         overrides: replaces fields of the job, as --set does: {"epochs": 5, "data.validation": frame}.
         out: the model file to write. By default it is temporary, and Model.save keeps it.
-        progress: shows a progress bar; by default in a terminal or a notebook.
+        progress: shows a progress bar. By default a terminal or a notebook gets one, and a log file gets a line every few seconds.
         flags: those of the command, such as lr=0.01, batch_size=64, epochs=5, model="hf://owner/name" or horizon=14.
             test may be a DataFrame.
     """
@@ -292,6 +292,7 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                     shown.total = max(before + state["steps"], shown.total or 0) if before else state["steps"]
                     shown.n = round(before + state["step"], 2)
                     set_status(shown, state["doing"])
+                    log_steps(shown, state["doing"])
                     if hooks.logger and "losses" in state:
                         shown.clear()  # the hook may print
                         hooks.logger(_losses(state))
