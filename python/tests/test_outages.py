@@ -1,7 +1,10 @@
 """Commands and calls that lose their cluster, and that are repeated."""
 
+import re
 import subprocess
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -78,6 +81,43 @@ def test_wait_outlasts_the_patience(idle: Cluster, capsys: pytest.CaptureFixture
         idle.kill("c1")
         idle.start("c1")
         assert job.download("model.safetensors").stat().st_size
+
+
+def test_submit_outlasts_the_patience(idle: Cluster) -> None:
+    with lockstep.Client(patience=0, reconnect_timeout=TIMEOUT) as client, lockstep.Client(reconnect_timeout=0.1) as limited:
+        assert client.jobs() == limited.jobs() == []
+        idle.kill("c1")
+        with pytest.raises(lockstep.Unreachable, match="reconnect_timeout") as lost:
+            limited.submit("job.yaml")
+        (request_id,) = re.findall(r'request_id="(.+?)"', str(lost.value))
+
+        with ThreadPoolExecutor() as threads:
+            waiting = threads.submit(client.submit, "job.yaml", request_id=request_id)
+            time.sleep(1)
+            idle.start("c1")
+            assert waiting.result(TIMEOUT).id == "net-1"
+        assert client.submit("job.yaml", request_id=request_id).id == "net-1"
+        assert len(client.jobs()) == 1
+
+
+def test_repeated_call_finds_its_job_after_the_dataset_is_removed(idle: Cluster) -> None:
+    run("data", "add", "points", "table.csv")
+    with following("--set=data.name=points"):
+        pass  # the command ends before its job
+    idle.start("w1")
+    with lockstep.Client() as client:
+        client.job("net-1").wait(timeout=TIMEOUT)
+    run("data", "remove", "points")
+
+    def submit(*flags: str) -> subprocess.CompletedProcess[str]:
+        args = [program(), "submit", "job.yaml", "--watch", "--set=data.name=points", *flags]
+        return subprocess.run(args, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+
+    assert 'no dataset "points"' in submit("--lr=0.5").stderr
+    same = submit()
+    assert same.returncode == 0, same.stderr
+    assert same.stdout.startswith("net-1\n")
+    assert "`lockstep download net-1`" in same.stderr
 
 
 def test_a_revoked_user_does_not_wait(tmp_path: Path) -> None:

@@ -105,6 +105,10 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
+				if follow && model == "" && !asJSON && on.Launch == nil {
+					fmt.Fprintf(cmd.ErrOrStderr(), "the model is on the cluster; `lockstep download %s` writes it to a file\n", answer.GetJobId())
+				}
+
 				// Tell the cluster that the user has received the job's result. The exception is a job that was
 				// submitted inside `lockstep run` without --out. Its model must stay marked as undelivered, so that
 				// `lockstep run` saves it at the end.

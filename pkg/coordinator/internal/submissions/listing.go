@@ -125,6 +125,9 @@ func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (
 		}
 	}
 	identify(u, r, head, version.Root)
+	if head.Dataset != "" && u.Data == "" {
+		u.Input = inputWithRemovedData(state, u)
+	}
 	return u, head
 }
 

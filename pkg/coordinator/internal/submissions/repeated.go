@@ -45,9 +45,24 @@ func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, data
 	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(content)
 	u.Digest = calls.Key(string(text))
 	if complete && err == nil && u.AttachKey != "" {
-		u.Input = calls.Key(u.Digest + u.Data + dataset)
+		u.Input = inputDigest(u.Digest, u.Data, dataset)
 	}
 }
+
+// inputWithRemovedData returns the Input of a request whose named dataset does not exist. The dataset may have been
+// removed after the job of an earlier, identical request succeeded. That job still records which files it read, so the
+// request can be matched with it and collect its result. If there is no such job, the result is empty.
+func inputWithRemovedData(s *cluster.State, u *cluster.Submission) string {
+	for _, j := range slices.Backward(s.OfCaller(u.Owner, u.AttachKey)) {
+		if j.AwaitsCollection() && j.Call.Input == inputDigest(u.Digest, j.Data, j.DataRoot) {
+			return j.Call.Input
+		}
+	}
+	return ""
+}
+
+// inputDigest combines the digest of a request with the version and the data root of its named dataset, if it has one.
+func inputDigest(request, version, root string) string { return calls.Key(request + version + root) }
 
 // coversFiles reports whether digests has an entry for every data file and weights file of the job. The keys of digests
 // have the form "field: file".
