@@ -85,6 +85,11 @@ func TestNodesWithoutFlagsFindTheirData(t *testing.T) {
 		if diff := cmp.Diff(dirs, slices.Sorted(maps.Keys(nodes))); diff != "" {
 			t.Fatalf("the data directories in round %s: %s", round, diff)
 		}
+		for _, name := range nodes {
+			if !strings.Contains(w.output(name), "serving only this user") {
+				t.Errorf("%s is open to other users:\n%s", name, w.output(name))
+			}
+		}
 		w.awaitIDs("laptop-w1", "laptop-w2", "laptop-w3")
 		return nodes
 	}

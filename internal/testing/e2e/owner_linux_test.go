@@ -43,6 +43,22 @@ func TestTrainAdmitsOnlyItsOwner(t *testing.T) {
 	train.signal(syscall.SIGINT).ends(130)
 }
 
+func TestUpAdmitsOnlyItsOwner(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can act as another user")
+	}
+	h := newHomes(t, 0)
+	for flag, stranger := range map[string]int{"--threads=1": http.StatusForbidden, "--private=false": http.StatusOK} {
+		output := h.serve(fmt.Sprint("up", stranger), "Ctrl-C", "up", "--port", "0", "--workers", "1", flag)
+		ui := regexp.MustCompile(`http://(\S+)`).FindStringSubmatch(output)[1]
+		for uid, want := range map[int]int{0: http.StatusOK, 65534: stranger} {
+			if got := statusFor(t, uid, ui); got != want {
+				t.Errorf("with %s, the web UI answers user %d with %d, want %d", flag, uid, got, want)
+			}
+		}
+	}
+}
+
 // statusFor asks a web UI for its runs, through a socket of the user uid.
 func statusFor(t *testing.T, uid int, address string) int {
 	runtime.LockOSThread()
