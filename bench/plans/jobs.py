@@ -11,6 +11,7 @@ CLUSTERS = {
 }
 SMALL = ("8", "32", "8 at 100 Mbit/s")
 BERT = "--model hf://google/bert_uncased_L-2_H-128_A-2"
+MINILM = "--model hf://sentence-transformers/all-MiniLM-L6-v2"
 DISTILBERT = "--model hf://distilbert/distilbert-base-uncased"
 RESNET = "--model hf://timm/resnet18.a1_in1k --set data.size=32"
 
@@ -37,9 +38,11 @@ JOBS = {
     "embeddings": Job("embeddings: BANKING77", "splits/pairs/job.yaml", "ndcg@10"),
     "lora": Job("LoRA: E2E", "splits/e2e --model hf://distilbert/distilgpt2", clusters=SMALL),
     "clinc": Job("text classifier: CLINC150", f"splits/clinc --target intent {BERT}", "accuracy"),
+    "minilm": Job("MiniLM-L6: CLINC150", f"splits/clinc --target intent {MINILM}", "accuracy", ("8 of 8 cores",)),
     "tweets": Job("tagger: Broad Twitter Corpus", f"splits/tweets.conll --test btc/a.conll {BERT}", "entity_f1"),
     # These had no part in choosing the rules.
     "news": Job("*text classifier: AG News*", f"splits/news --target topic {BERT}", "accuracy", ("8",)),
+    "banking": Job("*MiniLM-L6: BANKING77*", f"banking77/train.csv --test banking77/test.csv --target category {MINILM}", "accuracy", ("8 of 8 cores",)),
     "anatomy": Job("*tagger: AnEM*", f"splits/anatomy.conll {BERT}", "entity_f1", ("8",)),
     "garments": Job("*ResNet-18, full: clothes*", f"clothing-96px {RESNET} --set model.mode=full", "accuracy", ("8",), seeds=1),
     "clothes": Job("*images from scratch: clothes, 16 pixels*", "clothing-96px --set data.size=16", "accuracy", SMALL),

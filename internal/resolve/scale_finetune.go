@@ -19,6 +19,12 @@ const (
 	// muonOverTuning is the ratio of Muon's learning rate to Adam's in fine-tuning. Parameters that the Muon optimizer
 	// updates with AdamW instead keep their original rate.
 	muonOverTuning = 2
+	// maxHeadRate is the highest AdamW learning rate to which a plan raises the new layers of a fine-tuned model. A
+	// classifier's head already has this rate on one machine. At four times the rate, MiniLM became overconfident on
+	// CLINC150 and lost half a point of accuracy.
+	maxHeadRate = 0.01
+	// headRateSlack allows a rate to exceed maxHeadRate by the error of rounding it to two digits.
+	headRateSlack = 1.05
 )
 
 // fullyTuned returns the job's pretrained model if the job has exactly one and fine-tunes all of its weights.
@@ -64,6 +70,29 @@ func (p *planner) withMuonForTuning() (*planner, bool) {
 	fields["adamw_lr_factor"] = 1.0 / muonOverTuning
 	fields["momentum"] = shortMomentum
 	return p.switchToMuon(fields, 1)
+}
+
+// capHeadRate keeps the new layers of a fine-tuned model from getting too high a learning rate. The last argument is the
+// factor by which the plan raises the job's learning rate.
+//
+// New layers are in parameter groups whose lr_factor multiplies the job's rate, often by 100. capHeadRate lowers those
+// factors, so that a group's rate rises at most to maxHeadRate. A rate that is already higher stays as it is.
+func (p *planner) capHeadRate(d *draft.Draft, raise float64) {
+	base := p.base.Spec
+	if !d.Defaults().CapsHeadRate || !p.fineTunes() || !hasAdamsRates(base.Net.Optimizer.Kind) {
+		return
+	}
+
+	rate := learningRate(base.Net.Optimizer)
+	if p.hasMuon() { // Muon leaves the last layer to AdamW.
+		rate *= number("optimizer", base.Net.Optimizer, "adamw_lr_factor")
+	}
+	for _, g := range base.Net.Groups {
+		allowed := max(maxHeadRate/(rate*g.LRFactor), 1)
+		if g.LRFactor > 1 && raise > headRateSlack*allowed {
+			d.Replace(g.Path+".lr_factor", max(draft.ScaleRate(g.LRFactor, allowed/raise), 1))
+		}
+	}
 }
 
 // tunesWithMuon reports whether the planner has switched a fine-tuning job to Muon.

@@ -2,6 +2,7 @@ package resolve_test
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,6 +55,60 @@ func TestFineTuningTakesFewStepsWithMuon(t *testing.T) {
 	old := resolved(t, root, tuningJob(), slowEight, "version=0.9")
 	if got, want := planSummary(old), "8 machines, 8 lanes, 288 steps of 256, adamw 0.0014, int8"; got != want {
 		t.Errorf("version 0.9 gets %s, but that release planned %s", got, want)
+	}
+}
+
+func TestPlansCapTheRateOfAClassifiersHead(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	// headRate returns the AdamW rate of the first parameter group, which holds the weights of the new head.
+	headRate := func(sets ...string) float64 {
+		net := resolved(t, root, tuningJob(), sets...).Spec.Net
+		rate := resolve.LearningRate(net.Optimizer) * net.Groups[0].LRFactor
+		if net.Optimizer.Kind == "muon" {
+			rate *= resolve.Number("optimizer", net.Optimizer, "adamw_lr_factor")
+		}
+		return rate
+	}
+
+	const slowHead = `groups=[{match: "classifier.*", lr_factor: 2}]`
+	for name, c := range map[string]struct{ got, want float64 }{
+		"on one machine":       {headRate(), 0.005},
+		"planned with Muon":    {headRate(slowEight), 0.01},
+		"planned with AdamW":   {headRate(slowEight, "optimizer=adamw"), 0.01},
+		"planned by 0.10":      {headRate(slowEight, `version="0.10"`), 0.02},
+		"a slow head":          {headRate(slowHead), 0.001},
+		"a slow head, planned": {headRate(slowHead, slowEight), 0.004},
+	} {
+		if math.Abs(c.got/c.want-1) > 0.05 {
+			t.Errorf("%s: the head's rate is %g, want %g", name, c.got, c.want)
+		}
+	}
+}
+
+func TestPlansSayWhenTheirRulesAreExtrapolated(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	const table = "data: {format: csv, train: numbers.csv, target: y}\nloss: mse\nepochs: 400\n"
+	for name, c := range map[string]struct {
+		job  string
+		sets []string
+		want string // a part of the warning, or nothing if the rules have been tested on such a job
+	}{
+		"a small encoder":    {tuningJob(), nil, ""},
+		"LoRA on an encoder": {tuningJob(), []string{"model.mode=lora", "epochs=400"}, "has not been tested for this kind of fine-tuning"},
+		"a small network":    {table + "model: [{dense: 256}, relu, {dense: 1}]", nil, ""},
+		"a large network":    {table + "model: [{dense: 2048}, relu, {dense: 2048}, relu, {dense: 1}]", []string{"scale.network=10Gbit"}, "this one has 4 million"},
+	} {
+		var got string
+		for _, w := range resolved(t, root, c.job, append([]string{slowEight}, c.sets...)...).Warnings() {
+			if strings.Contains(w.Message, "extrapolated") {
+				got = w.Message
+			}
+		}
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: the warning is %q, want one with %q", name, got, c.want)
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ func (p Scaling) Warnings() []dataset.Warning {
 	if p.choice == nil {
 		return nil
 	}
-	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings())
+	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings(), p.choice.extrapolationWarnings())
 }
 
 // Note returns a line that describes how the job's settings were adapted to its cluster. It is empty if the job
@@ -52,6 +52,11 @@ func (p Scaling) Note() string {
 		chosen = append(chosen, fmt.Sprint("local_steps ", localSteps))
 	}
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema", "lr_decay")...)
+	for i, old := range c.base.Spec.Net.Groups {
+		if factor := s.Net.Groups[i].LRFactor; factor != old.LRFactor {
+			chosen = append(chosen, fmt.Sprintf("%s.lr_factor %g", old.Path, factor))
+		}
+	}
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience")...)
 	if s.Net.EarlyStop != nil {
 		for _, field := range changedFields(*c.base.Spec.Net.EarlyStop, *s.Net.EarlyStop, "patience") {

@@ -134,6 +134,10 @@ type Table struct {
 	// keeps the job from stopping early while that higher rate is in effect.
 	PlansLastEpoch bool
 
+	// CapsHeadRate applies when the multi-machine planner raises the learning rate of a fine-tuning job. It keeps the
+	// rate of the new layers, which is high to begin with, from rising beyond a stable value.
+	CapsHeadRate bool
+
 	// PlansSpeeds lets "machines: all" record the speed of each worker if the workers differ in speed. Otherwise the
 	// slow workers are left out.
 	PlansSpeeds bool
@@ -205,6 +209,10 @@ func (v Version) Table() Table {
 		t.PlansSpeeds = true
 		t.PlansFineTuning = true
 		t.PlansLastEpoch = true
+	}
+
+	if v.since(Release011) {
+		t.CapsHeadRate = true
 	}
 	return t
 }
