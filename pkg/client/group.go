@@ -117,6 +117,17 @@ func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
 	})
 }
 
+// NodeLog returns the most recent lines of a coordinator's or a worker's log. It requires the role admin. Coordinators
+// of release 0.10 or older return the code Unimplemented.
+func (c *Client) NodeLog(ctx context.Context, node string) (text string, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		answer, err := pb.NewMaintenanceClient(conn).NodeLog(ctx, &pb.NodeLogRequest{NodeId: node})
+		text = answer.GetText()
+		return false, err
+	})
+	return text, err
+}
+
 // Survey returns the memory, cores and network speed of the workers that this user's job may use. Coordinators of
 // release 0.8 return the code Unimplemented.
 func (c *Client) Survey(ctx context.Context, r *pb.SurveyRequest) (answer *pb.SurveyResponse, err error) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -21,6 +22,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/lockstep-ml/lockstep/internal/base/logtail"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
@@ -54,23 +56,27 @@ const (
 
 // Coordinator is a running coordinator node.
 type Coordinator struct {
-	conf    Config
-	log     *zap.Logger
-	fsm     *replica.FSM
-	revoked *secure.RevocationList // nil without TLS
-	mux     *mux.Mux
-	raft    *raftnode.Node
-	server  *grpc.Server
-	joiners *grpc.Server // serves clients that have no certificate yet and want to join
-	webUI   *http.Server
-	access  *web.Access  // controls access to the web UI; nil if the UI is open to everyone
-	scrape  http.Handler // serves the Prometheus metrics
-	health  *health.Server
-	conns   *connPool
-	forward *forwarder
-	guard   *diskGuard
-	leading atomic.Pointer[leader] // nil unless this node is the leader
-	leaders atomic.Int64           // counts leader changes, for the metrics
+	conf Config
+	log  *zap.Logger
+	// recentLog is the end of the log, for Maintenance.NodeLog. logCore is the core of the caller's logger, which counts
+	// the lines that it has dropped.
+	recentLog *logtail.Buffer
+	logCore   zapcore.Core
+	fsm       *replica.FSM
+	revoked   *secure.RevocationList // nil without TLS
+	mux       *mux.Mux
+	raft      *raftnode.Node
+	server    *grpc.Server
+	joiners   *grpc.Server // serves clients that have no certificate yet and want to join
+	webUI     *http.Server
+	access    *web.Access  // controls access to the web UI; nil if the UI is open to everyone
+	scrape    http.Handler // serves the Prometheus metrics
+	health    *health.Server
+	conns     *connPool
+	forward   *forwarder
+	guard     *diskGuard
+	leading   atomic.Pointer[leader] // nil unless this node is the leader
+	leaders   atomic.Int64           // counts leader changes, for the metrics
 
 	toWorkers *connPool // caches the connections to workers
 	tunnels   *tunnels
@@ -123,6 +129,8 @@ func open(conf Config) (_ *Coordinator, err error) {
 		return nil, err
 	}
 	conf = conf.withDefaults()
+	recentLog, logCore := new(logtail.Buffer), conf.Log.Core()
+	conf.Log = recentLog.Tee(conf.Log)
 	if conf.Security, err = conf.identity().Certify(); err != nil {
 		return nil, err
 	}
@@ -131,6 +139,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 		return nil, err
 	}
 	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: replica.New(), throttles: sessions.NewThrottles()}
+	c.recentLog, c.logCore = recentLog, logCore
 	c.intake = intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())

@@ -13,8 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maintenance implements the gRPC service Maintenance, which takes workers out of service. Its handlers run only on the
-// leader.
+// maintenance implements the gRPC service Maintenance, which takes workers out of service and reads the logs of nodes.
+// Drain runs only on the leader.
 type maintenance struct {
 	pb.UnimplementedMaintenanceServer
 	jobs *jobs

@@ -47,7 +47,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
 		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk, or the disk hangs.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil && c.stalled() == nil) }),
 		one("lockstep_scheduler_stalled", "1 while the scheduling loop of this coordinator stands still.", func() float64 { return metrics.Flag(c.stalled() != nil) }),
-		metrics.DroppedLines(c.log.Core()),
+		metrics.DroppedLines(c.logCore),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
 		{Name: "lockstep_job_wait_seconds", Help: "Longest present wait of a job, by cause: uploading, preparing, or what a queued or waiting job lacks.", Labels: []string{"cause"}, Read: c.jobWaits},
 		{Name: "lockstep_submissions_refused_total", Help: "Submissions that this coordinator has refused, by cause: invalid, or limit for quotas and room.", Labels: []string{"cause"},

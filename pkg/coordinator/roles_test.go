@@ -69,6 +69,9 @@ func TestRoles(t *testing.T) {
 			if err == nil {
 				_, err = stream.Recv()
 			}
+			if _, also := pb.NewMaintenanceClient(c).NodeLog(ctx, &pb.NodeLogRequest{NodeId: "c1"}); status.Code(also) != status.Code(err) {
+				return also
+			}
 			return err
 		},
 		func(ctx context.Context, c *grpc.ClientConn) error {

@@ -211,3 +211,7 @@ func (c Config) advertised(listening net.Addr) (string, error) {
 	}
 	return net.JoinHostPort(host, port), nil
 }
+
+// ownsProcess reports whether the worker has its process to itself. A worker without an executable for child processes
+// is embedded in another program, such as a test, whose crashes and threads are not the worker's.
+func (c Config) ownsProcess() bool { return c.Children.Program != "" }

@@ -21,7 +21,7 @@ func (w *worker) openMetrics() (serve func(context.Context) error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-listen: %w", err)
 	}
-	h, err := metrics.Handler(w.config.Secure, append(w.metrics(), metrics.DroppedLines(w.config.Log.Core())))
+	h, err := metrics.Handler(w.config.Secure, append(w.metrics(), metrics.DroppedLines(w.logCore)))
 	if err != nil {
 		return nil, err
 	}

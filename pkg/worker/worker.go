@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -21,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/base/logtail"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
@@ -40,6 +42,10 @@ const welcomeTimeout = 3 * time.Second
 // leaveTimeout is the default for Config.StopTimeout. It is short, because a worker that is shutting down must also
 // save and upload its training state before it is killed.
 const leaveTimeout = 15 * time.Second
+
+// logPerHeartbeat is the maximum number of log bytes in one heartbeat. It is small, so that a long log cannot delay the
+// heartbeats on a slow link, or flood a new leader.
+const logPerHeartbeat = 4 << 10
 
 // worker holds the parts of a running worker.
 type worker struct {
@@ -63,6 +69,14 @@ type worker struct {
 	times    *timeline.Recorder
 	outbox   *session.Outbox
 
+	// recentLog is the end of the worker's log, which the heartbeats carry to the leader. logSent is the offset up to
+	// which the current session has sent it.
+	recentLog logtail.Buffer
+	logSent   atomic.Int64
+	// logCore is the core of the caller's logger, which counts the lines that it has dropped.
+	logCore    zapcore.Core
+	postmortem *postmortem // nil unless the worker has its process to itself
+
 	// reachability records whether the leader can connect to this worker. It is nil until a leader has tried.
 	reachability atomic.Pointer[pb.Reachability]
 }
@@ -77,6 +91,7 @@ func Run(ctx context.Context, c Config) error {
 	}
 	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), dialer: &dialer{},
 		incarnation: newIncarnation(), memory: budget{limit: c.Faults.MemoryLimit()}}
+	w.logCore, w.config.Log = c.Log.Core(), w.recentLog.Tee(c.Log)
 	w.dialer.known.Store(&c.Coordinators)
 	w.diskWatch = machine.DiskWatch{Dirs: []string{c.DataDir}, Timeout: c.StepTimeout, Faults: c.Faults}
 	return w.diskWatch.Run(ctx, func() error { return w.run(ctx) })
@@ -89,6 +104,11 @@ func (w *worker) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.disk.Close()) }()
+	if c.ownsProcess() {
+		w.postmortem = &postmortem{dir: c.DataDir, recent: &w.recentLog, log: c.Log}
+		w.postmortem.report(w.outbox)
+		defer w.postmortem.start(ctx)()
+	}
 	if w.revoked, err = secure.OpenRevocations(&w.config.Secure, c.DataDir); err != nil {
 		return err
 	}
@@ -197,10 +217,20 @@ func serveUntilStopped(server *grpc.Server, l net.Listener) error {
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
-		stopTimeout: c.StopTimeout, supervision: newSupervision(w.dialer.Online), use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
+		stopTimeout: c.StopTimeout, supervision: newSupervision(w.dialer.Online), use: w.beginJob, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
 		world: others, probe: others.probe, id: c.ID, threads: w.config.Threads, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 		tcp: &slowStart{tuner: &w.tuner, warning: session.NewWarning("keeping TCP's window open", w.outbox)},
+	}
+}
+
+// beginJob is called when the worker is assigned to a job. The returned function must be called when it is free again.
+func (w *worker) beginJob(job string) (done func()) {
+	w.postmortem.setJob(job)
+	unpin := w.disk.Train(job)
+	return func() {
+		unpin()
+		w.postmortem.setJob("")
 	}
 }
 
@@ -251,6 +281,7 @@ func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 // worker stays assigned to that job.
 func (w *worker) hello() *pb.Hello {
 	own, _ := labels.Parse(w.config.Labels...) // Ignore the error: Config.Validate has already checked the labels.
+	w.logSent.Store(0)                         // A new session starts with an empty log on the leader.
 	held := w.disk.Held()
 	if job, at, generation := w.reporter.held(); job != "" {
 		held = append(held, &pb.Held{JobId: job, Cursor: at.cursor(), Generation: generation})
@@ -269,6 +300,9 @@ func (w *worker) heartbeat() func() *pb.Heartbeat {
 	load := &load{times: w.times}
 	return func() *pb.Heartbeat {
 		beat := &pb.Heartbeat{Load: load.take()}
+		text, next := w.recentLog.From(w.logSent.Load(), logPerHeartbeat)
+		beat.Log = text
+		w.logSent.Store(next)
 		beat.Load.Disk = w.diskSpace()
 		beat.Load.AvailableMemoryBytes = w.config.Faults.AvailableMemory()
 		if ends := w.config.Secure.Ends(); !ends.IsZero() {

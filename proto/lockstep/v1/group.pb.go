@@ -24,6 +24,96 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type NodeLogRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of a coordinator or a worker. If both have this ID, it means the coordinator.
+	NodeId        string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeLogRequest) Reset() {
+	*x = NodeLogRequest{}
+	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeLogRequest) ProtoMessage() {}
+
+func (x *NodeLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeLogRequest.ProtoReflect.Descriptor instead.
+func (*NodeLogRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *NodeLogRequest) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+type NodeLogResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lines of the log, oldest first.
+	Text          string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeLogResponse) Reset() {
+	*x = NodeLogResponse{}
+	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeLogResponse) ProtoMessage() {}
+
+func (x *NodeLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeLogResponse.ProtoReflect.Descriptor instead.
+func (*NodeLogResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeLogResponse) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 type DrainRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	WorkerIds []string               `protobuf:"bytes,1,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
@@ -35,7 +125,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	mi := &file_lockstep_v1_group_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +137,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	mi := &file_lockstep_v1_group_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +150,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{0}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DrainRequest) GetWorkerIds() []string {
@@ -85,7 +175,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	mi := &file_lockstep_v1_group_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -97,7 +187,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	mi := &file_lockstep_v1_group_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -110,7 +200,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{3}
 }
 
 type AddRequest struct {
@@ -124,7 +214,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[2]
+	mi := &file_lockstep_v1_group_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -136,7 +226,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[2]
+	mi := &file_lockstep_v1_group_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -149,7 +239,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AddRequest) GetId() string {
@@ -174,7 +264,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[3]
+	mi := &file_lockstep_v1_group_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -186,7 +276,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[3]
+	mi := &file_lockstep_v1_group_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -199,7 +289,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{5}
 }
 
 type RemoveRequest struct {
@@ -211,7 +301,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[4]
+	mi := &file_lockstep_v1_group_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -223,7 +313,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[4]
+	mi := &file_lockstep_v1_group_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -236,7 +326,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -256,7 +346,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[5]
+	mi := &file_lockstep_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -268,7 +358,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[5]
+	mi := &file_lockstep_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -281,7 +371,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveResponse) GetUnaware() bool {
@@ -303,7 +393,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[6]
+	mi := &file_lockstep_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -315,7 +405,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[6]
+	mi := &file_lockstep_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -328,7 +418,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupRequest) GetIgnoresUnknownFields() bool {
@@ -350,7 +440,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[7]
+	mi := &file_lockstep_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +452,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[7]
+	mi := &file_lockstep_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +465,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BackupResponse) GetState() []byte {
@@ -404,7 +494,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[8]
+	mi := &file_lockstep_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +506,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[8]
+	mi := &file_lockstep_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +519,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RestoreRequest) GetState() []byte {
@@ -455,7 +545,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[9]
+	mi := &file_lockstep_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +557,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[9]
+	mi := &file_lockstep_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +570,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RestoreResponse) GetJobs() int64 {
@@ -512,7 +602,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[10]
+	mi := &file_lockstep_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +614,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[10]
+	mi := &file_lockstep_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +627,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LimitRequest) GetUser() string {
@@ -586,7 +676,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[11]
+	mi := &file_lockstep_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +688,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[11]
+	mi := &file_lockstep_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +701,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LimitResponse) GetUsers() []*UserLimit {
@@ -637,7 +727,7 @@ type UserLimit struct {
 
 func (x *UserLimit) Reset() {
 	*x = UserLimit{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[12]
+	mi := &file_lockstep_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +739,7 @@ func (x *UserLimit) String() string {
 func (*UserLimit) ProtoMessage() {}
 
 func (x *UserLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[12]
+	mi := &file_lockstep_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +752,7 @@ func (x *UserLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimit.ProtoReflect.Descriptor instead.
 func (*UserLimit) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UserLimit) GetUser() string {
@@ -717,7 +807,7 @@ type StateRequest struct {
 
 func (x *StateRequest) Reset() {
 	*x = StateRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[13]
+	mi := &file_lockstep_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +819,7 @@ func (x *StateRequest) String() string {
 func (*StateRequest) ProtoMessage() {}
 
 func (x *StateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[13]
+	mi := &file_lockstep_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +832,7 @@ func (x *StateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRequest.ProtoReflect.Descriptor instead.
 func (*StateRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StateRequest) GetDigest() bool {
@@ -793,7 +883,7 @@ type StateResponse struct {
 
 func (x *StateResponse) Reset() {
 	*x = StateResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[14]
+	mi := &file_lockstep_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +895,7 @@ func (x *StateResponse) String() string {
 func (*StateResponse) ProtoMessage() {}
 
 func (x *StateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[14]
+	mi := &file_lockstep_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +908,7 @@ func (x *StateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateResponse.ProtoReflect.Descriptor instead.
 func (*StateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StateResponse) GetId() string {
@@ -937,7 +1027,11 @@ var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/group.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\"A\n" +
+	"\x17lockstep/v1/group.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\")\n" +
+	"\x0eNodeLogRequest\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"%\n" +
+	"\x0fNodeLogResponse\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\"A\n" +
 	"\fDrainRequest\x12\x1d\n" +
 	"\n" +
 	"worker_ids\x18\x01 \x03(\tR\tworkerIds\x12\x12\n" +
@@ -1017,9 +1111,10 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x1b.lockstep.v1.BackupResponse0\x01\x12F\n" +
 	"\aRestore\x12\x1b.lockstep.v1.RestoreRequest\x1a\x1c.lockstep.v1.RestoreResponse(\x01\x12>\n" +
 	"\x05Limit\x12\x19.lockstep.v1.LimitRequest\x1a\x1a.lockstep.v1.LimitResponse\x12>\n" +
-	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponse2M\n" +
+	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponse2\x93\x01\n" +
 	"\vMaintenance\x12>\n" +
-	"\x05Drain\x12\x19.lockstep.v1.DrainRequest\x1a\x1a.lockstep.v1.DrainResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\x05Drain\x12\x19.lockstep.v1.DrainRequest\x1a\x1a.lockstep.v1.DrainResponse\x12D\n" +
+	"\aNodeLog\x12\x1b.lockstep.v1.NodeLogRequest\x1a\x1c.lockstep.v1.NodeLogResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_group_proto_rawDescOnce sync.Once
@@ -1033,50 +1128,54 @@ func file_lockstep_v1_group_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_group_proto_rawDescData
 }
 
-var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_lockstep_v1_group_proto_goTypes = []any{
-	(*DrainRequest)(nil),          // 0: lockstep.v1.DrainRequest
-	(*DrainResponse)(nil),         // 1: lockstep.v1.DrainResponse
-	(*AddRequest)(nil),            // 2: lockstep.v1.AddRequest
-	(*AddResponse)(nil),           // 3: lockstep.v1.AddResponse
-	(*RemoveRequest)(nil),         // 4: lockstep.v1.RemoveRequest
-	(*RemoveResponse)(nil),        // 5: lockstep.v1.RemoveResponse
-	(*BackupRequest)(nil),         // 6: lockstep.v1.BackupRequest
-	(*BackupResponse)(nil),        // 7: lockstep.v1.BackupResponse
-	(*RestoreRequest)(nil),        // 8: lockstep.v1.RestoreRequest
-	(*RestoreResponse)(nil),       // 9: lockstep.v1.RestoreResponse
-	(*LimitRequest)(nil),          // 10: lockstep.v1.LimitRequest
-	(*LimitResponse)(nil),         // 11: lockstep.v1.LimitResponse
-	(*UserLimit)(nil),             // 12: lockstep.v1.UserLimit
-	(*StateRequest)(nil),          // 13: lockstep.v1.StateRequest
-	(*StateResponse)(nil),         // 14: lockstep.v1.StateResponse
-	nil,                           // 15: lockstep.v1.StateResponse.AddressesEntry
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(*Disk)(nil),                  // 17: lockstep.v1.Disk
-	(*Backlog)(nil),               // 18: lockstep.v1.Backlog
+	(*NodeLogRequest)(nil),        // 0: lockstep.v1.NodeLogRequest
+	(*NodeLogResponse)(nil),       // 1: lockstep.v1.NodeLogResponse
+	(*DrainRequest)(nil),          // 2: lockstep.v1.DrainRequest
+	(*DrainResponse)(nil),         // 3: lockstep.v1.DrainResponse
+	(*AddRequest)(nil),            // 4: lockstep.v1.AddRequest
+	(*AddResponse)(nil),           // 5: lockstep.v1.AddResponse
+	(*RemoveRequest)(nil),         // 6: lockstep.v1.RemoveRequest
+	(*RemoveResponse)(nil),        // 7: lockstep.v1.RemoveResponse
+	(*BackupRequest)(nil),         // 8: lockstep.v1.BackupRequest
+	(*BackupResponse)(nil),        // 9: lockstep.v1.BackupResponse
+	(*RestoreRequest)(nil),        // 10: lockstep.v1.RestoreRequest
+	(*RestoreResponse)(nil),       // 11: lockstep.v1.RestoreResponse
+	(*LimitRequest)(nil),          // 12: lockstep.v1.LimitRequest
+	(*LimitResponse)(nil),         // 13: lockstep.v1.LimitResponse
+	(*UserLimit)(nil),             // 14: lockstep.v1.UserLimit
+	(*StateRequest)(nil),          // 15: lockstep.v1.StateRequest
+	(*StateResponse)(nil),         // 16: lockstep.v1.StateResponse
+	nil,                           // 17: lockstep.v1.StateResponse.AddressesEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*Disk)(nil),                  // 19: lockstep.v1.Disk
+	(*Backlog)(nil),               // 20: lockstep.v1.Backlog
 }
 var file_lockstep_v1_group_proto_depIdxs = []int32{
-	12, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
-	16, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
-	15, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
-	17, // 3: lockstep.v1.StateResponse.disk:type_name -> lockstep.v1.Disk
-	18, // 4: lockstep.v1.StateResponse.backlog:type_name -> lockstep.v1.Backlog
-	2,  // 5: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
-	4,  // 6: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
-	6,  // 7: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
-	8,  // 8: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
-	10, // 9: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
-	13, // 10: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
-	0,  // 11: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
-	3,  // 12: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
-	5,  // 13: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
-	7,  // 14: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
-	9,  // 15: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
-	11, // 16: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
-	14, // 17: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
-	1,  // 18: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
-	12, // [12:19] is the sub-list for method output_type
-	5,  // [5:12] is the sub-list for method input_type
+	14, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
+	18, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	17, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
+	19, // 3: lockstep.v1.StateResponse.disk:type_name -> lockstep.v1.Disk
+	20, // 4: lockstep.v1.StateResponse.backlog:type_name -> lockstep.v1.Backlog
+	4,  // 5: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
+	6,  // 6: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
+	8,  // 7: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
+	10, // 8: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
+	12, // 9: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
+	15, // 10: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
+	2,  // 11: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
+	0,  // 12: lockstep.v1.Maintenance.NodeLog:input_type -> lockstep.v1.NodeLogRequest
+	5,  // 13: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
+	7,  // 14: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
+	9,  // 15: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
+	11, // 16: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
+	13, // 17: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
+	16, // 18: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
+	3,  // 19: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
+	1,  // 20: lockstep.v1.Maintenance.NodeLog:output_type -> lockstep.v1.NodeLogResponse
+	13, // [13:21] is the sub-list for method output_type
+	5,  // [5:13] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -1088,15 +1187,15 @@ func file_lockstep_v1_group_proto_init() {
 		return
 	}
 	file_lockstep_v1_types_proto_init()
-	file_lockstep_v1_group_proto_msgTypes[10].OneofWrappers = []any{}
 	file_lockstep_v1_group_proto_msgTypes[12].OneofWrappers = []any{}
+	file_lockstep_v1_group_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_group_proto_rawDesc), len(file_lockstep_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

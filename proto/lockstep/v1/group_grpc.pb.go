@@ -344,20 +344,24 @@ var Group_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Maintenance_Drain_FullMethodName = "/lockstep.v1.Maintenance/Drain"
+	Maintenance_Drain_FullMethodName   = "/lockstep.v1.Maintenance/Drain"
+	Maintenance_NodeLog_FullMethodName = "/lockstep.v1.Maintenance/NodeLog"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Maintenance takes workers out of service. Any coordinator can be called.
+// Maintenance takes workers out of service, and reads the logs of nodes. Any coordinator can be called.
 //
 // Audience: users.
 type MaintenanceClient interface {
 	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
 	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
+	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
+	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
+	NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error)
 }
 
 type maintenanceClient struct {
@@ -378,17 +382,30 @@ func (c *maintenanceClient) Drain(ctx context.Context, in *DrainRequest, opts ..
 	return out, nil
 }
 
+func (c *maintenanceClient) NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NodeLogResponse)
+	err := c.cc.Invoke(ctx, Maintenance_NodeLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MaintenanceServer is the server API for Maintenance service.
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
 //
-// Maintenance takes workers out of service. Any coordinator can be called.
+// Maintenance takes workers out of service, and reads the logs of nodes. Any coordinator can be called.
 //
 // Audience: users.
 type MaintenanceServer interface {
 	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
 	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
+	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
+	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
+	NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }
 
@@ -401,6 +418,9 @@ type UnimplementedMaintenanceServer struct{}
 
 func (UnimplementedMaintenanceServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
+}
+func (UnimplementedMaintenanceServer) NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NodeLog not implemented")
 }
 func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
 func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
@@ -441,6 +461,24 @@ func _Maintenance_Drain_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Maintenance_NodeLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServer).NodeLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Maintenance_NodeLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServer).NodeLog(ctx, req.(*NodeLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -451,6 +489,10 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Drain",
 			Handler:    _Maintenance_Drain_Handler,
+		},
+		{
+			MethodName: "NodeLog",
+			Handler:    _Maintenance_NodeLog_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -3323,7 +3323,11 @@ type Worker struct {
 	// not count as alive.
 	Incompatible string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
 	// True if the worker is not alive because it was shut down on purpose.
-	Stopped       bool `protobuf:"varint,20,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Stopped bool `protobuf:"varint,20,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// An opaque ID that is the same for all workers on one machine. It is empty for workers of release 0.10 or older.
+	Machine string `protobuf:"bytes,21,opt,name=machine,proto3" json:"machine,omitempty"`
+	// The numbers of the machine's logical CPUs on which the worker may run.
+	Cpus          []int32 `protobuf:"varint,22,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3496,6 +3500,20 @@ func (x *Worker) GetStopped() bool {
 		return x.Stopped
 	}
 	return false
+}
+
+func (x *Worker) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Worker) GetCpus() []int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return nil
 }
 
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
@@ -3773,7 +3791,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x04disk\x18\b \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
 	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\x12.\n" +
 	"\abacklog\x18\n" +
-	" \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\"\xf0\x04\n" +
+	" \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\"\x9e\x05\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -3795,7 +3813,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x18\n" +
 	"\arevoked\x18\x12 \x01(\bR\arevoked\x12\"\n" +
 	"\fincompatible\x18\x13 \x01(\tR\fincompatible\x12\x18\n" +
-	"\astopped\x18\x14 \x01(\bR\astopped2\xd2\x04\n" +
+	"\astopped\x18\x14 \x01(\bR\astopped\x12\x18\n" +
+	"\amachine\x18\x15 \x01(\tR\amachine\x12\x12\n" +
+	"\x04cpus\x18\x16 \x03(\x05R\x04cpus2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +

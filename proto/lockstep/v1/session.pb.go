@@ -569,7 +569,11 @@ type Hello struct {
 	AvailableMemoryBytes int64 `protobuf:"varint,22,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
 	// The fraction of time for which a CPU quota throttles the worker's threads. The reported "speed" already accounts
 	// for this throttling.
-	Throttled     float64 `protobuf:"fixed64,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	Throttled float64 `protobuf:"fixed64,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	// An opaque ID that is the same for all workers on one machine. It is empty if the machine is unknown.
+	Machine string `protobuf:"bytes,24,opt,name=machine,proto3" json:"machine,omitempty"`
+	// The numbers of the machine's logical CPUs on which the worker may run.
+	Cpus          []int32 `protobuf:"varint,25,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -756,6 +760,20 @@ func (x *Hello) GetThrottled() float64 {
 		return x.Throttled
 	}
 	return 0
+}
+
+func (x *Hello) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Hello) GetCpus() []int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return nil
 }
 
 // Memo is recovery data that a worker stores on behalf of a cluster. If the cluster is restored to an earlier state, it
@@ -1001,8 +1019,10 @@ type Heartbeat struct {
 	Load  *Load                  `protobuf:"bytes,1,opt,name=load,proto3" json:"load,omitempty"`
 	// When the worker's certificate expires. It is not set if there is no certificate.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The next piece of the worker's log. Every session starts again with the oldest line that the worker still has.
+	Log           []byte `protobuf:"bytes,3,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
@@ -1045,6 +1065,13 @@ func (x *Heartbeat) GetLoad() *Load {
 func (x *Heartbeat) GetCertificateEnds() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CertificateEnds
+	}
+	return nil
+}
+
+func (x *Heartbeat) GetLog() []byte {
+	if x != nil {
+		return x.Log
 	}
 	return nil
 }
@@ -2312,7 +2339,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xf4\x05\n" +
+	"generation\"\xa2\x06\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -2336,7 +2363,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\tremembers\x18\x14 \x01(\bR\tremembers\x12%\n" +
 	"\x0enewest_edition\x18\x15 \x01(\rR\rnewestEdition\x124\n" +
 	"\x16available_memory_bytes\x18\x16 \x01(\x03R\x14availableMemoryBytes\x12\x1c\n" +
-	"\tthrottled\x18\x17 \x01(\x01R\tthrottled\"=\n" +
+	"\tthrottled\x18\x17 \x01(\x01R\tthrottled\x12\x18\n" +
+	"\amachine\x18\x18 \x01(\tR\amachine\x12\x12\n" +
+	"\x04cpus\x18\x19 \x03(\x05R\x04cpus\"=\n" +
 	"\x04Memo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -2354,10 +2383,11 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"generation\x12\x1d\n" +
 	"\n" +
 	"model_path\x18\x04 \x01(\tR\tmodelPath\x12\x18\n" +
-	"\areceipt\x18\x05 \x01(\bR\areceipt\"y\n" +
+	"\areceipt\x18\x05 \x01(\bR\areceipt\"\x8b\x01\n" +
 	"\tHeartbeat\x12%\n" +
 	"\x04load\x18\x01 \x01(\v2\x11.lockstep.v1.LoadR\x04load\x12E\n" +
-	"\x10certificate_ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\"\xa5\x02\n" +
+	"\x10certificate_ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x10\n" +
+	"\x03log\x18\x03 \x01(\fR\x03log\"\xa5\x02\n" +
 	"\bProgress\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

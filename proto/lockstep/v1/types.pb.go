@@ -721,8 +721,11 @@ type Load struct {
 	// The amount of memory that is available to the worker: what its process already uses, plus what it could allocate
 	// now, given the usage of other programs. It is 0 if unknown.
 	AvailableMemoryBytes int64 `protobuf:"varint,6,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The time that the worker's threads recently spent waiting for a CPU, as a fraction of the time in which they were
+	// ready to run. It is 0 if the worker is idle, and on systems other than Linux.
+	CpuWait       float64 `protobuf:"fixed64,7,opt,name=cpu_wait,json=cpuWait,proto3" json:"cpu_wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Load) Reset() {
@@ -793,6 +796,13 @@ func (x *Load) GetDisk() *Disk {
 func (x *Load) GetAvailableMemoryBytes() int64 {
 	if x != nil {
 		return x.AvailableMemoryBytes
+	}
+	return 0
+}
+
+func (x *Load) GetCpuWait() float64 {
+	if x != nil {
+		return x.CpuWait
 	}
 	return 0
 }
@@ -992,7 +1002,9 @@ type TraceResponse struct {
 	ClockStart *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=clock_start,json=clockStart,proto3" json:"clock_start,omitempty"`
 	// The spans of the timeline. The spans of the training loop do not overlap each other, and neither do the spans of
 	// the all-reduce.
-	Spans         []*Span `protobuf:"bytes,2,rep,name=spans,proto3" json:"spans,omitempty"`
+	Spans []*Span `protobuf:"bytes,2,rep,name=spans,proto3" json:"spans,omitempty"`
+	// Like Load.cpu_wait, but measured since the worker was assigned to the job.
+	CpuWait       float64 `protobuf:"fixed64,3,opt,name=cpu_wait,json=cpuWait,proto3" json:"cpu_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1051,13 @@ func (x *TraceResponse) GetSpans() []*Span {
 		return x.Spans
 	}
 	return nil
+}
+
+func (x *TraceResponse) GetCpuWait() float64 {
+	if x != nil {
+		return x.CpuWait
+	}
+	return 0
 }
 
 // Span is an interval of time that a worker spent in one phase of a step.
@@ -1130,7 +1149,9 @@ type Event struct {
 	Node    string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// True for frequent events, such as checkpoints.
-	Routine       bool `protobuf:"varint,4,opt,name=routine,proto3" json:"routine,omitempty"`
+	Routine bool `protobuf:"varint,4,opt,name=routine,proto3" json:"routine,omitempty"`
+	// If the job lost a worker and continued, the last global step that it had reported by then. Otherwise it is not set.
+	Step          *int64 `protobuf:"varint,5,opt,name=step,proto3,oneof" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1191,6 +1212,13 @@ func (x *Event) GetRoutine() bool {
 		return x.Routine
 	}
 	return false
+}
+
+func (x *Event) GetStep() int64 {
+	if x != nil && x.Step != nil {
+		return *x.Step
+	}
+	return 0
 }
 
 var File_lockstep_v1_types_proto protoreflect.FileDescriptor
@@ -1270,14 +1298,15 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"worker_ids\x18\x04 \x03(\tR\tworkerIds\x12\x16\n" +
 	"\x06copied\x18\x05 \x01(\bR\x06copied\x12\x16\n" +
-	"\x06stored\x18\x06 \x01(\bR\x06stored\"\xee\x02\n" +
+	"\x06stored\x18\x06 \x01(\bR\x06stored\"\x89\x03\n" +
 	"\x04Load\x12,\n" +
 	"\x12records_per_second\x18\x01 \x01(\x01R\x10recordsPerSecond\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12E\n" +
 	"\fstep_seconds\x18\x03 \x03(\v2\".lockstep.v1.Load.StepSecondsEntryR\vstepSeconds\x121\n" +
 	"\x15ring_bytes_per_second\x18\x04 \x01(\x01R\x12ringBytesPerSecond\x12%\n" +
 	"\x04disk\x18\x05 \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x124\n" +
-	"\x16available_memory_bytes\x18\x06 \x01(\x03R\x14availableMemoryBytes\x1a>\n" +
+	"\x16available_memory_bytes\x18\x06 \x01(\x03R\x14availableMemoryBytes\x12\x19\n" +
+	"\bcpu_wait\x18\a \x01(\x01R\acpuWait\x1a>\n" +
 	"\x10StepSecondsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"F\n" +
@@ -1294,23 +1323,26 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\bprogress\x18\x05 \x01(\x03R\bprogress\"B\n" +
 	"\fTraceRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1b\n" +
-	"\tworker_id\x18\x02 \x01(\tR\bworkerId\"u\n" +
+	"\tworker_id\x18\x02 \x01(\tR\bworkerId\"\x90\x01\n" +
 	"\rTraceResponse\x12;\n" +
 	"\vclock_start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"clockStart\x12'\n" +
-	"\x05spans\x18\x02 \x03(\v2\x11.lockstep.v1.SpanR\x05spans\"{\n" +
+	"\x05spans\x18\x02 \x03(\v2\x11.lockstep.v1.SpanR\x05spans\x12\x19\n" +
+	"\bcpu_wait\x18\x03 \x01(\x01R\acpuWait\"{\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x1f\n" +
 	"\vbegin_nanos\x18\x03 \x01(\x03R\n" +
 	"beginNanos\x12\x14\n" +
 	"\x05nanos\x18\x04 \x01(\x03R\x05nanos\x12\x12\n" +
-	"\x04work\x18\x05 \x01(\x01R\x04work\"{\n" +
+	"\x04work\x18\x05 \x01(\x01R\x04work\"\x9d\x01\n" +
 	"\x05Event\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x18\n" +
-	"\aroutine\x18\x04 \x01(\bR\aroutine*\xb1\x01\n" +
+	"\aroutine\x18\x04 \x01(\bR\aroutine\x12\x17\n" +
+	"\x04step\x18\x05 \x01(\x03H\x00R\x04step\x88\x01\x01B\a\n" +
+	"\x05_step*\xb1\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +
@@ -1384,6 +1416,7 @@ func file_lockstep_v1_types_proto_init() {
 		return
 	}
 	file_lockstep_v1_types_proto_msgTypes[3].OneofWrappers = []any{}
+	file_lockstep_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

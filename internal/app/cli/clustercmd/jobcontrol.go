@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
@@ -115,11 +117,30 @@ func NewDelete() *cobra.Command {
 func NewLogs() *cobra.Command {
 	var s connect.Session
 	var asJSON, follow bool
+	var node string
 	cmd := &cobra.Command{
 		Use:   "logs JOB",
 		Short: "Show the events of a job: decisions with their reasons, faults and checkpoints",
-		Args:  cobra.ExactArgs(1),
+		Long: `Show the events of a job: decisions with their reasons, faults and checkpoints.
+A worker that crashed during the job adds the cause when it returns.
+
+With --node instead of JOB, show the recent log of a worker or a coordinator,
+which needs the role admin. After a worker has crashed and returned, its log
+begins with its last lines before the crash, and with its crash report.`,
+		Example: "  lockstep logs mnist-1 --follow\n  lockstep logs --node w1",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("node") {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("node") {
+				if len(args) > 0 || follow || asJSON {
+					return usererr.Usage(errors.New("--node prints a node's log once, as text; leave out JOB, --follow and --json"))
+				}
+				return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error { return showNodeLog(ctx, c, node, cmd.OutOrStdout()) })
+			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return c.Logs(ctx, args[0], follow, func(e *pb.Event) error { return showEvent(cmd.OutOrStdout(), e, asJSON) })
 			})
@@ -127,8 +148,21 @@ func NewLogs() *cobra.Command {
 	}
 	cliflag.FollowingSession(&s, cmd.Flags())
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "continue with new events until the job has ended")
+	cmd.Flags().StringVar(&node, "node", "", "show the recent log of this worker or coordinator instead (for administrators)")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
+}
+
+func showNodeLog(ctx context.Context, c *client.Client, node string, out io.Writer) error {
+	text, err := c.NodeLog(ctx, node)
+	if status.Code(err) == codes.Unimplemented {
+		return errors.New("a coordinator of release 0.10 or older cannot send logs; upgrade the coordinators, or read the log on the node's machine")
+	}
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(out, text)
+	return err
 }
 
 func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {

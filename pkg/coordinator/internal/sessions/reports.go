@@ -75,6 +75,7 @@ func (srv *Server) handleStatus(s *session, m *pb.ConnectRequest) error {
 		srv.mu.Lock()
 		s.load = m.GetHeartbeat().Load
 		srv.mu.Unlock()
+		_, _ = s.log.Write(m.GetHeartbeat().Log) // Writing to the buffer cannot fail.
 	case m.GetLeaving() != nil:
 		srv.recordLeaving(s)
 	case m.GetReady() != nil:

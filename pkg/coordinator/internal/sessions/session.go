@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/lockstep-ml/lockstep/internal/base/logtail"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
@@ -28,7 +29,7 @@ var errSuperseded = errors.New("the worker opened another session")
 //	                       ^                                                 |
 //	                       +------------------- Enter -----------------------+
 //
-// Table.mu guards all fields except out, ctx and sealer.
+// Table.mu guards all fields except out, ctx, log and sealer.
 type session struct {
 	hello     *pb.Hello
 	release   string // the worker's lockstep release, parsed from hello.Version
@@ -61,7 +62,8 @@ type session struct {
 	// worker has finished preparing, and readyAt is when the leader received that report.
 	invited, ready string
 	readyAt        time.Time
-	load           *pb.Load // the load in the worker's last heartbeat
+	load           *pb.Load       // the load in the worker's last heartbeat
+	log            logtail.Buffer // the end of the worker's log, from its heartbeats
 	// certificateEnds is when the worker's certificate expires, or nil if the worker has no certificate.
 	certificateEnds *timestamppb.Timestamp
 	reach           reachability

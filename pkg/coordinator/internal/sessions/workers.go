@@ -125,6 +125,16 @@ func (t *Table) AddressOf(worker string) string {
 	return ""
 }
 
+// LogOf returns the end of a worker's log. The second result is false if the worker has had no session recently.
+func (t *Table) LogOf(worker string) (text string, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.sessions[worker]; s != nil {
+		return s.log.String(), true
+	}
+	return "", false
+}
+
 // Free returns the idle workers that may receive a job's data. Such a worker is alive, is neither quarantined nor
 // drained, and has the required labels.
 func (t *Table) Free(required string) (free []*pb.Hello) {

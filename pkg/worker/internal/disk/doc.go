@@ -11,6 +11,7 @@
 //	copied/                  checkpoints and models that are being downloaded from S3
 //	incoming                 another worker's training state, while it is being downloaded
 //	probe                    overwritten regularly to detect a hung disk, see machine.DiskWatch
+//	last-crash, -log, -job   what the next process reports if this one dies, see postmortem.go in pkg/worker
 //	lock                     locked by the process that uses the directory
 //
 // # Transfers

@@ -561,10 +561,11 @@ class WithdrawResponse(_message.Message):
     def __init__(self, job_id: _Optional[str] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "incompatible", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "stopped", "threads", "unreachable", "version"]
+    __slots__ = ["address", "alive", "certificate_ends", "cpus", "drained", "draining", "faulty", "id", "incompatible", "isa", "job_id", "labels", "lanes", "last_seen", "load", "machine", "memory_limit_bytes", "revoked", "stopped", "threads", "unreachable", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
+    CPUS_FIELD_NUMBER: _ClassVar[int]
     DRAINED_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     FAULTY_FIELD_NUMBER: _ClassVar[int]
@@ -576,6 +577,7 @@ class Worker(_message.Message):
     LANES_FIELD_NUMBER: _ClassVar[int]
     LAST_SEEN_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_FIELD_NUMBER: _ClassVar[int]
     MEMORY_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
     REVOKED_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
@@ -585,6 +587,7 @@ class Worker(_message.Message):
     address: str
     alive: bool
     certificate_ends: _timestamp_pb2.Timestamp
+    cpus: _containers.RepeatedScalarFieldContainer[int]
     drained: bool
     draining: bool
     faulty: bool
@@ -596,10 +599,11 @@ class Worker(_message.Message):
     lanes: _containers.RepeatedScalarFieldContainer[int]
     last_seen: _timestamp_pb2.Timestamp
     load: _types_pb2.Load
+    machine: str
     memory_limit_bytes: int
     revoked: bool
     stopped: bool
     threads: int
     unreachable: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ..., incompatible: _Optional[str] = ..., stopped: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ..., incompatible: _Optional[str] = ..., stopped: bool = ..., machine: _Optional[str] = ..., cpus: _Optional[_Iterable[int]] = ...) -> None: ...

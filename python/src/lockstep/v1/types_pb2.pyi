@@ -120,19 +120,21 @@ class EpochResult(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ..., uncalibrated: _Optional[_Union[EpochResult, _Mapping]] = ..., partial: bool = ..., points: _Optional[_Iterable[_Union[StepPoint, _Mapping]]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ["at", "message", "node", "routine"]
+    __slots__ = ["at", "message", "node", "routine", "step"]
     AT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     ROUTINE_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
     at: _timestamp_pb2.Timestamp
     message: str
     node: str
     routine: bool
-    def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ..., routine: bool = ...) -> None: ...
+    step: int
+    def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ..., routine: bool = ..., step: _Optional[int] = ...) -> None: ...
 
 class Load(_message.Message):
-    __slots__ = ["available_memory_bytes", "disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
+    __slots__ = ["available_memory_bytes", "cpu_wait", "disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
     class StepSecondsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -141,18 +143,20 @@ class Load(_message.Message):
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
     AVAILABLE_MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CPU_WAIT_FIELD_NUMBER: _ClassVar[int]
     DISK_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     RING_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     STEP_SECONDS_FIELD_NUMBER: _ClassVar[int]
     available_memory_bytes: int
+    cpu_wait: float
     disk: Disk
     memory_bytes: int
     records_per_second: float
     ring_bytes_per_second: float
     step_seconds: _containers.ScalarMap[str, float]
-    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ..., disk: _Optional[_Union[Disk, _Mapping]] = ..., available_memory_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ..., disk: _Optional[_Union[Disk, _Mapping]] = ..., available_memory_bytes: _Optional[int] = ..., cpu_wait: _Optional[float] = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ["address", "lanes", "origin", "worker_id"]
@@ -230,12 +234,14 @@ class TraceRequest(_message.Message):
     def __init__(self, job_id: _Optional[str] = ..., worker_id: _Optional[str] = ...) -> None: ...
 
 class TraceResponse(_message.Message):
-    __slots__ = ["clock_start", "spans"]
+    __slots__ = ["clock_start", "cpu_wait", "spans"]
     CLOCK_START_FIELD_NUMBER: _ClassVar[int]
+    CPU_WAIT_FIELD_NUMBER: _ClassVar[int]
     SPANS_FIELD_NUMBER: _ClassVar[int]
     clock_start: _timestamp_pb2.Timestamp
+    cpu_wait: float
     spans: _containers.RepeatedCompositeFieldContainer[Span]
-    def __init__(self, clock_start: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spans: _Optional[_Iterable[_Union[Span, _Mapping]]] = ...) -> None: ...
+    def __init__(self, clock_start: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spans: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., cpu_wait: _Optional[float] = ...) -> None: ...
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

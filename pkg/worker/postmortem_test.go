@@ -1,0 +1,95 @@
+package worker
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/logtail"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
+)
+
+func newPostmortem(dir string) *postmortem {
+	recent := new(logtail.Buffer)
+	return &postmortem{dir: dir, recent: recent, log: recent.Tee(zap.NewNop())}
+}
+
+// A child process dies in several ways. Its successor tells the job the cause, but keeps the details in its own log.
+func TestPostmortem(t *testing.T) {
+	if dir := os.Getenv("POSTMORTEM_DIR"); dir != "" {
+		die(t, dir, os.Getenv("POSTMORTEM_DEATH"))
+		return
+	}
+	for death, want := range map[string]struct{ note, log string }{
+		"panic": {"crashed with a panic;", "panic: secret"},
+		"index": {"crashed with panic: runtime error: index out of range;", "worker.die.func"},
+		"fatal": {"crashed with a fatal error", "worker.die("},
+		"exit":  {"was killed", "was killed"},
+		"stop":  {},
+	} {
+		t.Run(death, func(t *testing.T) {
+			dir := t.TempDir()
+			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPostmortem$")
+			child.Env = append(os.Environ(), "POSTMORTEM_DIR="+dir, "POSTMORTEM_DEATH="+death)
+			if out, err := child.CombinedOutput(); (err == nil) != (death == "stop") {
+				t.Fatalf("%v: %s", err, out)
+			}
+
+			p, outbox := newPostmortem(dir), session.NewOutbox()
+			p.report(outbox)
+			note, log := outbox.Next().GetNote(), p.recent.String()
+			if death == "stop" {
+				if note != nil || log != "" {
+					t.Errorf("an orderly stop is reported: %v, %q", note, log)
+				}
+				return
+			}
+			if note.GetJobId() != "a-1.key" || !strings.Contains(note.Message, want.note) || strings.Contains(note.Message, "secret") {
+				t.Errorf("the job is told %v", note)
+			}
+			if !strings.Contains(log, "last words") || !strings.Contains(log, want.log) {
+				t.Errorf("the log has:\n%s", log)
+			}
+		})
+	}
+}
+
+// die ends the process in the given way, once its last log line is on the disk.
+func die(t *testing.T, dir, death string) {
+	p := newPostmortem(dir)
+	stop := p.start(t.Context())
+	p.setJob("a-1.key")
+	p.log.Info("last words")
+	for saved := []byte(nil); len(saved) == 0; time.Sleep(10 * time.Millisecond) {
+		saved, _ = os.ReadFile(filepath.Join(dir, lastLogFile))
+	}
+
+	switch death {
+	case "stop":
+		stop()
+		return
+	case "exit":
+		os.Exit(1)
+	case "fatal":
+		new(sync.Mutex).Unlock()
+	}
+	go func() { // The testing package would recover a panic on its own goroutine.
+		if death == "index" {
+			_ = death[len(dir)+10]
+		}
+		panic("secret")
+	}()
+	select {}
+}
+
+func TestSignalIsTheCauseOfDeath(t *testing.T) {
+	if got := causeOfDeath([]byte("SIGILL: illegal instruction\nPC=0x4711 m=0 sigcode=0\n")); got != "crashed with SIGILL: illegal instruction" {
+		t.Error(got)
+	}
+}
