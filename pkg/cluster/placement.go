@@ -65,7 +65,7 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 		*d = placement.Worker{
 			Worker: cost.Worker{Speed: w.Speed, Threads: w.Threads, Int8Speedup: w.Int8Speedup, Int8MixedSpeedup: w.Int8MixedSpeedup, MixedSpeedup: w.MixedSpeedup},
 			ID:     w.ID, Machine: machine(w), Origin: w.Origin, Capacity: j.capacity(w), Stateless: !fresh && !p.holds(j, w),
-			Probes: w.Network.Probes, Strikes: j.Suspensions[w.ID].Times,
+			Probes: w.Network.Probes, Strikes: j.Suspensions[w.ID].Times, Cores: w.Cores,
 		}
 		if m := j.Member(w.ID); m != nil {
 			d.Lanes = len(m.Lanes)
@@ -81,6 +81,7 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 			d.Step, d.Wait, d.Tuning, d.Unfinished = n.Time.Seconds()/steps, n.Waiting.Seconds()/steps, n.Tuning, n.Steps == 0
 		}
 	}
+	placement.EvenOutSharedCores(out)
 	return out
 }
 
@@ -164,6 +165,9 @@ func (p *planner) review(j *Job) {
 	if change == nil {
 		return
 	}
+	if why, _ := placement.Contention(ring); why != "" && !change.Links {
+		change.Reason += "; " + why
+	}
 	kept := slices.DeleteFunc(members, func(w Worker) bool { return slices.Contains(change.Leave, w.ID) })
 	// If a job keeps reordering its workers or rebalancing their work, exponential backoff slows these changes down.
 	// The current change adds to the backoff only if the job's previous change was recent.
@@ -171,8 +175,8 @@ func (p *planner) review(j *Job) {
 	p.start(j, kept, change.Leave, change.Reason).Balance = rearranges && recurs
 }
 
-// Slow finds the running jobs that are far slower than estimated. It maps each job's id to a description of the machine
-// or network link that is responsible.
+// Slow finds the running jobs that are far slower than estimated, or whose workers wait for a CPU. It maps each job's id
+// to a description of the cores, the machine or the network link that is responsible.
 //
 // The estimate uses the speeds that the workers measured when they started. For the network it uses the bandwidth that
 // the job was planned for, or 1 Gbit/s if there is none.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
 // Worker is a worker that the leader considers alive.
@@ -51,6 +53,8 @@ type Worker struct {
 	// Throttled is the fraction of the time for which a CPU quota stops the worker's threads. Speed already accounts
 	// for this.
 	Throttled float64
+	// Cores describes the worker's CPUs, and how long its threads wait for them.
+	Cores placement.Cores
 	// These fields are the speeds of the kernels GemmInt8, GemmInt8Mixed and GemmMixed of package tensor, relative to
 	// Speed. Each is 0 if it is unknown.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64

@@ -28,6 +28,7 @@ import (
 //	holds W JOB EPOCH/STEP   the worker has this state
 //	down W…          worker is lost            away W…  its stream broke a moment ago
 //	pace W JOB N     worker computes N records per second in the job's current generation
+//	cores W SET WAIT   worker runs on this set of two CPUs, and waits for one this fraction of the time
 //	network JOB STEPS WAITING [W-W=MS …] [tuning]   all members measured STEPS per second, a share of
 //	                 WAITING, and the time of a probe between two workers in ms (others: 1)
 //	waits W WAITING  one member measured another share
@@ -220,6 +221,14 @@ func (s *script) do(f []string) {
 			s.t.Fatal(err)
 		}
 		w.Pace = Pace{Job: f[2], Generation: s.generation(f[2]), Records: records}
+		s.workers[f[1]] = w
+	case "cores":
+		w := s.workers[f[1]]
+		wait, err := strconv.ParseFloat(f[3], 64)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		w.Cores.Set, w.Cores.Count, w.Cores.Wait = f[2], 2, wait
 		s.workers[f[1]] = w
 	case "network":
 		s.measure(f[1:])

@@ -40,6 +40,7 @@ type peerServer struct {
 	// withUnfinished converts a job's checkpoint to a model, and passes the model to the callback.
 	withUnfinished func(context.Context, *pb.Assignment, func(*unfinished.Model) error) error
 	times          *timeline.Recorder
+	cpuWait        *cpuWait
 }
 
 // newServer returns the worker's gRPC server. Its keepalive timeout is very long, because clients may stop reading
@@ -88,7 +89,7 @@ func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResp
 	if len(spans) == 0 {
 		return nil, status.Error(codes.NotFound, "it has not trained the job since it started, or has trained another one since")
 	}
-	answer := &pb.TraceResponse{ClockStart: timestamppb.New(p.times.Start())}
+	answer := &pb.TraceResponse{ClockStart: timestamppb.New(p.times.Start()), CpuWait: p.cpuWait.inJob()}
 	for _, s := range spans {
 		answer.Spans = append(answer.Spans, &pb.Span{Phase: s.Phase.String(), Step: s.Step, BeginNanos: int64(s.Begin), Nanos: int64(s.Took), Work: s.Work})
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -74,8 +75,11 @@ type worker struct {
 	recentLog logtail.Buffer
 	logSent   atomic.Int64
 	// logCore is the core of the caller's logger, which counts the lines that it has dropped.
-	logCore    zapcore.Core
-	postmortem *postmortem // nil unless the worker has its process to itself
+	logCore zapcore.Core
+
+	// These two are nil unless the worker has its process to itself.
+	postmortem *postmortem
+	cpuWait    *cpuWait
 
 	// reachability records whether the leader can connect to this worker. It is nil until a leader has tried.
 	reachability atomic.Pointer[pb.Reachability]
@@ -116,6 +120,9 @@ func (w *worker) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer w.engine.Close()
+	if c.ownsProcess() {
+		w.cpuWait = &cpuWait{times: w.times, threads: min(w.config.Threads, runtime.NumCPU())}
+	}
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err
@@ -227,6 +234,7 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 // beginJob is called when the worker is assigned to a job. The returned function must be called when it is free again.
 func (w *worker) beginJob(job string) (done func()) {
 	w.postmortem.setJob(job)
+	w.cpuWait.beginJob()
 	unpin := w.disk.Train(job)
 	return func() {
 		unpin()
@@ -238,7 +246,7 @@ func (w *worker) beginJob(job string) (done func()) {
 func (w *worker) register(server *grpc.Server, others *peers) {
 	pb.RegisterFilesServer(server, w.disk.Server())
 	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w),
-		withUnfinished: w.withUnfinished, times: w.times}).register(server)
+		withUnfinished: w.withUnfinished, times: w.times, cpuWait: w.cpuWait}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
 	pb.RegisterLinkMeterServer(server, linkMeter{endpoint: others.endpoint})
 	pb.RegisterTunnelsServer(server, w.dialer.endpoint)
@@ -291,7 +299,7 @@ func (w *worker) hello() *pb.Hello {
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Protocol, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
 		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
-		NewestEdition: edition.Newest, AvailableMemoryBytes: w.config.Faults.AvailableMemory(), Throttled: w.throttled,
+		NewestEdition: edition.Newest, AvailableMemoryBytes: w.config.Faults.AvailableMemory(), Throttled: w.throttled, Machine: machine.ID(), Cpus: machine.AllowedCPUs(),
 	}
 }
 
@@ -303,6 +311,7 @@ func (w *worker) heartbeat() func() *pb.Heartbeat {
 		text, next := w.recentLog.From(w.logSent.Load(), logPerHeartbeat)
 		beat.Log = text
 		w.logSent.Store(next)
+		beat.Load.CpuWait = w.cpuWait.recent()
 		beat.Load.Disk = w.diskSpace()
 		beat.Load.AvailableMemoryBytes = w.config.Faults.AvailableMemory()
 		if ends := w.config.Secure.Ends(); !ends.IsZero() {

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -119,6 +122,34 @@ func TestOnlyExactJobsMustAgree(t *testing.T) {
 			if differ := i >= 2; r.HashesAgree == differ || (r.Err() != nil) != (differ && exact) {
 				t.Errorf("%+v: %v", r, r.Err())
 			}
+		}
+	}
+}
+
+func TestCoresAreTheLimit(t *testing.T) {
+	ring := func(second string, wait float64) []placement.Worker {
+		two := cost.Worker{Threads: 2}
+		return []placement.Worker{
+			{ID: "w1", Worker: two, Cores: placement.CoresOf("a", []int32{0, 1}, 0.1)},
+			{ID: "w2", Worker: two, Cores: placement.CoresOf(second, []int32{0, 1}, wait)},
+		}
+	}
+	for _, c := range []struct {
+		ring        []placement.Worker
+		found, want Limit
+		says        string
+	}{
+		{ring("a", 0.1), Straggler, Straggler, ""},
+		{ring("", 0.5), Straggler, Straggler, ""},
+		{ring("a", 0.5), Link, Cores, "shared cores: w1, w2 run 4 threads on the same 2-core machine"},
+		{ring("b", 0.5), Straggler, Cores, "busy cores: the threads of w2 wait for a CPU up to 50%"},
+		{ring("b", 0.5), Link, Link, ""},
+		{ring("a", 0.5), Data, Data, ""},
+	} {
+		timing := Timing{Limit: c.found}
+		timing.checkCores(c.ring)
+		if timing.Limit != c.want || !strings.HasPrefix(timing.Contention, c.says) {
+			t.Errorf("%+v, want %s and %q", timing, c.want, c.says)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -19,6 +20,7 @@ const (
 	Link      Limit = "link"
 	Data      Limit = "data"
 	Straggler Limit = "straggler"
+	Cores     Limit = "cores"
 	Unknown   Limit = "unknown"
 )
 
@@ -44,6 +46,19 @@ type Timing struct {
 	DataSeconds float64 `json:"data_seconds"`
 	// StragglerSeconds is what the step would save if all workers computed as fast as the median one.
 	StragglerSeconds float64 `json:"straggler_seconds"`
+	// Contention explains which workers wait for a CPU. It is set if the bottleneck is Cores.
+	Contention string `json:"contention,omitempty"`
+}
+
+// checkCores makes shared or busy cores the bottleneck if the workers waited long for a CPU.
+//
+// A worker without a CPU looks like a straggler. If the workers compete with each other, it also looks like a slow link,
+// because they all wait for it in the all-reduce. Other programs on a busy machine do not explain a slow link.
+func (t *Timing) checkCores(ring []placement.Worker) {
+	why, shared := placement.Contention(ring)
+	if why != "" && t.Limit != Data && t.Limit != Unknown && (shared || t.Limit != Link) {
+		t.Limit, t.Contention, t.Straggler = Cores, why, ""
+	}
 }
 
 type workerTimeline struct {

@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -68,7 +71,13 @@ func (t *trials) run(ctx context.Context, workers int) (Trial, error) {
 		return Trial{}, err
 	}
 
+	nodes, err := t.conn.Nodes(ctx)
+	if err != nil {
+		return Trial{}, err
+	}
+
 	trial := Trial{Workers: workers, WeightsSHA256: j.WeightsSha256}
+	var ring []placement.Worker
 	var timelines []workerTimeline
 	for _, m := range j.Members {
 		trace, err := t.conn.Trace(ctx, j.Id, m.WorkerId)
@@ -80,8 +89,13 @@ func (t *trials) run(ctx context.Context, workers int) (Trial, error) {
 		}
 		trial.WorkerIDs = append(trial.WorkerIDs, m.WorkerId)
 		timelines = append(timelines, workerTimeline{m, trace.GetSpans()})
+		if i := slices.IndexFunc(nodes.Workers, func(w *pb.Worker) bool { return w.Id == m.WorkerId }); i >= 0 {
+			w := nodes.Workers[i]
+			ring = append(ring, placement.Worker{ID: w.Id, Worker: cost.Worker{Threads: int(w.Threads)}, Cores: placement.CoresOf(w.Machine, w.Cpus, trace.GetCpuWait())})
+		}
 	}
 	trial.Timing, err = timingOf(j, int64(queued.Benchmark.RoundSteps), timelines)
+	trial.checkCores(ring)
 	return trial, err
 }
 

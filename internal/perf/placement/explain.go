@@ -69,19 +69,25 @@ func (j *Job) Declines(o Offer, source string) string {
 
 // Slow returns a message that identifies the machine or link to blame if a ring is far slower than the initial
 // estimate. Otherwise it returns "".
+//
+// Shared or busy cores are reported even if the estimate holds, since it rests on speeds that the workers may have
+// measured on the same busy cores.
 func (j *Job) Slow(ring []Worker) string {
+	contention, _ := Contention(ring)
 	if j.Cost.Forward == 0 || !timed(ring) {
-		return ""
+		return contention
 	}
 	plain := Job{Cost: j.Cost, Limits: j.Limits, Link: AssumedLink(j.Cost.Plan)}
 	expected, last, first := plain.price(ring), slices.MinFunc(ring, byWaiting), slices.MaxFunc(ring, byWaiting)
 	if last.Step < max(minSlowStep, slowFactor*expected.Seconds()) {
-		return ""
+		return contention
 	}
 	text := fmt.Sprintf("a step takes %.3g s instead of the estimated %.3g s, because ", last.Step, expected.Seconds())
 	switch {
 	case !local(ring) && last.Wait-expected.Wait > last.Step-last.Wait-expected.Compute-expected.Update:
 		return text + slowLinks(ring, Rate(plain.rateFor(ring, last.Wait)))
+	case contention != "":
+		return text + "of " + contention
 	case len(ring) > 1 && SimilarSpeed*(1-last.Wait/last.Step) < 1-first.Wait/first.Step:
 		return text + "all its workers are slow; `lockstep workers` shows what takes their time"
 	}

@@ -65,6 +65,7 @@ type Job struct {
 type Worker struct {
 	cost.Worker
 	ID, Machine string
+	Cores       Cores
 	// Origin identifies the NAT that the worker is behind. It is empty if the worker accepts incoming connections.
 	Origin string
 	// Capacity is the number of lanes (batch slices) that fit into the worker's memory.

@@ -75,6 +75,9 @@ type Worker struct {
 	Incompatible string `json:"incompatible,omitempty"`
 	// Stopped is true if the worker is down because it was shut down deliberately.
 	Stopped bool `json:"stopped,omitempty"`
+	// Machine is the same for all workers on one machine, and CPUs lists the logical CPUs that the worker may use there.
+	Machine string  `json:"machine,omitempty"`
+	CPUs    []int32 `json:"cpus,omitempty"`
 }
 
 // Load describes a worker's current activity. Times and rates are averaged over its most recent steps.
@@ -89,6 +92,8 @@ type Load struct {
 	// AvailableMemoryBytes is the memory that the worker uses plus the memory that other programs leave free, or 0 if
 	// unknown.
 	AvailableMemoryBytes int64 `json:"available_memory_bytes,omitempty"`
+	// CPUWait is the fraction of the time for which the worker's threads are ready to run but wait for a CPU.
+	CPUWait float64 `json:"cpu_wait,omitempty"`
 }
 
 // Disk describes the file system of a node's data directory.
@@ -110,7 +115,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 		v.Workers = append(v.Workers, Worker{
 			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
 			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()), w.GetUnreachable(), diskOf(w.GetLoad().GetDisk()), w.GetLabels(), w.GetDrained(), w.GetDraining(), w.GetRevoked(),
-			w.GetIncompatible(), w.GetStopped(),
+			w.GetIncompatible(), w.GetStopped(), w.GetMachine(), w.GetCpus(),
 		})
 	}
 	return v
@@ -127,7 +132,7 @@ func loadOf(l *pb.Load) *Load {
 	if l == nil {
 		return nil
 	}
-	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond(), l.GetAvailableMemoryBytes()}
+	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond(), l.GetAvailableMemoryBytes(), l.GetCpuWait()}
 }
 
 func diskOf(d *pb.Disk) *Disk {

@@ -31,3 +31,23 @@ func TestBrowserShowsLabelsDisksAndVersions(t *testing.T) {
 		b.wait(`document.body.textContent.includes('` + text + `')`)
 	}
 }
+
+// crowded is a cluster whose three workers share one machine with two cores and 24 GiB.
+type crowded struct{ cluster }
+
+func (crowded) Nodes(context.Context) (*pb.NodesResponse, error) {
+	r := &pb.NodesResponse{}
+	for _, id := range []string{"w1", "w2", "w3"} {
+		r.Workers = append(r.Workers, &pb.Worker{Id: id, Alive: true, JobId: "a-1", Machine: "m", Cpus: []int32{0, 1}, Threads: 2,
+			MemoryLimitBytes: 24 << 30, Load: &pb.Load{MemoryBytes: 1 << 30, CpuWait: 0.6}})
+	}
+	return r, nil
+}
+
+func TestBrowserCountsEachMachineOnce(t *testing.T) {
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: crowded{}})
+	b.run(`location.hash = '#/cluster'`)
+	for _, text := range []string{"Threads in use2 of 2", "Memory3 GiB of 24 GiB", "shared cores: 3 workers run 6 threads on 2 cores"} {
+		b.wait(`document.body.textContent.includes('` + text + `')`)
+	}
+}

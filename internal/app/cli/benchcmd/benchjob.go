@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,8 @@ func newBenchJob(r job.Reader) *cobra.Command {
 		Short: "Measure a job on 1, 2, 4 … workers of a running cluster",
 		Long: `Train a few steps of a job on 1, 2, 4 … workers of a running cluster, and on all
 that it may use. Print the time of a step, the speedup, their estimates, and the
-limit: computing, link, data or a straggler. FILE is a job or data, as for submit.
+limit: computing, link, data, a straggler, or cores that are shared or busy.
+FILE is a job or data, as for submit.
 
 Each trial is an ordinary job without evaluation. It is deleted afterwards, also
 after Ctrl-C. The command exits with 1 if the hashes of the trials differ.
@@ -89,6 +91,13 @@ func printTrials(out io.Writer, r jobbench.Report, asJSON bool) error {
 	}
 	if err := display.Table(out, rows); err != nil {
 		return err
+	}
+
+	for _, t := range slices.Backward(r.Trials) {
+		if t.Contention != "" {
+			fmt.Fprintf(out, "on %s, %s\nthe estimates assume that each worker has its cores to itself\n", display.Plural(t.Workers, "worker"), display.OneLine(t.Contention))
+			break
+		}
 	}
 
 	switch {

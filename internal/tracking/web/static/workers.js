@@ -3,6 +3,7 @@ import { ago, bytes, count, duration, h, number } from './dom.js';
 
 const maxUnfolded = 16; // workers of a cluster whose groups are all open at first
 const stragglerFactor = 1.25; // a worker that computes so much longer than the mean of its job is named
+const contendedWait = 0.25; // as placement.ContendedWait: a worker that waits for a CPU this fraction of the time has shared or busy cores
 
 // phases is what a step spends its time on, in this order, each with its color.
 const phases = { data: '--c6', forward: '--c0', backward: '--c4', waiting: '--c1', update: '--c2', evaluation: '--c5', checkpoint: '--c8', verification: '--c3' };
@@ -30,7 +31,7 @@ export function totals(workers, jobs) {
   const running = jobs.filter((j) => j.state === 'running').length;
   const all = {
     Workers: count(alive.length), Training: count(busy.length), Free: count(alive.filter((w) => !w.job && !w.drained).length), 'Lost or faulty': count(workers.filter(lost).length),
-    'Threads in use': `${count(sum(busy, (w) => w.threads))} of ${count(sum(alive, (w) => w.threads))}`, Memory: memory(alive),
+    'Threads in use': `${count(threads(busy))} of ${count(threads(alive))}`, Memory: memory(alive),
     'Jobs running': count(running), 'Jobs waiting': count(jobs.length - running),
   };
   return h('dl', { className: 'results totals' }, ...Object.entries(all).map(([title, value]) => h('div', {}, h('dt', {}, title), h('dd', {}, value))));
@@ -86,8 +87,28 @@ function groupRow(toggle, { title, members }) {
   const ring = timed.length > 1 && mean((w) => w.load.ring_bytes_per_second);
   return h('tr', { className: 'group' }, cells([toggle, title, sum(alive, (w) => w.lanes?.length) || '–', rate(sum(alive, (w) => w.load?.records_per_second)),
     step(Object.fromEntries(Object.keys(phases).map((name) => [name, mean((w) => w.load.step_seconds[name])]))),
-    ring ? `${rough(ring / 1e6)} MB/s` : '–', memory(alive), count(sum(members, (w) => w.threads))]),
-  h('td', { colSpan: 6 }, slowest && computing(slowest) > stragglerFactor * mean(computing) ? `straggler: ${slowest.id}` : ''));
+    ring ? `${rough(ring / 1e6)} MB/s` : '–', memory(alive), count(threads(members))]),
+  h('td', { colSpan: 6 }, contention(alive) || (slowest && computing(slowest) > stragglerFactor * mean(computing) ? `straggler: ${slowest.id}` : '')));
+}
+
+// machines groups workers by their machine. A worker of release 0.10 does not name its machine, and counts as one.
+const machines = (workers) => [...Map.groupBy(workers, (w) => w.machine || w).values()];
+
+// cores counts the logical CPUs that the workers of one machine may use.
+const cores = (workers) => new Set(workers.flatMap((w) => w.cpus ?? [])).size || Infinity;
+
+// threads counts the threads that can run at the same time, which are at most one for each CPU.
+const threads = (workers) => sum(machines(workers), (m) => Math.min(sum(m, (w) => w.threads), cores(m)));
+
+// contention names shared or busy cores if a worker of a job waits long for a CPU, and is empty otherwise.
+function contention(workers) {
+  const [worst] = workers.filter((w) => w.job && w.load?.cpu_wait >= contendedWait).sort((a, b) => b.load.cpu_wait - a.load.cpu_wait);
+  if (!worst) return '';
+  const neighbors = machines(workers).find((m) => m.includes(worst));
+  const wanted = sum(neighbors, (w) => w.threads);
+  const waits = `${worst.id} waits for a CPU ${Math.round(100 * worst.load.cpu_wait)} % of the time`;
+  return neighbors.length > 1 && wanted > cores(neighbors)
+    ? `shared cores: ${plural(neighbors.length, 'worker')} run ${wanted} threads on ${plural(cores(neighbors), 'core')}, and ${waits}` : `busy cores: ${waits}`;
 }
 
 const workerRow = (w, next) => h('tr', {}, cells([w.id, health(w), h('span', { title: w.lanes?.join(' ') }, w.lanes?.length || '–'), rate(w.load?.records_per_second), step(w.load?.step_seconds),
@@ -97,11 +118,11 @@ const workerRow = (w, next) => h('tr', {}, cells([w.id, health(w), h('span', { t
 // address says also if a worker accepts no connections there.
 const address = (w) => (w.unreachable ? h('span', { title: `It trains over outbound connections: ${w.unreachable}` }, `${w.address} (unreachable)`) : w.address);
 
-// memory says what some workers use, and what they may use if all have a limit.
+// memory says what some workers use, and what they may use if all have a limit. Workers on one machine share its memory.
 function memory(workers) {
   const used = sum(workers, (w) => w.load?.memory_bytes);
   if (!used) return '–';
-  return workers.every((w) => w.memory_limit_bytes) ? `${bytes(used)} of ${bytes(sum(workers, (w) => w.memory_limit_bytes))}` : bytes(used);
+  return workers.every((w) => w.memory_limit_bytes) ? `${bytes(used)} of ${bytes(sum(machines(workers), (m) => Math.max(...m.map((w) => w.memory_limit_bytes))))}` : bytes(used);
 }
 
 // step draws how long each phase of a step takes.

@@ -32,7 +32,8 @@ var errSuperseded = errors.New("the worker opened another session")
 // Table.mu guards all fields except out, ctx, log and sealer.
 type session struct {
 	hello     *pb.Hello
-	release   string // the worker's lockstep release, parsed from hello.Version
+	release   string          // the worker's lockstep release, parsed from hello.Version
+	cores     placement.Cores // the worker's CPUs, from hello; the current wait for them is in load
 	out       chan *pb.ConnectResponse
 	ctx       context.Context // is canceled when the session ends
 	cancel    context.CancelCauseFunc

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -104,7 +105,7 @@ func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		hello: hello, release: buildinfo.ReleaseOf(hello.Version), out: make(chan *pb.ConnectResponse, queueLength),
 		connected: true, opened: time.Now(), heartbeat: t.paced.Load().Heartbeat, seen: time.Now(), minTTL: transport.MinTTL(ctx),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
-		finishing: map[string]bool{}, handOvers: map[string]handOver{},
+		finishing: map[string]bool{}, handOvers: map[string]handOver{}, cores: placement.CoresOf(hello.Machine, hello.Cpus, 0),
 	}
 	if t.sealer.trusts(auth.CallerOf(ctx)) {
 		if err := t.recoverFromHello(hello); err != nil {

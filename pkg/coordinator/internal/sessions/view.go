@@ -70,6 +70,8 @@ func (s *session) workerLocked() cluster.Worker {
 		Release: s.release, Edition: s.edition(),
 		AvailableMemory: cmp.Or(s.load.GetAvailableMemoryBytes(), s.hello.AvailableMemoryBytes),
 	}
+	w.Cores = s.cores
+	w.Cores.Wait = s.load.GetCpuWait()
 	if t := s.hello.Throttled; t > 0 && t < 1 {
 		w.Throttled = t
 	}

@@ -31,7 +31,7 @@ func (t *Table) List() []*pb.Worker {
 		w := &pb.Worker{
 			Id: id, Address: s.hello.Address, Alive: s.alive(now, &t.Config), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
 			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: convert.ToTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
-			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
+			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels), Machine: s.hello.Machine, Cpus: s.hello.Cpus,
 		}
 		all[id] = w
 		if w.Alive {
