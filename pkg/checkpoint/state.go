@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
@@ -26,8 +27,8 @@ func (c Cursor) Before(d Cursor) bool {
 	return c.Epoch < d.Epoch || c.Epoch == d.Epoch && c.Step < d.Step
 }
 
-// String formats the cursor as, for example, "epoch 2, step 17".
-func (c Cursor) String() string { return fmt.Sprintf("epoch %d, step %d", c.Epoch, c.Step) }
+// String formats the cursor for people, who count epochs from 1, as in "epoch 2 step 17" or "the end of epoch 2".
+func (c Cursor) String() string { return number.Position(int64(c.Epoch), int64(c.Step)) }
 
 // State is the training state of a job between two steps.
 type State struct {

@@ -192,7 +192,7 @@ func TestCursorBefore(t *testing.T) {
 			}
 		}
 	}
-	if got := fmt.Sprint(Cursor{2, 17}); got != "epoch 2, step 17" {
+	if got := fmt.Sprint(Cursor{2, 17}); got != "epoch 3 step 17" {
 		t.Errorf("String gives %q", got)
 	}
 }

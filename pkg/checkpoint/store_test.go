@@ -102,7 +102,7 @@ func TestLatestSkipsDamaged(t *testing.T) {
 	if len(skipped) != 2 || skipped[0].Path != cut.Path || skipped[1].Path != swapped.Path {
 		t.Fatalf("skipped %+v", skipped)
 	}
-	for i, want := range []string{"ends inside", "its content is from epoch 0, step 1"} {
+	for i, want := range []string{"ends inside", "its content is from epoch 1 step 1"} {
 		if err := skipped[i].Reason; !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), want) {
 			t.Errorf("reason %v, want %q", err, want)
 		}
@@ -147,7 +147,7 @@ func TestDiskFull(t *testing.T) {
 		_, err := save(dir, "digits-1", sample(0, 2), func(w io.Writer) io.Writer { return &fullDisk{w, n} }, func() {
 			t.Errorf("the disk was full after %d bytes, but the state counts as written", n)
 		})
-		if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "digits-1 at epoch 0, step 2") {
+		if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "digits-1 at epoch 1 step 2") {
 			t.Fatalf("full after %d bytes: error %v", n, err)
 		}
 		if got := names(t, filepath.Join(dir, "digits-1")); len(got) != 1 {

@@ -50,7 +50,7 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 		j.DataRoot, j.Shards = o.DataRoot, o.Shards
 		// Drop the checkpoints that exist only on workers that are not alive. The resumed job stands in for a new job,
 		// so it should not wait for those workers to return.
-		j.forget(c, o.Resumes)
+		j.forget(s, c, o.Resumes)
 		if s.Writes(callsVersion) {
 			o.AttachTo(j.ID).takeOver(j, c)
 		}

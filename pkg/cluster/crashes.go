@@ -105,37 +105,37 @@ func (c *Crashes) extend(j *Job, victim Member, survivors []Member) {
 
 func maxCursor(cursors ...Cursor) Cursor { return slices.MaxFunc(cursors, Cursor.Compare) }
 
-func (c *Crashes) describe() string {
+func (c *Crashes) describe(position func(Cursor) string) string {
 	var workers []string
 	for _, m := range c.Victims {
 		workers = append(workers, m.Worker)
 	}
 	slices.Sort(workers)
 	return fmt.Sprintf("workers died %d times in this job without lasting progress (%s), last after %s",
-		len(c.Victims), suggest.Shortened(slices.Compact(workers)), c.Reached)
+		len(c.Victims), suggest.Shortened(slices.Compact(workers)), position(c.Reached))
 }
 
 // CrashWarning returns a warning if the job seems to kill its workers, or if some of its workers keep dying. Otherwise
 // it returns "".
-func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(), j.deathWarning()) }
+func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(Cursor.String), j.deathWarning()) }
 
-func (j *Job) streakWarning() string {
+func (j *Job) streakWarning(position func(Cursor) string) string {
 	c := j.Crashes
 	if c == nil || len(c.Victims) < warnCrashes || j.floorCursor().Compare(c.Floor) > 0 || j.Reached.Compare(c.Reached) > 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s; they may be out of memory, or preempted between checkpoints. The job fails at %d deaths", c.describe(), c.limit())
+	return fmt.Sprintf("%s; they may be out of memory, or preempted between checkpoints. The job fails at %d deaths", c.describe(position), c.limit())
 }
 
 // crashed stores the job's updated record of consecutive worker crashes, and logs a warning if there have been many. It
 // does nothing if that record, streak, is nil.
-func (j *Job) crashed(c Command, streak *Crashes) {
+func (j *Job) crashed(s *State, c Command, streak *Crashes) {
 	if streak == nil {
 		return
 	}
 	j.Crashes = streak
-	if j.streakWarning() != "" {
-		j.log(c.At, c.Node, "warning: %s", j.streakWarning())
+	if j.streakWarning(Cursor.String) != "" {
+		j.log(c.At, c.Node, "warning: %s", j.streakWarning(s.position))
 	}
 }
 
@@ -225,7 +225,7 @@ func (p *planner) killsWorkers(j *Job) bool {
 
 // failForCrashes returns the decision to fail a job whose workers have crashed too often, with advice for the user.
 func (p *planner) failForCrashes(j *Job) Decision {
-	what := cmp.Or(p.crashes(j), j.Crashes).describe()
+	what := cmp.Or(p.crashes(j), j.Crashes).describe(Cursor.String)
 	sentences := []string{what, "Most likely they ran out of memory: check their logs and `dmesg`, free memory or add larger workers, then run `lockstep resume " + j.ID + "`"}
 	if j.MemoryAdvice != "" {
 		sentences = append(sentences, "To need less, "+j.MemoryAdvice)

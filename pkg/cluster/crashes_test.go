@@ -72,7 +72,7 @@ func TestResumeAfterCrashes(t *testing.T) {
 	for n := range minCrashLimit {
 		j = s.play(fmt.Sprint("up w1@", n))
 	}
-	if !strings.HasPrefix(j.Error, "workers died 8 times in this job without lasting progress (w1), last after epoch 0 step 5. Most likely they ran out of memory") {
+	if !strings.HasPrefix(j.Error, "workers died 8 times in this job without lasting progress (w1), last after epoch 1 step 5. Most likely they ran out of memory") {
 		t.Errorf("error %q", j.Error)
 	}
 	j = s.play("resume a-1; plan; up w1@a; plan; up w1@b; plan; up w1@c")

@@ -27,10 +27,10 @@ func (k Checkpoint) hasCopy() bool { return k.Copied }
 
 // remaining returns a phrase for status messages, such as "from its beginning". The phrase describes where the job
 // would continue if it gave up the checkpoints that exist only on workers' disks.
-func (j *Job) remaining() string {
+func (j *Job) remaining(s *State) string {
 	for _, k := range slices.Backward(j.Checkpoints) {
 		if k.durable() {
-			return "from the copy of the one at " + k.Cursor.String()
+			return "from the copy of the one at " + s.position(k.Cursor)
 		}
 	}
 	return "from its beginning"

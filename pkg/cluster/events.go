@@ -5,7 +5,46 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
+
+// userEventsVersion is the version of the Raft log format since which events count epochs from 1, and say that training
+// continues after the loss of a worker. Entries of older versions keep their wording, so that the coordinators of two
+// releases compute the same state.
+const userEventsVersion = 8
+
+// position formats a cursor for a text that is stored in the state.
+func (s *State) position(c Cursor) string {
+	if s.Writes(userEventsVersion) {
+		return c.String()
+	}
+	return fmt.Sprintf("epoch %d step %d", c.Epoch, c.Step)
+}
+
+// startEvent returns the event for a new generation. It must be called while the job still has its previous members.
+func (j *Job) startEvent(s *State, c Command, o *Start) Event {
+	var names, left []string
+	for _, m := range o.Members {
+		names = append(names, m.Worker)
+	}
+	for _, m := range j.Members {
+		if !slices.Contains(names, m.Worker) {
+			left = append(left, m.Worker)
+		}
+	}
+
+	e := Event{At: c.At, Node: c.Node, Message: fmt.Sprintf("generation %d: %s: %s", o.Generation, strings.Join(names, " "), o.Reason)}
+	if !s.Writes(userEventsVersion) || !j.Phase.Holds() || len(left)+len(o.Died) == 0 {
+		return e
+	}
+	e.Message += "; training continues"
+	if len(left) > 0 {
+		e.Message += " without " + suggest.Shortened(left)
+	}
+	e.Step = new(j.stepsBetween(Cursor{}, j.Reached))
+	return e
+}
 
 // log appends a formatted message to the job's event log.
 func (j *Job) log(at time.Time, node, format string, args ...any) {

@@ -113,13 +113,13 @@ func (p *planner) missing(j *Job) explanation {
 		return explain(awaitsHolder, fmt.Sprintf("waiting for %s, which has the checkpoint at %s", strings.Join(append(busy, absent...), " or "), k.Cursor)+p.excluded(j))
 	}
 	if p.mayRewind(j) {
-		return explain(awaitsCheckpoint, fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", j.rewindAfter(), k.Cursor, j.remaining()))
+		return explain(awaitsCheckpoint, fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", j.rewindAfter(), k.Cursor, j.remaining(p.state)))
 	}
 	remedy := "start " + strings.Join(absent, " or ")
 	if len(absent) == 0 {
 		remedy = "restore the disk of " + strings.Join(holders, " or ")
 	}
-	return explain(awaitsCheckpoint, fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining()))
+	return explain(awaitsCheckpoint, fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining(p.state)))
 }
 
 // candidates lists the workers available to j, most preferred first: its members, the workers that it has invited, and

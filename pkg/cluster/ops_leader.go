@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -107,7 +106,8 @@ func (o *Start) check(s *State, j *Job) error {
 func (j *Job) begin(s *State, c Command, o *Start) {
 	// Update the job's records of crashes, suspensions and warnings before replacing j.Members, because the updates
 	// compare the old workers with the new ones.
-	j.crashed(c, o.Crashes)
+	event := j.startEvent(s, c, o)
+	j.crashed(s, c, o.Crashes)
 	j.recordStartFloor()
 	j.recordMemberDeaths(s, c, o)
 	j.suspend(c, o)
@@ -137,11 +137,7 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	if j.StartedAt.IsZero() {
 		j.StartedAt = c.At
 	}
-	names := make([]string, len(o.Members))
-	for i, m := range o.Members {
-		names[i] = m.Worker
-	}
-	j.log(c.At, c.Node, "generation %d: %s: %s", o.Generation, strings.Join(names, " "), o.Reason)
+	j.append(event)
 	if j.Edition != 0 && o.Edition != j.Edition && len(j.Checkpoints) > 0 {
 		j.log(c.At, c.Node, "edition %d continues what edition %d began, so neither alone can reproduce the result; submit the job again for a reproducible one",
 			o.Edition, j.Edition)
@@ -224,7 +220,7 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		if o.Generation != j.Generation {
 			return fmt.Errorf("%w: hold of generation %d, the job is at %d", ErrStale, o.Generation, j.Generation)
 		}
-		j.crashed(c, o.Crashes)
+		j.crashed(s, c, o.Crashes)
 		if j.Phase == Running && !c.version1 {
 			j.Turn.Stalled = c.At
 		}

@@ -164,7 +164,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 		k.Stored, k.Complete = true, true
 		j.Checkpoints = trim(j.Checkpoints)
 		j.Feed.dropBefore(j.globalStep(*o.Cursor))
-		j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: fmt.Sprintf("checkpoint at %s is durable", o.Cursor)})
+		j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: fmt.Sprintf("checkpoint at %s is durable", s.position(*o.Cursor))})
 		return nil
 	})
 }
@@ -224,7 +224,7 @@ func (o *Rewind) apply(s *State, c Command) (string, error) {
 		if j.Phase.Ended() || o.Generation != j.Generation || j.Floor() == nil {
 			return fmt.Errorf("%w: rewind of generation %d", ErrStale, o.Generation)
 		}
-		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", j.Floor().Cursor, j.remaining())
+		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", s.position(j.Floor().Cursor), j.remaining(s))
 		if j.Abandoned == nil || j.Abandoned.Cursor.Compare(j.floorCursor()) < 0 {
 			j.Abandoned = new(*j.Floor())
 		}
@@ -249,7 +249,7 @@ func (o *Reclaim) apply(s *State, c Command) (string, error) {
 		}
 		older := slices.DeleteFunc(slices.Clone(j.Checkpoints), func(other Checkpoint) bool { return other.Cursor.Compare(k.Cursor) >= 0 })
 		j.Checkpoints, j.Abandoned = trim(append(older, *k)), nil
-		j.enter(Waiting, fmt.Sprintf("the checkpoint at %s is back", k.Cursor))
+		j.enter(Waiting, fmt.Sprintf("the checkpoint at %s is back", s.position(k.Cursor)))
 		j.log(c.At, c.Node, "%s", j.Reason)
 		return nil
 	})

@@ -243,7 +243,7 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: it has already %s", ErrPhase, j.Phase)
 		}
 		j.end(c, Cancelled, cmp.Or(o.Reason, "cancelled by the user"))
-		j.log(c.At, c.Node, "cancelled at %s", j.Cursor)
+		j.log(c.At, c.Node, "cancelled at %s", s.position(j.Cursor))
 		return nil
 	})
 }
@@ -287,7 +287,7 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 	case Running:
 		return nil
 	case Queued, Waiting:
-		j.forget(c, o)
+		j.forget(s, c, o)
 		if s.Writes(5) {
 			j.dropLostClient(c)
 		}
@@ -313,7 +313,7 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 
 // forget drops the checkpoints that no live worker has and that have no durable copy. It does nothing while the job has
 // too few workers anyway, because the workers that are still to come may have the files.
-func (j *Job) forget(c Command, o *Resume) {
+func (j *Job) forget(s *State, c Command, o *Resume) {
 	if len(o.Present) < j.MinWorkers {
 		return
 	}
@@ -327,7 +327,7 @@ func (j *Job) forget(c Command, o *Resume) {
 			kept = append(kept, k)
 			continue
 		}
-		j.log(c.At, c.Node, "checkpoint at %s given up: its workers %v are absent or have lost it", k.Cursor, k.Workers)
+		j.log(c.At, c.Node, "checkpoint at %s given up: its workers %v are absent or have lost it", s.position(k.Cursor), k.Workers)
 	}
 	j.Checkpoints = kept
 }

@@ -153,7 +153,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 			points[i] = o.checkpoint(j)
 		case points[i].SHA256 != o.SHA256:
 			j.log(c.At, c.Node, "the checkpoint of worker %s at %s has sha256 %s, others have %s: one of the machines computes or stores wrong data",
-				o.Worker, o.Cursor, o.SHA256, points[i].SHA256)
+				o.Worker, s.position(o.Cursor), o.SHA256, points[i].SHA256)
 			return nil
 		}
 		k := &points[i]
@@ -165,7 +165,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) {
 			k.Complete = true
 			j.append(Event{At: c.At, Node: c.Node, Routine: true,
-				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", k.Cursor, k.SHA256, k.Bytes)})
+				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", s.position(k.Cursor), k.SHA256, k.Bytes)})
 		}
 		if o.Copied {
 			copied(points, i)

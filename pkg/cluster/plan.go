@@ -76,6 +76,9 @@ type View struct {
 	// Stopped maps each worker id to the last of its processes (incarnations) that announced its shutdown. That
 	// distinguishes an orderly stop from a crash.
 	Stopped map[string]string
+	// Silent lists the workers that were lost because their heartbeats stopped while their connection stayed open. That
+	// points to a frozen machine or a broken link, whereas a process that dies closes its connection.
+	Silent []string
 	// Incompatible lists the workers that were rejected because of their protocol version.
 	Incompatible []string
 	// KeepFor is how long jobs are kept after they have ended. If it is 0, jobs that have succeeded are kept forever.
@@ -246,6 +249,7 @@ type planner struct {
 	slice       time.Duration // the length of a time slice; see View.TimeSlice
 	edition     uint32
 	draining    []string          // the workers that are shutting down
+	silent      []string          // the workers that were lost because their heartbeats stopped
 	stopped     map[string]string // worker id -> its last process that announced its shutdown
 	refused     string            // a message suffix that lists the workers rejected for their protocol version
 	faulty      []string          // workers that computed wrong results; they do not count as alive
@@ -286,7 +290,7 @@ func newPlanner(s *State, v View) *planner {
 		needs: map[string]int{}, requires: map[string]Cursor{}, intactIDs: map[string]bool{}, promised: map[string]int{},
 		suitableCounts: map[requirements]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
-		clients: v.Clients,
+		clients: v.Clients, silent: v.Silent,
 	}
 	workers := make([]Worker, 0, len(v.Workers))
 	for _, w := range v.Workers {
@@ -311,6 +315,8 @@ func (p *planner) fault(j *Job) string {
 		switch {
 		case !ok && slices.Contains(p.draining, m.Worker):
 			lost = append(lost, m.Worker+" stops")
+		case !ok && slices.Contains(p.silent, m.Worker):
+			lost = append(lost, m.Worker+" is lost because its heartbeats stopped")
 		case !ok:
 			lost = append(lost, m.Worker+" is lost")
 		case w.Incarnation != m.Incarnation:

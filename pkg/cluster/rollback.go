@@ -146,7 +146,7 @@ func (o *Mismatch) apply(s *State, c Command) (string, error) {
 		}
 		s.discard(j.Key)
 		j.rollBack(j.unaffected(o.Suspects))
-		j.Provenance.Cause = fmt.Sprintf("%s; the job went back to %s, which is unaffected", text, j.Cursor)
+		j.Provenance.Cause = fmt.Sprintf("%s; the job went back to %s, which is unaffected", text, s.position(j.Cursor))
 		j.log(c.At, o.Worker, "%s", j.Provenance.Cause)
 		switch {
 		case j.Phase.Ended():

@@ -52,7 +52,7 @@ func (p *planner) place(j *Job) {
 	case j.Phase.Holds() && p.ineligibleMembers(j) != "":
 		p.suspend(j, "because "+p.ineligibleMembers(j))
 	case (len(offer) >= p.need(j) || p.share[j.ID] > 0) && p.rewinds(j):
-		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
+		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(p.state), &Rewind{Job: j.ID, Generation: j.Generation}})
 	default:
 		// The job has to wait. Withdraw its invitations, record the reason, and try to free workers for it.
 		p.keep(j, nil)

@@ -73,7 +73,7 @@ func (o *Vacate) apply(s *State, c Command) (string, error) {
 		}
 		j.dropWarnings(nil)
 		j.Members, j.Turn.Saving, j.Reached, j.HeldAt = nil, false, j.floorCursor(), c.At
-		j.log(c.At, c.Node, "its workers are free; it will continue from %s", j.Reached)
+		j.log(c.At, c.Node, "its workers are free; it will continue from %s", s.position(j.Reached))
 		return nil
 	})
 }

@@ -3,10 +3,11 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 )
 
 // The types below are part of log entries and snapshots, which outlive the
@@ -57,8 +58,9 @@ func (c Cursor) Back(steps int64) Cursor {
 	return c
 }
 
-// String formats the cursor like "epoch 2 step 100".
-func (c Cursor) String() string { return fmt.Sprintf("epoch %d step %d", c.Epoch, c.Step) }
+// String formats the cursor for people, like "epoch 2 step 100" or "the end of epoch 2". An operation that writes a
+// cursor into the state must use [State.position] instead.
+func (c Cursor) String() string { return number.Position(int64(c.Epoch), c.Step) }
 
 // Member is one of the workers that train a job together. A list of members is in the order of their ranks in the ring.
 type Member struct {
@@ -165,6 +167,8 @@ type Event struct {
 	Message string `json:"message"`
 	// Routine marks frequent events, which are dropped first when the log is full.
 	Routine bool `json:"routine,omitempty"`
+	// Step is set if the job lost a worker and continued. It is the last global step that the job had reported.
+	Step *int64 `json:"step,omitzero" log:"8"`
 }
 
 // Suspension records that a worker was kept out of a job for a while.

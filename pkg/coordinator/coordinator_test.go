@@ -176,7 +176,7 @@ func testRestartOfAll(t *testing.T) {
 	w = g.connect(&pb.Hello{WorkerId: "w1", Incarnation: "second"})
 	g.eventually("waiting job", func() bool {
 		j := g.get(g.leader(), id)
-		return j.State == pb.JobState_JOB_STATE_WAITING && strings.Contains(j.Reason, "checkpoint at epoch 1 step 0")
+		return j.State == pb.JobState_JOB_STATE_WAITING && strings.Contains(j.Reason, "checkpoint at the end of epoch 1")
 	})
 	w.cancel()
 	w = g.connect(&pb.Hello{WorkerId: "w1", Incarnation: "third", Held: []*pb.Held{{JobId: id, Cursor: &pb.Cursor{Epoch: 1}}}})

@@ -204,6 +204,9 @@ func testSilentWorkerIsLost(t *testing.T) {
 	for range w.orders { // ends when the coordinator ends the session
 	}
 	g.eventually("waiting job", func() bool { return g.get("c1", id).State == pb.JobState_JOB_STATE_WAITING })
+	if reason := g.get("c1", id).Reason; !strings.Contains(reason, "w1 is lost because its heartbeats stopped") {
+		t.Error(reason)
+	}
 }
 
 // While the coordinators cannot commit anything, as with full disks, workers are not taken for lost,

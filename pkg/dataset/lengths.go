@@ -25,7 +25,7 @@ func (f *feed) countTokens() ([]float64, error) {
 		for _, id := range f.ids {
 			n, err := f.reader.tokens(id)
 			if err != nil {
-				return nil, fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, core.Public(err))
+				return nil, fmt.Errorf("epoch %d step %d: %w", f.epoch+1, f.step+1, core.Public(err))
 			}
 			sum += n
 		}

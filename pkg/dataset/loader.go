@@ -191,7 +191,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 	f.reader.resize(b, len(b.Records))
 	for row, id := range b.Records {
 		if err := f.reader.read(b, row, id); err != nil {
-			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, core.Public(err))
+			return fmt.Errorf("epoch %d step %d: %w", f.epoch+1, f.step+1, core.Public(err))
 		}
 	}
 	f.reader.set.augment.Apply(b, f.workspace)

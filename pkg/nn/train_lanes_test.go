@@ -175,7 +175,7 @@ func TestNotFinite(t *testing.T) {
 		b.Epoch = 3
 		b.Inputs[0].F32[5*6] = float32(math.NaN()) // in lane 1
 		_, _, err := step([]*Trainer{tr}, []*Batch{b})
-		if !errors.Is(err, ErrNotFinite) || !strings.Contains(fmt.Sprint(err), "epoch 3 step 1 lane 1") {
+		if !errors.Is(err, ErrNotFinite) || !strings.Contains(fmt.Sprint(err), "epoch 4 step 2 lane 1") {
 			t.Errorf("exact %v: %v", exact, err)
 		}
 	}

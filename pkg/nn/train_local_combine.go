@@ -34,7 +34,7 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 		if params := len(r.t.plan.g.Params); i >= params {
 			i = r.state.parts[i-params].Param
 		}
-		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.Epoch, r.t.stats.Step, r.t.plan.g.Params[i].FullName, ErrNotFinite)
+		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.Epoch+1, r.t.stats.Step+1, r.t.plan.g.Params[i].FullName, ErrNotFinite)
 	}
 	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }

@@ -316,7 +316,7 @@ func (a *agent) report(j *assigned, err error) {
 			a.reporter.keep(j.id, j.replica.at)
 		}
 		a.outbox.Fact(j.id, factBroken, &pb.ConnectRequest{Message: &pb.ConnectRequest_RingBroken{RingBroken: &pb.RingBroken{
-			JobId: j.id, Generation: j.generation, SuspectWorkerId: broken.suspect, Error: err.Error(), Held: held,
+			JobId: j.id, Generation: j.generation, SuspectWorkerId: broken.suspect, Error: forUsers(err), Held: held,
 		}}})
 		return
 	}

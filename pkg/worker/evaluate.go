@@ -127,7 +127,7 @@ func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int)
 		return err
 	}
 	if err := g.ring.SumInt32(ctx, stats); err != nil {
-		return broken(g.members, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err))
+		return broken(g.members, fmt.Errorf("evaluation at %s: %w", g.replica.at, err))
 	}
 	return g.withSuspects(v.Compare("the evaluation", measure))
 }
@@ -146,7 +146,7 @@ func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f
 			return local("%s data: %w", on, err)
 		}
 		if err := f(batch); err != nil {
-			return fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
+			return fmt.Errorf("evaluation at %s: %w", g.replica.at, err)
 		}
 	}
 	return nil

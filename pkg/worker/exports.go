@@ -69,8 +69,8 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	defer e.mu.RUnlock()
 	for e.encode == nil || e.offer != want {
 		if ctx.Err() != nil {
-			return fmt.Errorf("job %s: this worker has no state of generation %d at epoch %d step %d: %w",
-				want.job, want.generation, want.epoch, want.step, ctx.Err())
+			return fmt.Errorf("job %s: this worker has no state of generation %d at %s: %w",
+				want.job, want.generation, position{Epoch: int(want.epoch), Step: int(want.step)}, ctx.Err())
 		}
 		changed := e.changed
 		e.unlocked(func() {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -50,6 +52,19 @@ func broken(members []*pb.Member, err error) error {
 		}
 	}
 	return &brokenError{suspect: suspect, err: err}
+}
+
+// forUsers words the error of a broken ring for the job's log. It leaves out the stage of the all-reduce that failed,
+// which matters only to developers and is in the worker's own log.
+func forUsers(err error) string {
+	lost, ok := errors.AsType[*allreduce.NeighbourError](err)
+	switch {
+	case !ok:
+		return err.Error()
+	case errors.Is(err, allreduce.ErrLeft):
+		return fmt.Sprintf("worker %s has left it", lost.WorkerID)
+	}
+	return fmt.Sprintf("no contact with worker %s (%s)", lost.WorkerID, status.Convert(lost.Err).Message())
 }
 
 func isMember(members []*pb.Member, id string) bool {

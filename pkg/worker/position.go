@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -44,10 +45,11 @@ func (p position) cursor() *pb.Cursor {
 }
 
 func (p position) String() string {
+	at := number.Position(int64(p.Epoch), int64(p.Step))
 	if p.Attempt == 0 {
-		return fmt.Sprintf("epoch %d step %d", p.Epoch, p.Step)
+		return at
 	}
-	return fmt.Sprintf("epoch %d step %d attempt %d", p.Epoch, p.Step, p.Attempt)
+	return fmt.Sprintf("%s attempt %d", at, p.Attempt)
 }
 
 func positionOf(c *pb.Cursor) position {

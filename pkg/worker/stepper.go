@@ -199,7 +199,7 @@ func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 		return nil, dataError(err)
 	}
 	if batch.Epoch != at.Epoch || batch.Step != at.Step {
-		return nil, fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, at)
+		return nil, fmt.Errorf("the loader returned the batch at %s, want the one at %s", position{Epoch: batch.Epoch, Step: batch.Step}, at)
 	}
 	return batch, s.checkUnderflow(batch, at)
 }

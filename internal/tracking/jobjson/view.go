@@ -138,6 +138,8 @@ type Event struct {
 	Message string     `json:"message"`
 	// Routine marks frequent events, such as checkpoints.
 	Routine bool `json:"routine,omitempty"`
+	// Step is set if the job lost a worker and continued. It is the last global step that the job had reported.
+	Step *int64 `json:"step,omitempty"`
 }
 
 // UnmarshalJSON decodes an event. Older releases did not store the Routine flag, so it is also derived from the
@@ -186,6 +188,10 @@ func JobOf(j *pb.Job) Job {
 		Labels: j.GetLabels(), Archived: j.GetArchived(), WaitsForClient: oldtext.ClientWait(j) != nil, Replaced: j.GetReplaced(),
 		RepeatedSteps: j.GetRepeatedSteps(), StepFraction: Number(j.GetStepFraction()), Members: []Member{}, History: []Epoch{}, Checkpoints: []Checkpoint{},
 	}
+	// The cursor of a job that has stopped early is at the planned end, so count the epochs that it has trained.
+	if n := len(j.GetHistory()); n > 0 && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+		v.Epoch = j.History[n-1].GetEpoch() + 1
+	}
 	for _, m := range AtWork(j) {
 		v.Members = append(v.Members, Member{m.GetWorkerId(), m.GetAddress(), m.GetLanes()})
 	}
@@ -228,7 +234,7 @@ func PointOf(p *pb.StepPoint) Point {
 
 // EventOf converts a log event to its JSON form.
 func EventOf(e *pb.Event) Event {
-	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage(), Routine: e.GetRoutine() || oldtext.Routine(e.GetMessage())}
+	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage(), Routine: e.GetRoutine() || oldtext.Routine(e.GetMessage()), Step: e.Step}
 }
 
 // Proto converts the measurements of a step back to a protobuf message.

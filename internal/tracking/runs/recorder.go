@@ -191,7 +191,11 @@ func (rec *Recorder) Log(events []*pb.Event) {
 		rec.run.Events = slices.Clone(rec.earlier.Events)
 	}
 	for _, e := range events {
-		rec.run.Events = append(rec.run.Events, jobjson.EventOf(e))
+		event := jobjson.EventOf(e)
+		if event.Step != nil { // The curves also include the steps of the earlier jobs that this one continues.
+			event.Step = new(*event.Step + rec.run.Follows.Steps)
+		}
+		rec.run.Events = append(rec.run.Events, event)
 	}
 }
 

@@ -78,3 +78,23 @@ func TestBrowserHidesEarlierCheckpoints(t *testing.T) {
 	b.check(r.Close(events[1:], ""))
 	b.wait(`listed().length === 102 && listed().at(-1) === 'w1 is lost'`)
 }
+
+func TestBrowserMarksTheLossOfAWorker(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	r, err := s.Begin(runs.Run{ID: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := []*pb.StepPoint{{GlobalStep: 1, Loss: 2}, {GlobalStep: 3, Loss: 1}}
+	events := []*pb.Event{{Message: "w2 is lost", Step: new(int64(2))}}
+	if err := errors.Join(r.Update(&pb.Job{Id: "a", State: pb.JobState_JOB_STATE_RUNNING}, steps), r.Close(events, "")); err != nil {
+		t.Fatal(err)
+	}
+
+	b := open(t, Config{Runs: s})
+	b.run(`location.hash = '#/run/a'`)
+	b.wait(`document.querySelector('.legend')?.textContent.includes('a worker left') && document.querySelector('canvas[aria-label]') !== null`)
+	// Half of the 50 key presses that cross the chart move the cursor to step 2.
+	b.run(`for (let i = 0; i < 25; i++) document.querySelector('canvas').dispatchEvent(new KeyboardEvent('keydown', { key: 'ArrowRight' }))`)
+	b.wait(`document.querySelector('.tip').textContent.includes('w2 is lost')`)
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
@@ -202,7 +203,8 @@ func showJob(out io.Writer, j *pb.Job) error {
 		if len(c.GetWorkerIds()) == 0 && !c.GetStored() && !c.GetCopied() {
 			continue // Nobody holds this checkpoint any more, because a newer one has replaced it on the coordinators.
 		}
-		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
+		at := number.Position(int64(c.GetCursor().GetEpoch()), c.GetCursor().GetStep())
+		rows = append(rows, []string{"checkpoint", "at " + at + " on " + holders(c)})
 	}
 	for _, w := range j.GetWarnings() {
 		rows = append(rows, []string{"warning", w})

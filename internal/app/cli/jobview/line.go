@@ -223,7 +223,11 @@ func EpochsDone(j *pb.Job) string {
 // ProgressText describes the epoch and step that a job has reached. For a running job it adds the progress within the
 // current step and the throughput.
 func ProgressText(j *pb.Job) string {
-	text := fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
+	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+		// The cursor is at the planned end even if the job has stopped early.
+		return fmt.Sprintf("%d of %s", runs.Epochs(j.GetHistory()), display.Plural(int(j.GetEpochs()), "epoch"))
+	}
+	text := fmt.Sprintf("epoch %d of %d, step %d of %d", min(j.GetCursor().GetEpoch()+1, j.GetEpochs()), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
 	if n := runner.RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() < j.GetEpochs() {
 		text = fmt.Sprintf("refit, step %d of %d", max(runner.FinishedSteps(j)-new(runner.SpecCache).TotalSteps(j)+n, 0), n)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -183,7 +184,7 @@ epoch 1/1   11%  step 2/10  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
 func TestJobsShowProgressWithinAStep(t *testing.T) {
 	j := runningJob()
 	j.Epochs, j.StepsPerEpoch, j.Cursor, j.StepFraction = 1, 10, &pb.Cursor{Step: 3}, 0.5
-	if got, want := EpochsDone(j)+"; "+ProgressText(j), "0/1 (35%); epoch 0 of 1, step 3 of 10 and 50% of the next"; got != want {
+	if got, want := EpochsDone(j)+"; "+ProgressText(j), "0/1 (35%); epoch 1 of 1, step 3 of 10 and 50% of the next"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if j.RecordsPerSecond = 0.02; !strings.HasSuffix(ProgressText(j), ", 0.02 records/s") {
@@ -196,5 +197,15 @@ func TestLowThroughputHasDecimals(t *testing.T) {
 		if got := display.Throughput(rate); got != want {
 			t.Errorf("%v records/s are shown as %q, want %q", rate, got, want)
 		}
+	}
+}
+
+func TestProgressOfAJobThatStoppedEarly(t *testing.T) {
+	j := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, Epochs: 60, Cursor: &pb.Cursor{Epoch: 60}, History: []*pb.EpochResult{{Epoch: 0}, {Epoch: 1}}}
+	if got := ProgressText(j); got != "2 of 60 epochs" {
+		t.Error(got)
+	}
+	if got := jobjson.JobOf(j).Epoch; got != 2 {
+		t.Errorf("lists of runs show %d epochs", got)
 	}
 }

@@ -28,6 +28,8 @@ export class Chart {
   // dots, exact curves are never smoothed, and the y axis does not stretch to fit an outlier.
   curves = [];
 
+  moments = []; // each { x, text } gets a dashed vertical line, and its text in the tip when the cursor is near
+
   unit = 'step'; // of the x axis
 
   left = room.left; // pixels before the y axis
@@ -155,6 +157,15 @@ export class Chart {
       if (c.line !== c.y) this.curve(pen, to, c, c.y, 0.22, 1);
       this.curve(pen, to, c, c.line, 1, 1.6);
     }
+    pen.strokeStyle = style.getPropertyValue('--dim');
+    pen.lineWidth = 1;
+    pen.setLineDash([4, 3]);
+    pen.beginPath();
+    for (const { x } of this.moments) {
+      pen.moveTo(to.x(x), room.top);
+      pen.lineTo(to.x(x), height - room.bottom);
+    }
+    pen.stroke();
     pen.restore();
     this.point(pen, to, drawn, height, style);
     const last = drawn.map((c) => `${c.label} ${number(c.y.at(-1))}`).slice(0, 6).join(', ');
@@ -227,7 +238,8 @@ export class Chart {
     const rows = drawn.filter((c) => c.x.length).map((c) => ({ c, i: nearest(c.x, cursor) })).map(({ c, i }) => ({ c, v: c.line[i], raw: c.line === c.y ? null : c.y[i] })).filter(({ v }) => v !== null && v !== undefined);
     rows.sort((a, b) => b.v - a.v);
     this.tip.replaceChildren(h('b', {}, `${this.unit} ${number(this.unit === 'step' ? Math.round(cursor) : cursor)}`),
-      ...rows.slice(0, 12).map(({ c, v, raw }) => h('div', { color: c.color }, h('i'), h('span', {}, c.label), h('output', {}, number(v)), raw === null ? null : h('small', { title: 'not smoothed' }, number(raw)))));
+      ...rows.slice(0, 12).map(({ c, v, raw }) => h('div', { color: c.color }, h('i'), h('span', {}, c.label), h('output', {}, number(v)), raw === null ? null : h('small', { title: 'not smoothed' }, number(raw)))),
+      ...this.moments.filter((m) => Math.abs(to.x(m.x) - x) <= gap).slice(-3).map((m) => h('p', {}, m.text)));
     const edge = this.canvas.getBoundingClientRect().left; // the tip stays inside the window, beside the cursor
     const width = this.tip.offsetWidth;
     const right = edge + x + width + 20 < document.documentElement.clientWidth;

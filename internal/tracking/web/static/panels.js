@@ -37,10 +37,21 @@ function clock({ run, summary, steps }, second) {
   };
 }
 
+// xOf returns the function from a run's steps to the x axis.
+function xOf(run, over, second) {
+  const each = run.summary.steps_per_epoch || 1;
+  return over === 'time' ? clock(run, second) : (step) => (over === 'epochs' ? step / each : step);
+}
+
+// moments lists where on the x axis a run lost a worker, with the text of the event.
+function moments(run, over, second) {
+  const x = xOf(run, over, second);
+  return (run.run.events ?? []).filter((e) => e.step !== undefined).map((e) => ({ x: x(e.step), text: e.message }));
+}
+
 // measured lists the curves of a run by the name of the chart that they belong to.
 function measured(run, over, second) {
-  const each = run.summary.steps_per_epoch || 1;
-  const x = over === 'time' ? clock(run, second) : (step) => (over === 'epochs' ? step / each : step);
+  const x = xOf(run, over, second);
   const out = new Map();
   const add = (name, kind, xs, ys) => out.set(name, [...(out.get(name) ?? []), { kind, x: xs, y: ys, marks: kind !== 'training', exact: kind !== 'training' || name === 'learning_rate' }]);
   const steps = run.steps.map(x);
@@ -146,10 +157,13 @@ export class Panels {
     }
     const names = [...all.keys()].sort((a, b) => order(a) - order(b) || a.localeCompare(b));
     this.bar.hidden = !names.length;
+    const marked = shown.length === 1 ? moments(shown[0].run, this.over, second) : [];
+    if (marked.length) this.legend.append(h('span', { className: 'dim' }, '┆ a worker left'));
     for (const name of names) {
       if (!this.charts.has(name)) this.charts.set(name, new Chart(words(name), this.group));
       const chart = this.charts.get(name);
       chart.unit = this.over === 'time' ? time : axes[this.over];
+      chart.moments = marked;
       chart.set(all.get(name));
     }
     const elements = names.map((name) => this.charts.get(name).element);

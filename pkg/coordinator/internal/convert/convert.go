@@ -122,7 +122,7 @@ func ToAssignment(j *cluster.Job) *pb.Assignment {
 func ToEvents(in []cluster.Event) []*pb.Event {
 	var out []*pb.Event
 	for _, e := range in {
-		out = append(out, &pb.Event{At: ToTime(e.At), Node: e.Node, Message: e.Message, Routine: e.Routine})
+		out = append(out, &pb.Event{At: ToTime(e.At), Node: e.Node, Message: e.Message, Routine: e.Routine, Step: e.Step})
 	}
 	return out
 }

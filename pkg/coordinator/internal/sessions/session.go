@@ -38,6 +38,7 @@ type session struct {
 	ctx       context.Context // is canceled when the session ends
 	cancel    context.CancelCauseFunc
 	connected bool
+	timedOut  bool // true if the leader ended the session because the heartbeats stopped
 	// leaving is true if the worker is shutting down, and only reports the work that it is finishing. Only the
 	// receiving goroutine sets it.
 	leaving bool

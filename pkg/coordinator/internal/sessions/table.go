@@ -165,6 +165,7 @@ func (t *Table) Expire(now time.Time) {
 		switch {
 		case s.connected && !s.busy && now.Sub(s.seen) >= max(t.WorkerTTL, s.minTTL):
 			t.Log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
+			s.timedOut = true
 			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", max(t.WorkerTTL, s.minTTL)))
 		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
 			delete(t.sessions, id)

@@ -39,6 +39,9 @@ func (t *Table) View(jobs []*cluster.Job, now time.Time) cluster.View {
 			v.Draining = append(v.Draining, id)
 		}
 		if !s.alive(now, &t.Config) {
+			if !s.leaving && (s.connected || s.timedOut) {
+				v.Silent = append(v.Silent, id)
+			}
 			continue
 		}
 		w := s.workerLocked()

@@ -148,7 +148,7 @@ func (o *Optimizer) Measure(g *Gradient, s *Stats) (norm float64, err error) {
 		g.Average(n, s)
 		measured := o.measure(g, n, report && n == 0)
 		if !o.Plan.Spec.Exact && !graph.Finite(measured) {
-			return 0, fmt.Errorf("epoch %d step %d: %w", s.Epoch, s.Step, ErrNotFinite)
+			return 0, fmt.Errorf("epoch %d step %d: %w", s.Epoch+1, s.Step+1, ErrNotFinite)
 		}
 		if report && n == 0 {
 			norm = measured

@@ -125,13 +125,13 @@ func (s *Stats) CheckFinite() error {
 	for lane := range p.Spec.Lanes {
 		for n := range p.Losses() {
 			if loss := graph.GetFloat(s.LaneWords(lane), 1+2*n); !graph.Finite(loss) {
-				return fmt.Errorf("epoch %d step %d lane %d: loss is %v: %w", s.Epoch, s.Step, lane, loss, ErrNotFinite)
+				return fmt.Errorf("epoch %d step %d lane %d: loss is %v: %w", s.Epoch+1, s.Step+1, lane, loss, ErrNotFinite)
 			}
 		}
 	}
 	for j, prm := range p.Params {
 		if largest, lane := s.largest(j); p.Spec.Exact && !graph.Finite(largest) {
-			return fmt.Errorf("epoch %d step %d lane %d: parameter %s: %w", s.Epoch, s.Step, lane, prm.FullName, ErrNotFinite)
+			return fmt.Errorf("epoch %d step %d lane %d: parameter %s: %w", s.Epoch+1, s.Step+1, lane, prm.FullName, ErrNotFinite)
 		}
 	}
 	return nil
