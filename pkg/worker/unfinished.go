@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/unfinished"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -21,6 +22,11 @@ import (
 
 // Unfinished streams the model of a job's checkpoint to the leader, which relays it to a user.
 func (p *peerServer) Unfinished(a *pb.Assignment, stream pb.Inspection_UnfinishedServer) error {
+	// Require a machine certificate, because the caller chooses the job, and so the files that this worker reads.
+	if callerRole(stream.Context()) != secure.Machine {
+		return status.Error(codes.PermissionDenied, "a worker that has joined with a token may not ask for an unfinished model")
+	}
+
 	err := p.withUnfinished(stream.Context(), a, func(m *unfinished.Model) error { return sendUnfinished(m, stream) })
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
