@@ -876,9 +876,12 @@ type SubmitRequest struct {
 	// number. It is set together with call_digest.
 	ScaleOverride string `protobuf:"bytes,36,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
 	// If set, this job continues the training of an earlier job.
-	Follows       *Follows `protobuf:"bytes,38,opt,name=follows,proto3" json:"follows,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Follows *Follows `protobuf:"bytes,38,opt,name=follows,proto3" json:"follows,omitempty"`
+	// The overrides that the client has already applied to job_yaml, each as "path=value". They do not change the job.
+	// The cluster only lists them in Job.settings, so that users can tell their jobs apart.
+	AppliedOverrides []string `protobuf:"bytes,63,rep,name=applied_overrides,json=appliedOverrides,proto3" json:"applied_overrides,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -1068,6 +1071,13 @@ func (x *SubmitRequest) GetScaleOverride() string {
 func (x *SubmitRequest) GetFollows() *Follows {
 	if x != nil {
 		return x.Follows
+	}
+	return nil
+}
+
+func (x *SubmitRequest) GetAppliedOverrides() []string {
+	if x != nil {
+		return x.AppliedOverrides
 	}
 	return nil
 }
@@ -3563,7 +3573,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x15\n" +
-	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\xc8\a\n" +
+	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\xf5\a\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -3594,7 +3604,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\vcall_digest\x18# \x01(\tR\n" +
 	"callDigest\x12%\n" +
 	"\x0escale_override\x18$ \x01(\tR\rscaleOverride\x12.\n" +
-	"\afollows\x18& \x01(\v2\x14.lockstep.v1.FollowsR\afollows\x1a>\n" +
+	"\afollows\x18& \x01(\v2\x14.lockstep.v1.FollowsR\afollows\x12+\n" +
+	"\x11applied_overrides\x18? \x03(\tR\x10appliedOverrides\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"U\n" +

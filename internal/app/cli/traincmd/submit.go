@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -72,6 +73,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			if err := outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, nil, "")); err != nil {
 				return err
 			}
+			typed := pathscope.RedactAll(f.Overrides)
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
 				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
@@ -86,6 +88,9 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				if err := outfile.CheckModel(cmd.Context(), model); err != nil {
 					return err
 				}
+			}
+			if len(request.Overrides) == 0 { // The request holds the resolved job, which includes the overrides.
+				request.AppliedOverrides = typed
 			}
 			return on.With(cmd.Context(), func(ctx context.Context, c *runner.Conn) error {
 				answer, err := c.Queue(ctx, spec, request)

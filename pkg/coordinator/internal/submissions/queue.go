@@ -3,10 +3,12 @@ package submissions
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -44,7 +46,22 @@ func (c *candidate) checkJob(ctx context.Context) (*pb.SubmitResponse, error) {
 	}
 	c.op = &checked.Submit
 	c.op.Notes = append(c.plan.notes, c.op.Notes...)
+	c.op.Settings = append(appliedSettings(c.written), c.op.Settings...)
 	return nil, nil
+}
+
+// maxAppliedSettings limits how many of the overrides that a client has applied go into the Raft log.
+const maxAppliedSettings = 64
+
+// appliedSettings returns the overrides that the client has already applied to the job. Nothing has validated them, so
+// it limits their size, and drops the setting with which the cluster marks a benchmark.
+func appliedSettings(r *pb.SubmitRequest) (settings []string) {
+	for _, s := range pathscope.RedactAll(r.AppliedOverrides) {
+		if len(settings) < maxAppliedSettings && !intake.IsBenchmark(&cluster.Job{Settings: []string{s}}) {
+			settings = append(settings, strings.ToValidUTF8(convert.Truncate(s), ""))
+		}
+	}
+	return settings
 }
 
 // advise collects warnings and, for a benchmark, the estimated step times. A validate-only request ends at this stage.

@@ -29,7 +29,7 @@ import (
 func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, dataset string) {
 	content := proto.CloneOf(r) // Clear the fields that may differ between two runs of the same command.
 	content.FileName, content.RequestId = head.Name, ""
-	content.PackedImages, content.TableBytes = 0, 0
+	content.PackedImages, content.TableBytes, content.AppliedOverrides = 0, 0, nil
 	content.Detach, content.ResumeCancelled, content.WantsLease = false, false, false
 	content.Supervised, content.StepCallbacks, content.WithOptimizer = false, nil, false
 

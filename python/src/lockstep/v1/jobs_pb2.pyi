@@ -425,7 +425,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., job_id: _Optional[str] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
+    __slots__ = ["applied_overrides", "attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -433,6 +433,7 @@ class SubmitRequest(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    APPLIED_OVERRIDES_FIELD_NUMBER: _ClassVar[int]
     ATTACH_KEY_FIELD_NUMBER: _ClassVar[int]
     BENCHMARK_FIELD_NUMBER: _ClassVar[int]
     CALL_DIGEST_FIELD_NUMBER: _ClassVar[int]
@@ -456,6 +457,7 @@ class SubmitRequest(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     WANTS_LEASE_FIELD_NUMBER: _ClassVar[int]
     WITH_OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
+    applied_overrides: _containers.RepeatedScalarFieldContainer[str]
     attach_key: str
     benchmark: Benchmark
     call_digest: str
@@ -479,7 +481,7 @@ class SubmitRequest(_message.Message):
     validate_only: bool
     wants_lease: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "benchmark", "finished", "job_id", "knows_follows", "lease", "notes", "reference"]
