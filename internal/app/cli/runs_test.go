@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -31,6 +32,7 @@ func TestRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	checkEnvironmentHidesNoRuns(t, dir)
 	for _, args := range [][]string{{"digits"}, {"digits-1", "digits"}, {"digits-1", "nope"}} {
 		if out, err := typed(t, append([]string{"runs", "delete", "--runs", dir}, args...)...); err == nil || out != "" || strings.Contains(err.Error(), "open ") {
 			t.Errorf("delete %v: %s, %v", args, out, err)
@@ -71,5 +73,36 @@ func TestExportOfNothingFails(t *testing.T) {
 		if err == nil || out != "" || !strings.Contains(err.Error(), "nothing to export") {
 			t.Errorf("%s: %q, %v", flag, out, err)
 		}
+	}
+}
+
+// checkEnvironmentHidesNoRuns checks that the runs digits-1 and digits-2 in dir stay reachable while
+// LOCKSTEP_COORDINATORS is set for other commands.
+func checkEnvironmentHidesNoRuns(t *testing.T, dir string) {
+	addresses, release, err := machine.ReserveAddresses(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+
+	for _, coordinators := range []string{addresses[0], "3"} {
+		t.Run("LOCKSTEP_COORDINATORS", func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			t.Setenv("LOCKSTEP_RUNS", dir)
+			t.Setenv("LOCKSTEP_COORDINATORS", coordinators)
+			for line, want := range map[string]string{
+				"runs": "digits-1", "runs --json": "digits-1", "runs --csv": "digits-1", "runs show digits-1": "folder",
+				"runs compare digits-1 digits-2": "optimizer.sgd.lr", "runs export --mlflow mlruns": "2 runs in mlruns",
+			} {
+				if out, err := typed(t, strings.Fields(line)...); err != nil || !strings.Contains(out, want) {
+					t.Errorf("%s: %v, want %q in:\n%s", line, err, want, out)
+				}
+			}
+
+			t.Setenv("LOCKSTEP_RUNS", t.TempDir())
+			if _, err := typed(t, "runs", "--json"); err != nil {
+				t.Errorf("an empty list: %v", err)
+			}
+		})
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestJobsOfAClusterAreRuns(t *testing.T) {
-	tier.From(t, tier.All)
+	tier.From(t, tier.CI)
 	t.Parallel()
 	d, c := newLoRADesk(t), newCluster(t, 1, 1)
 	d.fails("runs export --mlflow mlruns"+c.flag(), "there are no runs in the cluster")
@@ -19,9 +19,9 @@ func TestJobsOfAClusterAreRuns(t *testing.T) {
 
 	// The second job has only just ended, and its results must already be there.
 	for _, call := range [][]string{
-		{"runs show tiny-2", "succeeded", "training loss", "seed: 12"},
+		{"runs show tiny-2", "succeeded", "training loss", "seed: 12", "seed=12"},
 		{"runs compare tiny-1 tiny-2", "seed", "11", "12", "training loss"},
-		{"runs", "tiny-1", "tiny-2", "training loss"},
+		{"runs", "tiny-1", "tiny-2", "training loss", "seed=11"},
 		{"runs --json --limit 1", `[{"id":"tiny-2"`},
 		{"runs --name other", "none of the 2 runs in the cluster"},
 		{"runs export --mlflow mlruns", "2 runs in mlruns"},
@@ -42,16 +42,17 @@ func TestJobsOfAClusterAreRuns(t *testing.T) {
 	d.fails("runs show nope"+c.flag(), `the cluster has no run "nope"`)
 	d.fails("runs --runs mine"+c.flag(), "leave out one of them")
 
-	// A cluster in the environment is the default, but does not hide the local runs that a command asks for.
-	d.run("train job.yaml --runs mine --workers 1")
-	local, _ := filepath.Glob(d.path("mine/tiny-*"))
-	id := filepath.Base(local[0])
-	for line, want := range map[string]string{"runs": "tiny-1 ", "runs --runs mine": id, "runs --coordinators=": id, "runs show " + id: "folder",
-		"runs show tiny-2": "seed: 12"} { // The ID of the second job is a prefix of the local run's.
-		cmd := exec.Command(program("lockstep"), strings.Fields(line)...)
-		cmd.Dir, cmd.Env = d.dir, append(cmd.Environ(), "LOCKSTEP_COORDINATORS="+c.addresses[0], "LOCKSTEP_RUNS=mine")
-		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-			t.Errorf("%s: %v, want %q in:\n%s", line, err, want, out)
+	// A cluster in the environment is read only by commands that would find nothing on this machine.
+	check := func(cases map[string]string) {
+		for line, want := range cases {
+			cmd := exec.Command(program("lockstep"), strings.Fields(line)...)
+			cmd.Dir, cmd.Env = d.dir, append(cmd.Environ(), "LOCKSTEP_COORDINATORS="+c.addresses[0], "LOCKSTEP_RUNS=mine")
+			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+				t.Errorf("%s: %v, want %q in:\n%s", line, err, want, out)
+			}
 		}
 	}
+	check(map[string]string{"runs": "tiny-1 ", "runs export --mlflow all": "2 runs in all", "runs --json": "add -c " + c.addresses[0]})
+	d.run("train job.yaml --runs mine --workers 1")
+	check(map[string]string{"runs compare tiny-1 tiny-2": "12", "runs export --mlflow all": "1 run in all"})
 }

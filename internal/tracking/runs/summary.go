@@ -88,10 +88,7 @@ func (r *Run) Summary() Summary {
 	for _, m := range j.Members {
 		s.Workers = append(s.Workers, m.Worker)
 	}
-	settings := r.Settings
-	if len(settings) == 0 && r.Trial == nil { // On a cluster, the overrides are recorded in the job.
-		settings = j.Settings
-	}
+	settings := r.Overrides()
 	if len(settings) > 0 {
 		s.Settings = map[string]string{}
 	}
@@ -108,4 +105,12 @@ func (r *Run) Summary() Summary {
 		s.Reason = ""
 	}
 	return s
+}
+
+// Overrides returns the settings with which the user changed the job file, each as "path=value".
+func (r *Run) Overrides() []string {
+	if len(r.Settings) == 0 && r.Trial == nil { // On a cluster, the overrides are recorded in the job.
+		return r.Job.Settings
+	}
+	return r.Settings
 }

@@ -50,8 +50,9 @@ Each run has a folder with its job file and the metrics of each epoch and step
 (epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
 runs to tensorboard --logdir.
 
-With --coordinators or LOCKSTEP_COORDINATORS, the runs are the jobs of that
-cluster, as in its web UI. Then -c "" selects the runs of this machine.`,
+With --coordinators, the runs are the jobs of that cluster, as in its web UI.
+LOCKSTEP_COORDINATORS selects its cluster only if this machine has no runs, or
+lacks those that you name, and never for a list with --json or --csv.`,
 		Example: "  lockstep runs\n  lockstep runs --csv > runs.csv\n  lockstep runs compare digits-20261219-183301 digits-20261219-184512\n  lockstep runs delete digits-20261219-183301",
 		Args:    cobra.NoArgs,
 	}
@@ -150,7 +151,7 @@ func (k *runsFlags) newShow() *cobra.Command {
 
 // runLines formats the details of a run, with the results of its model and of each epoch.
 func runLines(r *runs.Run, from source, width int) []string {
-	rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", r.File}, {"settings", strings.Join(r.Settings, " ")}}
+	rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", r.File}, {"settings", strings.Join(r.Overrides(), " ")}}
 	if t := r.Trial; t != nil {
 		rows = append(rows, []string{"search", t.Search + ", by " + t.Split + " " + t.Metric}, []string{"trial", trialText(t)})
 	}

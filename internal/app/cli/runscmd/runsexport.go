@@ -48,7 +48,7 @@ experiment. A run that is exported again replaces its old copy.`,
 		if len(ids) == 0 {
 			hint := "add -c HOST:PORT to export the jobs of a cluster"
 			if s.cluster {
-				hint = `add -c "" to export the runs of this machine`
+				hint = "`lockstep submit job.yaml` adds one"
 			}
 			return usererr.Hint(fmt.Errorf("nothing to export: there are no runs in %s", s), hint)
 		}

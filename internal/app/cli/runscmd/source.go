@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -68,21 +69,45 @@ func (k *runsFlags) reading(cmd *cobra.Command, want func(args []string) *pb.Run
 	return cmd
 }
 
-// onCluster reports whether a command should read the runs of a cluster. A cluster that only the environment or a
-// configuration file names does not hide this machine's runs from a command line that asks for them.
+// onCluster reports whether a command should read the runs of a cluster.
+//
+// Users set LOCKSTEP_COORDINATORS once for all commands, and `lockstep run` sets it for its program. A cluster that only
+// the environment or a configuration file names must therefore not hide local runs. It is read only if the command
+// would find nothing on this machine.
 func (k *runsFlags) onCluster(cmd *cobra.Command, ids []string) bool {
-	flags := cmd.Flags()
-	if !flags.Changed("coordinators") || len(k.session.Coordinators) == 0 || config.OnCommandLine(flags, "runs") {
+	flags, addresses := cmd.Flags(), strings.Join(k.session.Coordinators, ",")
+	if config.OnCommandLine(flags, "coordinators") {
+		return addresses != ""
+	}
+	// For `lockstep train` and `lockstep up`, LOCKSTEP_COORDINATORS may be a number of coordinators.
+	_, notCount := strconv.Atoi(addresses)
+	if !flags.Changed("coordinators") || addresses == "" || notCount == nil || config.OnCommandLine(flags, "runs") {
 		return false
 	}
-	if config.OnCommandLine(flags, "coordinators") || len(ids) == 0 {
+
+	// To a script that reads a list as JSON or CSV, an empty list is an answer too.
+	asCSV, _ := flags.GetBool("csv") // Ignore the error: only the command that lists runs has this flag.
+	listsForScript := cmd.HasSubCommands() && (k.asJSON || asCSV)
+	if !listsForScript && !k.hasLocal(ids) {
 		return true
 	}
-	// Only a full ID selects a local run. The job digits-2 is also a prefix of the local run digits-20261219-183301.
+	fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: reading the runs of this machine; add -c %s for those of the cluster\n", addresses)
+	return false
+}
+
+// hasLocal reports whether this machine has all of the given runs or, if none is given, any run.
+func (k *runsFlags) hasLocal(ids []string) bool {
 	local, err := k.store()
-	return err != nil || slices.ContainsFunc(ids, func(id string) bool {
-		found, err := local.Find(id)
-		return err != nil || found != id
+	if err != nil {
+		return false
+	}
+	if len(ids) == 0 {
+		all, err := runs.NewIndex(local).List()
+		return err != nil || len(all.Rows) > 0 // Let the command report a folder that cannot be read.
+	}
+	return !slices.ContainsFunc(ids, func(id string) bool {
+		_, err := local.Find(id)
+		return err != nil
 	})
 }
 
