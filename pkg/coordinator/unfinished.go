@@ -34,8 +34,11 @@ const (
 // the job's frozen weights and a trainer's memory. If no worker can read the last checkpoint, earlier ones are tried.
 func (l *leader) downloadUnfinished(j *cluster.Job, stream pb.Jobs_DownloadServer) error {
 	if len(j.Checkpoints) == 0 {
-		return status.Errorf(codes.FailedPrecondition, "job %s is %s and has no checkpoint, so there is no unfinished model; "+
-			"a job with a smaller checkpoint.every saves its first one earlier", j.ID, j.Phase)
+		advice := "wait until `lockstep jobs " + j.ID + "` lists one, because cancelling the job does not save one"
+		if j.Phase.Ended() {
+			advice = "resume it, or submit it again with a small checkpoint.every, which is the number of steps between checkpoints"
+		}
+		return status.Errorf(codes.FailedPrecondition, "job %s is %s and has no checkpoint, so there is no unfinished model; %s", j.ID, j.Phase, advice)
 	}
 	j, err := l.c.files.LoadJob(stream.Context(), j)
 	if err != nil {

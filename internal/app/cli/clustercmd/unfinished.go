@@ -41,7 +41,7 @@ func downloadUnfinished(ctx context.Context, c *client.Client, id, path string, 
 
 // adviseAfterCancel prints how to continue a cancelled job, with the same settings or with others.
 func adviseAfterCancel(cmd *cobra.Command, j *pb.Job) {
-	if j.GetState() != pb.JobState_JOB_STATE_CANCELLED || len(j.GetCheckpoints()) == 0 {
+	if j.GetState() != pb.JobState_JOB_STATE_CANCELLED || j.GetStartedAt() == nil && len(j.GetCheckpoints()) == 0 {
 		return
 	}
 	weights, err := filepath.Abs(unfinishedPath(j.GetId()))
@@ -61,6 +61,11 @@ func adviseAfterCancel(cmd *cobra.Command, j *pb.Job) {
 		}
 		arguments += fmt.Sprintf(" --%s=%s", f.Name, remedy.ShellWord(value))
 	})
+	if len(j.GetCheckpoints()) == 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "it had not saved a checkpoint yet, so it has no weights to download\n"+
+			"`lockstep resume %s` starts it again, and a job with `--set checkpoint.every=STEPS` saves its first checkpoint earlier\n", arguments)
+		return
+	}
 	fmt.Fprintf(cmd.ErrOrStderr(), `to continue it unchanged:
   lockstep resume %[1]s
 to continue it with other settings, download its weights:
