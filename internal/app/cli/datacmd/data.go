@@ -66,6 +66,7 @@ func NewData(r job.Reader) *cobra.Command {
 	}
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Training(&f, cmd)
 	cliflag.JSON(cmd, &asJSON)
 	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
 	return cmd
