@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,6 +65,41 @@ func TestVariablesHaveOneMeaning(t *testing.T) {
 		}
 	}
 	visit(Program{}.root())
+}
+
+// A variable that a script sets for one command of the last release must not begin to affect another of its commands.
+func TestReleasedVariablesReachNoOtherCommand(t *testing.T) {
+	released := strings.Split(strings.ReplaceAll(string(contentOf(t, "testdata/released/c14f758.txt")), "\r", ""), "\n")
+	// With these variables, `lockstep runs` reaches a cluster only where it would find nothing on this machine.
+	session := regexp.MustCompile(`^lockstep runs.* LOCKSTEP_(COORDINATORS|TLS_\w+|PROXY)$`)
+
+	for _, cmd := range everyCommand(Program{}.root()) {
+		if !slices.Contains(released, cmd.CommandPath()) {
+			continue
+		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			variable := " " + config.Env(f.Name)
+			use := cmd.CommandPath() + variable
+			known := slices.ContainsFunc(released, func(line string) bool { return strings.HasSuffix(line, variable) })
+			if known && !slices.Contains(released, use) && !config.Isolated(f) && !session.MatchString(use) {
+				t.Errorf("%s is new, but other commands already use the variable: rename it with config.Isolate", use)
+			}
+		})
+	}
+}
+
+// For `lockstep tune`, LOCKSTEP_LR=1 and "lr: 1" turn on the search for the learning rate. They are not a rate of 1.
+func TestSwitchOfTuneIsNoLearningRate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	helpOf(t, "example", "digits")
+	validate := []string{"validate", "examples/digits/job.yaml", "--resolved"}
+	want := helpOf(t, validate...)
+
+	t.Setenv("LOCKSTEP_LR", "1")
+	write(t, "config.yaml", "lr: 1\n")
+	if got := helpOf(t, append(validate, "--config", "config.yaml")...); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
 }
 
 // Commands leave the number of threads to the engine, which knows the limits of a container.

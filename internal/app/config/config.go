@@ -77,6 +77,19 @@ func Rename(f *pflag.Flag, name string) {
 	f.Annotations[settingKey] = []string{name}
 }
 
+// Isolate is like [Rename], but the flag never uses a setting under its original name. Use it for a new flag whose name
+// another command has already released, so that a variable for that command does not begin to affect this one.
+func Isolate(f *pflag.Flag, name string) {
+	Rename(f, name)
+	f.Annotations[isolatedKey] = []string{}
+}
+
+// isolatedKey is the key of the annotation with which Isolate marks a flag.
+const isolatedKey = "lockstep-isolated"
+
+// Isolated reports whether [Isolate] was called for a flag.
+func Isolated(f *pflag.Flag) bool { return f.Annotations[isolatedKey] != nil }
+
 // Alias adds a hidden alias, so that a flag's former name keeps working on the command line, in the environment and in
 // configuration files.
 func Alias(flags *pflag.FlagSet, old, name string) {
@@ -126,7 +139,7 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 				errs = append(errs, fmt.Errorf("environment variable %s=%q: %w", Env(name), value, err))
 			}
 			recordOrigin(f, Origin{Source: Environment, Name: Env(name)})
-		} else if value, ok := lookup(Env(f.Name)); ok {
+		} else if value, ok := lookup(Env(f.Name)); ok && !Isolated(f) {
 			setIfFits(cmd.Flags(), f, []string{value}, Origin{Source: Environment, Name: Env(f.Name)})
 		}
 	})
@@ -162,7 +175,7 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 		switch {
 		case s.key == flagName || s.key == "help" || !slices.Contains(known, s.key):
 			errs = append(errs, fmt.Errorf("%s: unknown key %q%s", s.at, s.key, suggest.DidYouMean(s.key, known)))
-		case f == nil && old != nil && !old.Changed:
+		case f == nil && old != nil && !old.Changed && !Isolated(old):
 			// The key is the command-line name of a flag to which [Rename] has given a different name for configuration
 			// files. The key applies only if the file does not also contain that different name.
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {

@@ -21,7 +21,7 @@ func Training(f *jobfile.File, cmd *cobra.Command) {
 		names = append(names, "lr")
 		flags.Float64("lr", 0, "learning rate, for any optimizer (default: the job's)")
 		// Give the flag its own name in the environment and in configuration files, because `tune --lr` is a switch.
-		config.Rename(flags.Lookup("lr"), "learning-rate")
+		config.Isolate(flags.Lookup("lr"), "learning-rate")
 	}
 
 	cmd.PreRun = func(*cobra.Command, []string) {

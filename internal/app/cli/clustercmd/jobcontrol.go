@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
@@ -27,7 +28,11 @@ import (
 
 // NewCancel returns the `lockstep cancel` command.
 func NewCancel() *cobra.Command {
-	return jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
+	cmd := jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
+	cmd.Long = `Cancel jobs or searches. A job keeps its last checkpoint, for ` + "`lockstep resume`" + `
+and ` + "`lockstep download --unfinished`" + `. Cancelling saves no new checkpoint, so
+the steps since then are lost; ` + "`lockstep jobs JOB`" + ` shows where it was taken.`
+	return cmd
 }
 
 // NewResume returns the `lockstep resume` command.
@@ -190,7 +195,7 @@ With --unfinished, download the model of the last checkpoint of a running,
 cancelled or failed job. It can predict, and another job can start from it with
 start.weights. A worker converts the checkpoint, so one must be alive and have
 enough free memory to train the job.`,
-		Args:  cobra.ExactArgs(1),
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if unfinished && withoutBase {
 				return usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
@@ -225,6 +230,7 @@ enough free memory to train the job.`,
 	cliflag.FollowingSession(&s, cmd.Flags())
 	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors, or JOB-unfinished.safetensors)")
 	cmd.Flags().BoolVar(&unfinished, "unfinished", false, "write the model of the last checkpoint of a job that has not succeeded")
+	config.Isolate(cmd.Flags().Lookup("unfinished"), "download-unfinished") // LOCKSTEP_UNFINISHED is for `lockstep train`.
 	cmd.Flags().BoolVar(&withoutBase, "without-base", false, WithoutBaseUsage)
 	return cmd
 }
