@@ -183,6 +183,9 @@ func TestNormalFormKeepsTheMeaning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			old := resolved(t, root, text, "version=0.8")
 			now := resolved(t, root, string(resolve.File(resolved(t, root, text, newest).Spec)))
+			if now.Spec.Has("shared_prefix") { // That default of version 0.11 is meant to change the computation.
+				now = resolved(t, root, string(resolve.File(resolved(t, root, text, "version=0.10").Spec)))
+			}
 			meaning := func(j *prepare.Job) any {
 				s, _ := j.Spec.With(job.Setting{Path: "edition"}, job.Setting{Path: "data.tokenizers"})
 				return []any{string(resolve.Comparable(s).Canonical()), j.Spec.Edition, model.DigestOf(j.Train.Manifest), j.Plan.Table(), j.Spec.Net.MetricNames()}

@@ -61,6 +61,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).muon, defaults.Default, "tuned for Muon, where the job names no rate"},
 		{(*resolver).precision, defaults.Default, "this network is wide enough to gain from int8 products"},
 		edition, // The version of the numerics must be known first, because it affects the cost estimates for a cluster.
+		{(*resolver).sharedPrefix, defaults.Default, "the training records begin with these tokens, and computing them once saves time"},
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
 		edition, // Check the version of the numerics again: a larger batch for the cluster may let more layers be quantized.
 		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
@@ -80,6 +81,7 @@ type resolver struct {
 	table     *profile.Table    // inferred column types; set by the complete stage
 	start     *startmodel.Model // the model to continue from; set by the inherit stage
 	data      dataset.Manifests // the manifest of each dataset split; set by finish
+	prefix    commonPrefix      // the tokens with which the training records begin; set by finish
 	usual     draft.Training    // training defaults; set by the objective stage
 	batch     draft.Size        // batch size and lanes; set by the size stage
 	ungrouped *Fitted           // the job before it got default optimizer parameter groups; nil without pretrained models
@@ -226,6 +228,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 
 	r.data = read.manifests
+	r.prefix.Tokens, r.prefix.Fraction = read.summary.Train.Prefix()
 	r.spec = recognizeByGroups(r.spec)
 
 	progress.Report(ctx, "fitting the model to the data", 0, 0)

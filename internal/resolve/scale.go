@@ -209,7 +209,10 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := newPlanner(j, *r.spec.Scale).search()
+	c, err := searchPlan(j)
+	if err != nil {
+		return nil, err
+	}
 	r.choice = &c
 
 	d := &draft.Draft{Spec: c.job.Spec}

@@ -102,9 +102,10 @@ func remember[T any](ctx context.Context, spec Spec, root, kind string, compute 
 
 // prepared is the cache entry that holds the result of Inspect.
 type prepared struct {
-	Manifests Manifests `json:"manifests"`
-	Summary   *Summary  `json:"summary"`
-	Sample    []Piece   `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
+	Manifests Manifests   `json:"manifests"`
+	Summary   *Summary    `json:"summary"`
+	Sample    []Piece     `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
+	Prefix    core.Prefix `json:"prefix,omitzero"`  // Summary.Train.Prefix, likewise
 }
 
 // withColumns returns a copy of r in which every manifest has the given fitted columns. The columns are removed before
@@ -147,7 +148,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	}
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
 		if r.Manifests, r.Summary, err = p.run(ctx); err == nil {
-			r.Sample = r.Summary.Train.Sample()
+			r.Sample, r.Prefix = r.Summary.Train.Sample(), core.NotesOf(r.Summary.Train).Prefix
 		}
 		return r, err
 	})
@@ -199,6 +200,7 @@ func (p *preparation) find(key string) (*prepared, error) {
 	}
 	p.attachTokenizers(all...)
 	core.NotesOf(found.Summary.Train).Sample = found.Sample
+	core.NotesOf(found.Summary.Train).Prefix = found.Prefix
 	return &found, nil
 }
 

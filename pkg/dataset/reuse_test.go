@@ -82,7 +82,7 @@ func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...
 	if err != nil {
 		t.Error(err)
 	}
-	return prepared{all, seen, seen.Train.Sample()}
+	return prepared{all, seen, seen.Train.Sample(), core.NotesOf(seen.Train).Prefix}
 }
 
 // parsed reports whether the result was made from the files: the cache keeps only what users see.

@@ -173,6 +173,7 @@ func (d *decoder) spec() *Spec {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt))
 	}
 	s.Data.Preshuffle = d.preshuffle(s)
+	d.sharedPrefix(s)
 	s.Net.OutlierChannels = s.hasOutlierChannels()
 	s.Net.SkipUnreadPositions = edition.UnreadPositions.In(s.Edition)
 	if stop := d.Mapping("early_stop"); stop != nil {

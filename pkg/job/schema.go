@@ -66,6 +66,8 @@ func Schema() []nn.Field {
 			Summary: "for slow networks (DiLoCo): every lane trains by itself for some steps, before the lanes are combined; by default they are combined in every step"},
 		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
+		{Name: "shared_prefix", Type: nn.TypeMapping, Fields: prefixFields(),
+			Summary: "for a language model: the tokens with which the records begin, such as a system prompt, which a step computes only once. From version 0.11 on, a job gets it if that saves time"},
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "after training, fits the confidence of a classifier by temperature scaling, or the width of `quantile` intervals by conformal calibration"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),

@@ -15,10 +15,11 @@ func (j *Job) Cost() cost.Job {
 	steps, epochs := j.Length()
 	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // records is the mean batch size.
 	cached := float64(records * net.Cached * j.uncachedFraction(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
+	forward, backward := net.Batch(records, j.Spec.PrefixFraction)
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
-		Forward: float64(records*net.Forward) + cached, Cached: cached,
-		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
+		Forward: forward + cached, Cached: cached, Prefix: net.Prefix,
+		Backward: backward + float64(float64(j.Spec.Lanes)*net.PerLane),
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, StateBytes: net.StateBytes,
 		Exchanges: net.Exchanges, ExchangeBytes: net.ExchangeBytes,
 		FirstBytes: float64(min(m.Records, int64(j.Spec.Lanes)*m.Window) * m.RecordBytes()),
@@ -31,9 +32,13 @@ func (j *Job) Cost() cost.Job {
 		work := float64(records*(net.Forward+net.Backward)) + cached
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)
+		if c.Prefix != (cost.Prefix{}) { // A shared prefix reduces all kinds of work alike.
+			left := (forward + backward) / work
+			c.Int8, c.Mixed, c.Int8Mixed = c.Int8*left, c.Mixed*left, c.Int8Mixed*left
+		}
 	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
-		c.LongestLane = cost.LongestLane(longestOverMean(m), m.Records, c.Lanes, records/float64(c.Lanes))
+		c.LongestLane = cost.LongestLane(longestOverMean(m, j.sharedTokens()), m.Records, c.Lanes, records/float64(c.Lanes))
 	}
 	if s := j.Spec.Scale; s != nil {
 		c.Plan = cost.Plan{Machines: s.Planned, BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
@@ -52,7 +57,13 @@ func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	net := j.Plan.Cost(meanLengths(s.Manifest))
 	records := float64(times) * float64(s.Manifest.Records)
 	cached := float64(records * net.Cached * j.uncachedFraction(true, float64(times)))
-	c.Evaluation += float64(records*net.Forward) + cached
+	forward := float64(records * net.Forward)
+	if net.Prefix != (cost.Prefix{}) { // Each batch of an evaluation computes the shared prefix once.
+		batches := float64(times * s.Dealer.StepsPerEpoch())
+		perBatch, _ := net.Batch(records/batches, j.Spec.PrefixFraction)
+		forward = float64(batches * perBatch)
+	}
+	c.Evaluation += forward + cached
 	c.CachedEvaluation += cached
 }
 
@@ -67,19 +78,25 @@ func (j *Job) uncachedFraction(cacheable bool, passes float64) float64 {
 	return (1 + float64((passes-1)*missing)) / passes
 }
 
-// longestOverMean returns the ratio of the longest record's token count to the mean token count. It returns 1 if the
-// data has no text.
-func longestOverMean(m *shard.Manifest) float64 {
+// sharedTokens returns the mean number of tokens that a record need not compute, because they are the shared prefix.
+func (j *Job) sharedTokens() float64 {
+	return float64(float64(len(j.Spec.Net.Prefix)) * j.Spec.PrefixFraction)
+}
+
+// longestOverMean returns the ratio of the longest record's token count to the mean token count. It leaves the given
+// number of tokens of each record out of both. It returns 1 if the data has no text.
+func longestOverMean(m *shard.Manifest, shared float64) float64 {
 	var longest, total int64
 	for _, p := range m.Planes {
 		if p.Variable && p.Role == shard.RoleTokens {
 			longest, total = longest+int64(p.Longest), total+p.Total
 		}
 	}
-	if total == 0 {
+	own := float64(total) - float64(shared*float64(m.Records))
+	if own <= 0 {
 		return 1
 	}
-	return float64(longest) * float64(m.Records) / float64(total)
+	return (float64(longest) - shared) * float64(m.Records) / own
 }
 
 // meanLengths returns the mean sequence length of each variable-length input, keyed by the input's name.

@@ -98,13 +98,17 @@ func (j *Job) fitted() *resolve.Fitted {
 	return &resolve.Fitted{
 		Spec: j.Spec, Plan: j.Plan, Data: data, Sampler: j.Train.Dealer, Estimates: j, Fit: fitVariant,
 		FeatureBytes: j.featureBytes(), CanScale: j.scaling().CanScale(),
-		MeanLengths: meanLengths(data.Train), Uneven: longestOverMean(data.Train) > 1,
+		MeanLengths: meanLengths(data.Train), Uneven: longestOverMean(data.Train, 0) > 1,
 	}
 }
 
 // PrecisionNote returns a message for the user if mixed precision was chosen or rejected automatically for the job.
 // Otherwise it returns "".
 func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Plan) }
+
+// PrefixNote returns a message about the time that the job saves by computing a shared prompt only once per step. It
+// returns "" if the job has no such prompt.
+func (j *Job) PrefixNote() string { return j.fitted().PrefixNote() }
 
 // ScaleNote returns a message about the settings that were chosen to suit the cluster that the job's "scale" field
 // describes. It returns "" if the job has no such field, or if those settings had already been chosen earlier.

@@ -70,6 +70,17 @@ func meanTokens(j *prepare.Job) (mean float64) {
 	return mean
 }
 
+// withoutPrefix subtracts the job's shared prefix from the token counts of a step's lanes, in place, and returns them.
+// Every rank computes the prefix once whichever lanes it has, so only the other tokens make a lane long.
+func withoutPrefix(j *prepare.Job, tokens []float64) []float64 {
+	s := j.Spec
+	shared := s.PrefixFraction * float64(len(s.Net.Prefix)*s.GlobalBatch) / float64(s.Lanes)
+	for i, n := range tokens {
+		tokens[i] = max(n-shared, min(n, 1))
+	}
+	return tokens
+}
+
 // balancesLanes reports whether the job's lanes (slices of the global batch) are reassigned among the ranks in every step to
 // balance the load. That requires records of varying length, and is impossible in three cases. With local steps, each
 // lane has its own state. Without exact arithmetic, the result depends on which lanes a rank sums. And if the client

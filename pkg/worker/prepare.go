@@ -294,10 +294,14 @@ func (s *split) supply(t *task, j *prepare.Job) {
 		return
 	}
 	t.movable = &movable{
-		spare:  spare(j),
-		tokens: func(at position) ([]float64, error) { return single.Tokens(at.Epoch, at.Step) },
+		spare: spare(j),
+		tokens: func(at position) ([]float64, error) {
+			tokens, err := single.Tokens(at.Epoch, at.Step)
+			return withoutPrefix(j, tokens), err
+		},
 		open: func(ctx context.Context, choose func([]float64) []int, room int, from position) batches {
-			return s.set.LoaderFunc(ctx, s.Dealer, choose, room, from.Epoch, from.Step, prefetch)
+			chooseByWork := func(tokens []float64) []int { return choose(withoutPrefix(j, tokens)) }
+			return s.set.LoaderFunc(ctx, s.Dealer, chooseByWork, room, from.Epoch, from.Step, prefetch)
 		},
 	}
 }

@@ -51,6 +51,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 	c.Forward = float64((c.Forward-c.Cached)*f.gradient) + cached
 	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
 	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
+	c.Prefix.Forward, c.Prefix.Backward = c.Prefix.Forward*f.gradient, c.Prefix.Backward*f.gradient
 	c.Divided, c.Indivisible = c.Divided*f.update, c.Indivisible*f.update
 	// The measured times already include the speedup from lower precision, so it must not be applied again.
 	c.Int8, c.Int8Mixed, c.Mixed = 0, 0, 0
@@ -61,7 +62,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 // based on their CPU time.
 func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err error) {
 	defer panics.Catch(&err)
-	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m)}
+	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m), sharing: j.Spec.PrefixFraction}
 	if len(t.lanes) == 0 {
 		return factors{}, errTooLarge
 	}
@@ -97,7 +98,8 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	if m.Memory > 0 {
 		maxBytes = min(maxBytes, float64(m.Memory)/4)
 	}
-	work := c.Forward + c.Backward
+	prefix := c.Prefix.Forward + c.Prefix.Backward // A shared prefix takes the same time for any number of lanes.
+	work := c.Forward + c.Backward - prefix
 	if c.Cached > 0 {
 		// The job caches the output of its frozen layers, but the timed steps start with an empty cache. Add the work of
 		// filling it.
@@ -113,7 +115,7 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	for n > 0 && j.Memory(n) > maxBytes {
 		n /= 2
 	}
-	for lane := 0; lane < n && seconds <= maxLaneSeconds; lane++ {
+	for lane := 0; lane < n && seconds+prefix/m.Speed <= maxLaneSeconds; lane++ {
 		lanes = append(lanes, lane)
 	}
 	return lanes
@@ -183,7 +185,8 @@ type timer struct {
 	batches *dataset.BatchReader
 	lanes   []int
 	speed   float64
-	err     error // err is the first error that occurred.
+	sharing float64 // sharing is the fraction of the records that begin with the plan's shared prefix.
+	err     error   // err is the first error that occurred.
 
 	gradient, cached, update, evaluation ratio
 }
@@ -217,11 +220,12 @@ func (t *timer) step(step int) {
 	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
 	computing, update := t.train(b, rows*count.Cached)
 	t.update.add(update, count.Update+count.Divided)
-	counted := float64(rows*(count.Forward+count.Backward)) + float64(float64(len(t.lanes))*count.PerLane)
+	forward, backward := count.Batch(rows, t.sharing)
+	counted := forward + backward + float64(float64(len(t.lanes))*count.PerLane)
 	t.gradient.add(reading+computing, counted)
 	t.trainer.ResetEval()
 	evaluation := t.withCache(func() error { return t.trainer.Evaluate(b) }, rows*count.Cached)
-	t.evaluation.add(reading+evaluation, rows*count.Forward)
+	t.evaluation.add(reading+evaluation, forward)
 }
 
 // train runs one training step on the batch. It returns the measured cost of the forward and backward pass and of the

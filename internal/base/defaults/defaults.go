@@ -89,6 +89,9 @@ type Table struct {
 	ChecksLabels bool
 	// MeasuresChats raises data.length if the conversations do not fit into the default sequence length.
 	MeasuresChats bool
+	// SharesPrefix sets shared_prefix if the records of a language model begin with the same tokens, and computing
+	// these only once saves time.
+	SharesPrefix bool
 
 	// TunesMuon chooses a learning rate, momentum settings and a schedule for the Muon optimizer if the job sets no
 	// learning rate.
@@ -213,6 +216,7 @@ func (v Version) Table() Table {
 
 	if v.since(Release011) {
 		t.CapsHeadRate = true
+		t.SharesPrefix = true
 	}
 	return t
 }

@@ -10,6 +10,7 @@
 //	10       from 0.8 on
 //	11       from 0.9 on: the numerics of 10, for jobs with fields that 0.8 lacks
 //	12       from 0.10 on: likewise, with fields that 0.9 lacks
+//	13       from 0.11 on: likewise, with fields that 0.10 lacks
 //
 // # Changing a result
 //
@@ -28,13 +29,13 @@ const (
 	// configured job that states no edition.
 	First = 9
 	// Newest is the newest numerics edition that this program supports.
-	Newest = 12
+	Newest = 13
 )
 
-// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 and 12 only
+// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 13 only
 // added job fields.
 func Numerics(edition int) int {
-	if edition == 11 || edition == 12 {
+	if 11 <= edition && edition <= 13 {
 		return 10
 	}
 	return edition

@@ -33,7 +33,7 @@ func TestRoundTripsOfSlowStart(t *testing.T) {
 func TestMessagesInARow(t *testing.T) {
 	j := Job{Forward: 1, LocalSteps: 16, Bytes: 1e3, Packed: 1e3, Exchanges: 1, ExchangeBytes: 100}
 	for workers, want := range map[int]int{2: 4, 8: 3, 16: 3, 32: 15} {
-		if got := int(j.wait(workers, 1, Link{BitsPerSecond: 100e6, Latency: time.Second}, 0)); got != want {
+		if got := int(j.wait(workers, 1, Link{BitsPerSecond: 100e6, Latency: time.Second}, 0, 0)); got != want {
 			t.Errorf("%d workers wait for %d messages, want %d", workers, got, want)
 		}
 	}

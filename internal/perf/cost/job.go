@@ -48,6 +48,9 @@ type Job struct {
 	// Cached is the part of the forward pass, in operations, that is spent in frozen layers whose output the workers
 	// cache.
 	Cached float64 `json:"cached,omitempty"`
+	// Prefix is the part of Forward and Backward that every worker repeats, because it belongs to a prompt that the
+	// records share.
+	Prefix Prefix `json:"prefix,omitzero" log:"8"`
 	// Int8, Int8Mixed and Mixed are the fractions of the forward and backward work that run in the quantized kernels
 	// GemmInt8, GemmInt8Mixed and GemmMixed of package tensor. The fields Forward and Backward count this work as if it
 	// ran in float32. During evaluation, the Int8 and Int8Mixed work runs in GemmInt8, and the Mixed work in float32.

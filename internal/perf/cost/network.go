@@ -11,6 +11,10 @@ type Network struct {
 	Int8, Int8Mixed, Mixed float64
 	// PerLane is the number of operations per lane (batch slice) and step that do not depend on the number of records.
 	PerLane float64
+	// Prefix is the cost of computing a shared prefix once. Saved is the part of Forward and Backward that a record
+	// with this prefix then saves. Both are zero if the network has no prefix.
+	Prefix Prefix
+	Saved  struct{ Forward, Backward float64 }
 	// BF16 is the number of parameters that the model file stores in bfloat16. All of them are frozen.
 	BF16 int64
 

@@ -82,6 +82,9 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		serial = quantizedSerialFraction
 	}
 
+	// A shared prefix is not divided among the workers, so it is added below.
+	work = max(work-j.Prefix.Forward-j.Prefix.Backward, 1)
+
 	// Estimate each worker's time for one lane. The optimizer update takes as long as on the slowest worker.
 	perLane, threads := make([]float64, n), workers[0].Threads
 	for i, w := range workers {
@@ -95,7 +98,11 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
-		s.Wait = j.wait(n, threads, link, s.Compute)
+	}
+	prefix := j.prefixSeconds(workers, serial)
+	s.Compute += prefix
+	if n > 1 {
+		s.Wait = j.wait(n, threads, link, s.Compute, prefix)
 		if link.BitsPerSecond > 0 {
 			s.Wait += float64(s.Compute * jitter * float64(bits.Len(uint(n-1))))
 		}
@@ -205,9 +212,13 @@ func makespan(lanes int, perLane []float64) float64 {
 }
 
 // wait returns the seconds that n workers wait for the all-reduces of one step, given their thread count and the step's
-// compute time.
-func (j Job) wait(n, threads int, link Link, compute float64) float64 {
-	backward := compute * j.Backward / (j.Forward + j.Backward)
+// compute time. The last argument is the part of that time which a shared prefix takes.
+func (j Job) wait(n, threads int, link Link, compute, prefix float64) float64 {
+	backward, exchanges := compute*j.Backward/(j.Forward+j.Backward), j.exchanges(n, link)
+	if p := j.Prefix; p.Bytes > 0 { // No gradient is final before the backward pass of the prefix.
+		backward = prefix * p.Backward / (p.Forward + p.Backward)
+		exchanges += link.allReduce(n, p.Bytes)
+	}
 	pause := max(compute-backward, compute*float64(j.LocalSteps)) // how long the links are idle between two all-reduces
 	whole := j.allReduce(n, threads, link) + j.slowStart(n, link, pause)
 	// The all-reduce overlaps with the backward pass only across a network. On one machine, the same cores run both.
@@ -219,7 +230,7 @@ func (j Job) wait(n, threads int, link Link, compute float64) float64 {
 		}
 		whole = max(whole-float64(backward*(1-1/j.buckets())), j.transfer(n, link, j.Bytes/j.buckets()))
 	}
-	return whole + j.exchanges(n, link)
+	return whole + exchanges
 }
 
 // allReduce returns the seconds that n workers need to all-reduce a vector of the given size in bytes.

@@ -39,8 +39,8 @@ func compactLayers(spec *job.Spec, rows []nn.Row) (compact []nn.Row) {
 	return compact
 }
 
-// printResolved prints a job with all defaults filled in, if the job uses a pretrained model. It omits checksums and
-// the models' configurations.
+// printResolved prints a job with all defaults filled in, if the job uses a pretrained model. It omits checksums,
+// the models' configurations and the tokens of a shared prefix.
 func printResolved(out io.Writer, spec *job.Spec) error {
 	if len(spec.Pretrained) == 0 {
 		return nil
@@ -51,6 +51,9 @@ func printResolved(out io.Writer, spec *job.Spec) error {
 	}
 	for i := range spec.Data.Tokenizers() {
 		omit = append(omit, job.Setting{Path: fmt.Sprintf("data.tokenizers[%d].sha256", i)})
+	}
+	if spec.Net.Prefix != nil {
+		omit = append(omit, job.Setting{Path: "shared_prefix.tokens"})
 	}
 	short, err := spec.With(omit...)
 	if err != nil {

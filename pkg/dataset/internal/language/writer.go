@@ -38,6 +38,7 @@ type sequenceWriter struct {
 	counts            []int64 // counts[id] is how often token id occurs as a target that contributes to the loss.
 	text              core.PartText
 	sample            []core.Piece
+	prompts           prompts
 	found             *findings
 	empty, unanswered occurrences
 	unreasoned        occurrences // unreasoned counts the conversations whose reasoning is left out of training.
@@ -221,6 +222,7 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
 	w.ids = text.AppendTokens(w.ids[:0], w.size, c.IDs)
 	w.mask = append(w.mask[:0], make([]byte, len(c.IDs)-1)...)
 	w.text.Targets += markTargets(w.mask, w.counts, c.IDs[1:], c.Answer[1:])
+	w.prompts.add(w.text.Texts, c.IDs, w.mask)
 	if w.text.Texts == 0 {
 		w.sample = pieces(w.encoder.Tokenizer, c)
 	}
@@ -314,6 +316,7 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	s.Seen.Text = &w.text
 	notes := core.NotesOf(s.Seen)
 	notes.Warnings, notes.Findings, notes.Sample = own, w.found, w.sample
+	notes.Prefix = w.prompts.bestPrefix()
 	skipped := []core.Skipped{w.found.tooLong.skipped("with an answer that does not fit data.length"), w.empty.skipped("with an empty text"), w.unanswered.skipped("without an answer")}
 	s.Seen.Skipped = slices.DeleteFunc(append(core.SkippedRows(w.table), skipped...), func(s core.Skipped) bool { return s.Count == 0 })
 	return nil

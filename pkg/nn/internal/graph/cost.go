@@ -15,7 +15,13 @@ type costModel struct {
 }
 
 // Cost implements nn.Plan.Cost. It counts the operations and the traffic of a step, for time estimates.
-func (p *Plan) Cost(lengths map[string]float64) cost.Network { return costModel{p, lengths}.total() }
+func (p *Plan) Cost(lengths map[string]float64) cost.Network {
+	c := costModel{p, lengths}.total()
+	if p.Prefix != nil {
+		p.addPrefixCost(&c)
+	}
+	return c
+}
 
 func (p costModel) total() cost.Network {
 	var c cost.Network

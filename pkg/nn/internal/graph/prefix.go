@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
@@ -93,6 +94,16 @@ func (p compiler) findPrefix() {
 	for j := range p.Params {
 		p.Params[j].Uses = 2 * max(p.Params[j].Uses, 1)
 	}
+}
+
+// addPrefixCost adds to c what the shared prefix costs in each step, and what it saves for each record.
+func (p *Plan) addPrefixCost(c *cost.Network) {
+	// With causal attention, the first tokens of a record cost as much as a record that has only those tokens.
+	alone := costModel{p, map[string]float64{p.Features[0].Name: float64(len(p.Prefix.Tokens))}}.total()
+	c.Saved.Forward, c.Saved.Backward = alone.Forward, alone.Backward
+
+	reading := float64(cost.PerPrefixWeight * float64(p.Size))
+	c.Prefix = cost.Prefix{Forward: alone.Forward + reading, Backward: alone.Backward + reading + alone.PerLane, Bytes: float64(4 * p.Prefix.Words(p.Spec.Lanes))}
 }
 
 // prefixValues returns the number of 4-byte values that a trainer allocates for the keys and values of the prefix, and

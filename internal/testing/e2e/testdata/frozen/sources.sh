@@ -240,3 +240,7 @@ short fine-tuning-muon "data: {$words, $held}" 'model: {pretrained: bert}' 'sche
 
 # Version 0.11.
 short version-11 'version: "0.11"' "data: {$numbers, target: c1}" "$mlp" 'loss: mse' 'optimizer: adam'
+
+# Edition 13: shared_prefix, which these jobs get by default.
+short prefix-lora "data: {train: prompts.jsonl, $held}" 'model: {pretrained: wider-llama}' 'precision: mixed'
+short prefix-full "data: {train: prompts.jsonl, $held}" 'model: {pretrained: gemma3, mode: full}'

@@ -1,0 +1,27 @@
+package job
+
+import "github.com/lockstep-ml/lockstep/pkg/nn"
+
+// prefixFields describes the job field "shared_prefix".
+func prefixFields() []nn.Field {
+	return []nn.Field{
+		{Name: "enabled", Type: nn.TypeBoolean, Default: true, Short: true, Summary: "false computes every record in full"},
+		{Name: "tokens", Type: nn.TypeIntegers, Min: bound(0), Max: bound(1 << 26),
+			Summary: "the token ids of the prefix; by default they are found in the training records"},
+		{Name: "fraction", Type: nn.TypeNumber, Default: 1.0, Min: bound(0), Max: bound(1),
+			Summary: "the fraction of the records that begin with the prefix; it is used only to estimate times"},
+	}
+}
+
+// sharedPrefix reads the job field "shared_prefix" into s.
+func (d *decoder) sharedPrefix(s *Spec) {
+	prefix := d.Mapping("shared_prefix")
+	if prefix == nil || !prefix.Bool("enabled") {
+		return
+	}
+
+	for _, token := range prefix.Ints("tokens") {
+		s.Net.Prefix = append(s.Net.Prefix, int32(token))
+	}
+	s.PrefixFraction = prefix.Float("fraction")
+}
