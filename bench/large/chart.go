@@ -108,10 +108,10 @@ func lastCommit(files []results) string {
 }
 
 // bars returns a bar for each network that was measured at the given commit, with enough steps for a reliable
-// throughput.
+// throughput. It leaves out the job with a shared prompt, whose speedup needs an explanation.
 func (all results) bars(commit string) (c cpuBars) {
 	for _, n := range networks() {
-		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() {
+		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() && n.group != promptsGroup {
 			c.cpu, c.bars = r.Conditions.CPU, append(c.bars, bar{n.title, r.precision(), r.ratios(r.byDefault(), theirs, stepRate)})
 		}
 	}

@@ -28,7 +28,9 @@ type source struct {
 }
 
 // isText reports whether networks read the data as tokens.
-func (s source) isText() bool { return s.file == "text.txt" || s.file == "intents.csv" }
+func (s source) isText() bool {
+	return slices.Contains([]string{"text.txt", "intents.csv", "chats.jsonl"}, s.file)
+}
 
 // workDir returns the directory for datasets and temporary files. It is in the user's cache directory, because /tmp may
 // be in memory.

@@ -33,6 +33,7 @@ const (
 	secondGroup  = "second"
 	similarGroup = "similar"
 	tablesGroup  = "recommenders"
+	promptsGroup = "prompts"
 )
 
 func networks() []network {
@@ -65,6 +66,8 @@ func networks() []network {
 		{name: "recommender", title: "recommender, AdamW", group: tablesGroup, data: ratings, batch: 1024, step: 20 * ms},
 		{name: "recommender-lazy", title: "recommender, lazy Adam", group: tablesGroup, data: ratings, batch: 1024, step: 3 * ms,
 			file: "recommender", sets: []string{"optimizer={adam: {lr: 0.0001, lazy: true}}"}},
+
+		{name: "smollm2-intents", title: "SmolLM2-135M, LoRA, 30 intents in the prompt", group: promptsGroup, data: chatSource(languageModel), batch: 8, step: 6500 * ms},
 	}
 }
 

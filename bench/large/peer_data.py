@@ -1,6 +1,7 @@
 """Reads the benchmark's data files for PyTorch. As in lockstep, each file is decoded or tokenized once."""
 
 import csv
+import json
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -86,6 +87,23 @@ def language(root: Path, model: str) -> Data:
     ends = [transformers.AutoConfig.from_pretrained(model).eos_token_id]
     texts = [path.read_text(encoding="utf-8") for path in paths(root, "text.txt")]
     train, test = (windows(ids + ends, 128) for ids in tokenizer(texts)["input_ids"])
+    return Data(train, test, [])
+
+
+def chats(root: Path, model: str, last: int) -> Data:
+    """Reads chats of one length. The targets cover only their last positions, and are -100 there outside of the answer."""
+    import transformers
+
+    def split(path: Path) -> Split:
+        records = [json.loads(line)["messages"] for line in path.read_text(encoding="utf-8").splitlines()]
+        texts = [tokenizer.apply_chat_template(messages, tokenize=False) for messages in records]
+        ids = torch.tensor(tokenizer([str(text).rstrip("\n") for text in texts])["input_ids"])  # a record ends with the answer's end token
+        answers = torch.tensor([len(answer) + 1 for answer in tokenizer([messages[-1]["content"] for messages in records])["input_ids"]])
+        targets = ids[:, -last:].masked_fill(torch.arange(last) < last - answers[:, None], -100)
+        return Split(len(records), lambda i: (ids[i, :-1], targets[i].flatten()), is_text=True)
+
+    tokenizer = transformers.PreTrainedTokenizerFast.from_pretrained(model)
+    train, test = map(split, paths(root, "chats.jsonl"))
     return Data(train, test, [])
 
 

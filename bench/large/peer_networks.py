@@ -90,7 +90,7 @@ def tiny_vit(root: Path) -> Task:
 class Logits(nn.Module):
     """The logits of a model of transformers, one row for each target."""
 
-    def __init__(self, model: Any, **options: bool) -> None:
+    def __init__(self, model: Any, **options: int) -> None:
         super().__init__()
         self.model, self.options = model, options
 
@@ -143,6 +143,18 @@ def smollm2(root: Path) -> Task:
     return Task(Logits(model, use_cache=False), peer_data.language(root, name), clip=True, pretrained=True, blocks=list(base.model.layers))
 
 
+def smollm2_intents(root: Path) -> Task:
+    import peft
+    import transformers
+
+    name = "HuggingFaceTB/SmolLM2-135M-Instruct"
+    base = transformers.AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32)
+    model = peft.get_peft_model(base, peft.LoraConfig(r=16, lora_alpha=32, target_modules="all-linear"))
+    last = 8  # Every answer lies within these positions, so PyTorch need not compute the other logits.
+    logits = Logits(model, use_cache=False, logits_to_keep=last)
+    return Task(logits, peer_data.chats(root, name, last), clip=True, pretrained=True, blocks=list(base.model.layers))
+
+
 def distilgpt2(root: Path) -> Task:
     import transformers
 
@@ -184,6 +196,7 @@ TASKS: dict[str, Callable[[Path], Task]] = {
     "distilbert": distilbert,
     "distilbert-short": distilbert,
     "smollm2": smollm2,
+    "smollm2-intents": smollm2_intents,
     "distilgpt2": distilgpt2,
     "recommender": partial(recommender, False),
     "recommender-lazy": partial(recommender, True),

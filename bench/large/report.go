@@ -44,6 +44,7 @@ func (all results) report(w io.Writer) {
 	if len(rows) > 0 {
 		reportSpeed(w, rows)
 		reportMixed(w, rows)
+		reportPrompts(w, rows)
 		reportWork(w, rows)
 		reportConditions(w, rows)
 	}
@@ -105,7 +106,7 @@ func (r result) settingOf(side string) string {
 func (r result) fastestPeer() string {
 	best := theirs
 	for side := range r.Runs {
-		if side != ours && side != mixed && r.median(side, stepRate) > r.median(best, stepRate) {
+		if side != ours && side != mixed && side != unshared && r.median(side, stepRate) > r.median(best, stepRate) {
 			best = side
 		}
 	}
@@ -139,7 +140,7 @@ Ratios are medians over pairs of runs, with their range. [The method](../../larg
 			first = i + 1
 		}
 	}
-	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.group == tablesGroup })
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.group == tablesGroup || r.group == promptsGroup })
 	if len(rows) > 0 && rows[0].group != rows[len(rows)-1].group {
 		reportMean(w, "all but the recommenders", rows)
 	}

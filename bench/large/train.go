@@ -31,6 +31,8 @@ const (
 	ours   = "lockstep" // lockstep in float32
 	mixed  = "lockstep, mixed"
 	theirs = "PyTorch" // PyTorch in its fastest float32 setting
+	// unshared is lockstep in float32 when it computes a shared prompt for every record, as PyTorch does.
+	unshared = "lockstep, whole records"
 )
 
 // comparison holds the flags of the subcommand train.
@@ -134,6 +136,9 @@ func (c comparison) sides(t task, trial trial) []side {
 	sides := []side{byDefault, {theirs, true, []string{inFloat32.flag()}}}
 	if !c.onlyDefault {
 		sides = append(sides, other)
+		if t.group == promptsGroup {
+			sides = append(sides, side{unshared, false, []string{setFloat32, "shared_prefix=false"}})
+		}
 	} else if !t.mixedByDefault {
 		// The remaining PyTorch settings are only compared with lockstep's mixed precision, which does not run here.
 		return sides
