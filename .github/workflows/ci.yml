@@ -31,7 +31,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: list
-        run: echo "steps=$(.ci/run ${TIER:+all} --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+        run: echo "steps=$(.ci/run ${TIER:+all} --list | cut -d ' ' -f 1 | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
 
   linux:
     needs: list
