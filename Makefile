@@ -116,7 +116,7 @@ test-serve: # test lockstep serve with tritonclient and openai, which it install
 
 bench-serve: # compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}" --out bench/results/serve.md
+	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}"
 
 generate: ## write all generated files: Go code of the .proto files, kernels, docs
 	sh proto/generate.sh
@@ -152,7 +152,7 @@ bench-tune: # compare the methods of hyperparameter search; DATA has the folders
 .PHONY: bench-table-start
 bench-table-start: # compare the time to the first step on a table with LightGBM's first tree (Linux; PYTHON has pandas and lightgbm; 6 GB of free disk)
 	go build -o dist/lockstep ./cmd/lockstep
-	"$${PYTHON:-python3}" bench/tables/start.py --lockstep dist/lockstep | tee bench/results/table-start.md
+	"$${PYTHON:-python3}" bench/tables/start.py --lockstep dist/lockstep
 
 .PHONY: bench-datasets
 bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million tokens, cost a cluster (Linux; 50 GB of free disk)
@@ -166,7 +166,7 @@ bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million toke
 .PHONY: bench-duration bench-plans bench-quality bench-scaling
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
+	go run ./bench/duration -lockstep dist/lockstep $(MACHINE)
 
 bench-plans: # compare the quality of one-line jobs with that of their plans; DATA has the folders that bench/results/plans.md names
 	go build -o dist/lockstep ./cmd/lockstep
@@ -211,10 +211,10 @@ bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/large int8-memory $(MACHINE) -out bench/results/int8-memory.md $(or $(SIZES),1.5b)
+	go run ./bench/large int8-memory $(MACHINE) $(or $(SIZES),1.5b)
 
 bench-int8-accuracy: # compare LoRA on SmolLM2 in int8 and float32, with three seeds; TEXT is a text file (Linux)
-	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)" -out bench/results/int8-accuracy.md
+	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)"
 
 .PHONY: bench-mixed-accuracy
 bench-mixed-accuracy: # compare the test loss of five jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names

@@ -10,7 +10,7 @@ from adbench/datasets/Classical of https://github.com/Minqi824/ADBench (Han et a
 DATA is a folder with the files that AMOUNTS names, as for tabular.py.
 
 Both methods train on all rows of a table, with its anomalies and without labels, and score those rows.
-Needs pandas and scikit-learn. Prints a table for results/anomalies.md.
+Needs pandas and scikit-learn. Prints a table for results/default-models.md.
 """
 
 import argparse

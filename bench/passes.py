@@ -3,7 +3,7 @@
     python bench/passes.py OLD NEW [--gigabytes 0.1] [--rows distilbert,table,photos] [--commands train,submit]
 
 Run it in the root of the repository. It downloads DistilBERT, and generates the other data.
-bench/results/passes.md explains the columns.
+bench/results/one-machine.md explains the columns.
 """
 
 import argparse

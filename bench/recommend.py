@@ -4,7 +4,7 @@ Run: python bench/recommend.py DATA [SET ...] [--lockstep PROGRAM]
 
 DATA has ml-latest-small/ratings.csv and ml-100k/u.data of MovieLens (https://grouplens.org/datasets/movielens/).
 The script repeats lockstep's split, and computes all metrics itself: those of lockstep from the lists of `predict`.
-It fails if they differ from those that `train` prints. Needs implicit, pandas and scipy. Writes results/recommend.md.
+It fails if they differ from those that `train` prints. Needs implicit, pandas and scipy. Prints a table for results/default-models.md.
 """
 
 import argparse
@@ -134,7 +134,6 @@ def main() -> None:
     parser.add_argument("data", type=Path)
     parser.add_argument("sets", nargs="*", metavar="SET", help=", ".join(SETS))
     parser.add_argument("--lockstep", default="lockstep", help="the program")
-    parser.add_argument("--out", type=Path, default=Path(__file__).parent / "results/recommend.md")
     args = parser.parse_args()
     if not set(args.sets) <= set(SETS):
         parser.error(f"expected sets among {', '.join(SETS)}")
@@ -153,10 +152,9 @@ def main() -> None:
             rows = SETS[name](args.data)
             shuffled = rows.assign(time=pd.Series(range(len(rows))).sample(frac=1, random_state=0).to_numpy())
             results += [pool.submit(compare, name, order, table, program) for order, table in (("real", rows), ("shuffled", shuffled))]
+        print("\n".join(lines), flush=True)
         for result in results:
-            lines.append(result.result())
-            print(lines[-1], flush=True)
-    args.out.write_text("\n".join(lines) + "\n")
+            print(result.result(), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Measures the default model of a table when it continues, and on wide tables. results/tables.md has the results.
+"""Measures the default model of a table when it continues, and on wide tables. results/default-models.md has the results.
 
 Run: python bench/tables_life.py continuing DATA [TABLE ...] | wide DATA [TABLE ...] | categories | genes   [--seeds 3] [--lockstep PROGRAM]
 

@@ -4,7 +4,7 @@ Run: python bench/tabular.py DATA [TABLE ...] [--seeds 3] [--lockstep PROGRAM]
 
 DATA is a folder with the files that TABLES names. Each seed draws a test set of a fifth of the
 rows. LightGBM trains on all other rows; lockstep holds a tenth of them out for early stopping.
-Needs lightgbm, pandas and scikit-learn. Writes results/tables.md.
+Needs lightgbm, pandas and scikit-learn. Prints a table for results/default-models.md.
 """
 
 import argparse
@@ -142,7 +142,6 @@ def main() -> None:
     parser.add_argument("tables", nargs="*", metavar="TABLE", help=", ".join(TABLES))
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--lockstep", default="lockstep", help="the program")
-    parser.add_argument("--out", type=Path, default=Path(__file__).parent / "results/tables.md")
     args = parser.parse_args()
     if args.seeds < 1 or not set(args.tables) <= set(TABLES):
         parser.error(f"expected at least one seed, and tables among {', '.join(TABLES)}")
@@ -154,11 +153,9 @@ def main() -> None:
              "The defaults were chosen on the tables marked as tuned.", "",
              "| table | tuned | rows | metric | lockstep | LightGBM | gain | CPU seconds of lockstep |",
              "| --- | --- | ---: | --- | ---: | ---: | ---: | ---: |"]
+    print("\n".join(lines), flush=True)
     for name in args.tables or TABLES:
-        lines.append(compare(name, args.data, args.seeds, program))
-        print(lines[-1], flush=True)
-    _, heading, sections = (args.out.read_text() if args.out.exists() else "").partition("\n## ")  # those of tables_life.py
-    args.out.write_text("\n".join(lines) + "\n" + heading + sections)
+        print(compare(name, args.data, args.seeds, program), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,14 @@
 """Compares the default forecaster with AutoETS, Theta and the seasonal naive forecast, on futures that none has seen.
 
-    python bench/forecast/compare.py DATA [--lockstep PROGRAM] [--out FILE] [--sets NAME,…]
+    python bench/forecast/compare.py DATA [--lockstep PROGRAM] [--sets NAME,…]
 
 sets.py lists the files of DATA, and requirements.txt the packages. The tables and the forecasts of the peers
-are kept in DATA/prepared.
+are kept in DATA/prepared. Prints the tables for results/default-models.md.
 """
 
 import argparse
 import subprocess
+import sys
 import tempfile
 import warnings
 from importlib.metadata import version
@@ -102,14 +103,13 @@ def main() -> None:
     parser.add_argument("data", type=Path)
     parser.add_argument("--lockstep", default="lockstep")
     parser.add_argument("--sets", help="their names, with commas between them; by default all")
-    parser.add_argument("--out", type=Path, default=Path(__file__).parent.parent / "results" / "forecast.md")
     args = parser.parse_args()
     program = str(Path(args.lockstep).resolve()) if "/" in args.lockstep else args.lockstep
     results = {}
     for s in SETS:
         if not args.sets or s.name in args.sets.split(","):
             results[s] = measure(program, s, args.data.resolve())
-            print(row(s, results[s]), flush=True)
+            print(row(s, results[s]), file=sys.stderr, flush=True)
     commit = subprocess.check_output(Path(__file__).parents[1] / "table/commit.sh", text=True).strip()
     lines = [
         "# The default forecaster",
@@ -128,7 +128,7 @@ def main() -> None:
         *section("Sets that had no part in choosing the defaults", {s: r for s, r in results.items() if not s.tuning}),
         *section("Sets on which the defaults were chosen", {s: r for s, r in results.items() if s.tuning}),
     ]
-    args.out.write_text("\n".join(lines) + "\n")
+    print("\n".join(lines))
 
 
 if __name__ == "__main__":

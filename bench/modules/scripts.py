@@ -1,7 +1,7 @@
 """Runs whole training scripts from the command to the saved and evaluated model: in PyTorch, and with lockstep.torch.
 
     python bench/modules/scripts.py run cifar|distilbert|smollm pytorch|compiled|float32|mixed DATA
-    python bench/modules/scripts.py report    # the table of bench/results/modules.md
+    python bench/modules/scripts.py report    # a table for bench/results/one-machine.md
 
 Each run takes up to about ten minutes on two cores, and appends a record. Each script says what its DATA are. They need Linux,
 the packages of .ci/torch-requirements.txt and the command lockstep. Download the models before timing.

@@ -1,7 +1,7 @@
 // Tune compares random and Bayesian hyperparameter search, with and without successive halving. It reports the best
 // result that each method finds for a given training budget:
 //
-//	go run ./bench/tune --lockstep PROGRAM --data DIR > bench/results/tune.md
+//	go run ./bench/tune --lockstep PROGRAM --data DIR
 //
 // It is a tabular benchmark. It trains every combination in the grids of the folder jobs once, and replays the searches
 // of package tune against the recorded learning curves. DIR must contain wine-quality/winequality-white.csv and

@@ -14,7 +14,7 @@ import (
 )
 
 // The default precision must not depend on the machine. It is therefore mixed only for networks that gain from it even
-// on CPUs without int8 instructions. bench/results/mixed.md has the measurements.
+// on CPUs without int8 instructions. bench/results/mixed-precision.md has the measurements.
 const (
 	minMixedWidth = 384 // minimum width of the attention layers
 	// maxGradientError is the largest relative gradient error (see package mixedprobe) at which mixed precision is

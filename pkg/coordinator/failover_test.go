@@ -96,7 +96,7 @@ func TestDistantLeaderHandsOver(t *testing.T) {
 	}
 }
 
-// With -v this prints the times of docs/concepts/nodes.md, from the loss of the leader until another one leads.
+// With -v this prints the times of bench/results/recovery.md, from the loss of the leader until another one leads.
 func TestFailoverTime(t *testing.T) {
 	for _, c := range []struct {
 		trip, limit time.Duration

@@ -87,6 +87,6 @@
 // most that size stays in memory too. Memory use is bounded by this limit, by the loaders' batches, and by the state of
 // the fit, which grows with the number of distinct words but not with the number of records.
 //
-// Preparing a dataset takes time proportional to the size of its files. For measurements, see table-start.md and
-// datasets.md in bench/results.
+// Preparing a dataset takes time proportional to the size of its files. For measurements, see
+// bench/results/one-machine.md.
 package dataset

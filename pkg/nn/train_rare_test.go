@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-var rareTable = flag.Bool("rare-tokens", false, "train the models of bench/results/rare-tokens.md, and print its rows")
+var rareTable = flag.Bool("rare-tokens", false, "train the models with rare tokens of bench/results/mixed-precision.md, and print their rows")
 
 // nextToken returns a network with two tables that have a row for each token.
 func nextToken(tokens, dim int) (Spec, Input) {

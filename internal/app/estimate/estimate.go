@@ -3,7 +3,7 @@
 // The prediction starts from the job's operation counts (package cost). For a small job it then times a few real
 // training steps on one thread, and corrects the counts with the measurements. A job is small if the network needs
 // little memory and one lane (one fixed slice of a batch) is quick to compute. Larger networks spend their time in
-// matrix products, for which the counts are accurate, so their weights are never loaded. bench/results/duration.md
+// matrix products, for which the counts are accurate, so their weights are never loaded. bench/results/one-machine.md
 // compares predictions with real jobs.
 //
 // # Cost

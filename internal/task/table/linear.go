@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// A table with many columns and few rows gets a linear model by default. bench/results/tables.md compares it with tuned
-// linear models.
+// A table with many columns and few rows gets a linear model by default. bench/results/default-models.md compares it
+// with tuned linear models.
 
 // isLinear reports whether a table with very many columns should get a linear model instead of an ensemble of MLPs.
 // That requires fewer than two training records per column of the table's main type, and no text, image or id column,
