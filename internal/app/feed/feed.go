@@ -38,6 +38,8 @@ const (
 	// shardBytes, or the shard's first batch has waited for the linger time.
 	shardBytes = 16 << 20
 	linger     = 100 * time.Millisecond
+	// queueBytes bounds the batches that wait for their upload, assuming that each is like the largest so far. The
+	// queue always holds at least two batches.
 	queueBytes = 2 * maxUploads * shardBytes
 	// pollEvery is the interval between polls of the cluster while the loader is idle. It is also the pause after a
 	// failed upload.

@@ -52,9 +52,11 @@ func (a *Amounts) See(field string) {
 
 const digits = "0123456789"
 
-// Check decides whether the column holds amounts of money or codes. If the spelling of the fields is inconclusive, the
-// caller's hints decide. likeAmounts selects amounts without a warning, and likeCodes selects codes with a warning.
-// Without a hint, the result is amounts with a warning.
+// Check decides whether the column holds amounts of money or codes. A number with a leading zero marks the column as
+// codes. Otherwise two decimals, grouping or a sign mark it as money, even if its values repeat.
+//
+// If the spelling of the fields is inconclusive, the caller's hints decide. likeAmounts selects amounts without a
+// warning, and likeCodes selects codes with a warning. Without a hint, the result is amounts with a warning.
 func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 	switch {
 	case a.padded || a.marked || likeAmounts:
@@ -70,7 +72,7 @@ func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 //
 // Ordinary amounts fall in the same ranges, so the dates must span at most 30 years and end near the present. The
 // limits are fixed years, because no result may depend on the clock. Set likeAmounts if other evidence, such as the
-// column's name, suggests amounts.
+// column's name, suggests amounts. A column whose numbers are all round is not read as dates either.
 func (t *Times) CheckCounts(likeAmounts bool) Verdict {
 	const maxSpan, lifetime, earliestEnd, latestEnd = 30, 70, 1995, 2040
 	date := func(v float64) time.Time { return time.Unix(int64(t.Value(numberTime(v))), 0).UTC() }

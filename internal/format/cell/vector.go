@@ -71,6 +71,9 @@ func (v *Vectors) See(field string) {
 
 // Check decides whether the column's lists are vectors or sets of tags. Call it only if all lists have the same length,
 // so that Length is positive.
+//
+// A set of tags has neither fractions nor repeated numbers, so either one marks the lists as vectors. Lists of distinct
+// integers are read as tags if each has only one integer, or if some lists are empty.
 func (v *Vectors) Check() Verdict {
 	switch {
 	case v.Fractions || v.repeats:

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These constants configure the default forecasting model. docs/guides/forecasting.md states the rules.
+// These constants configure the default forecasting model. docs/reference/tasks.md describes the model.
 const (
 	// heldOutPercent is the percentage of the median series' length that is held out for testing, and again for
 	// validation.
@@ -240,6 +240,10 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 
 // setWindow sets the length of the input window, and the inputs that are known in advance, such as the calendar. Its
 // parameters are the first and the last forecast step, and the number of training rows in a series of median length.
+//
+// The window covers four horizons, at least minWindow rows, the short calendar cycles, and two seasons if the season is
+// short. It is limited to maxWindow rows and to about half of the training rows, but is never shorter than the
+// forecast. A calendar feature is added only if the training rows cover its cycle repeatedly.
 func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {

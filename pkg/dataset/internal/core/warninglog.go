@@ -25,6 +25,10 @@ const (
 // MinEmptiedFraction is the fraction of new records in which a column must be missing to cause a warning, if the model
 // does not record that the column was always filled in training. It is high because such a column may always have been
 // sparse.
+//
+// The fraction applies twice. A record is flagged if this fraction of the records so far lacks the value, and the
+// summary shows the warning only if this fraction of all records had been read by then. A column with enough missing
+// values is therefore always reported if it is 90% empty, and never if it is less than 81% empty.
 const MinEmptiedFraction = 0.9
 
 // WarningLog collects the warnings of many records. It keeps the first three warnings for each column, and at most ten

@@ -96,6 +96,10 @@ func (e exampleEncoder) RawPrompt(text string) []int32 {
 // Some templates rewrite an answer once further turns follow it. In that case each answer gets its own record, with the
 // history that the model would see when it generates that answer.
 //
+// The time is linear in the length of the conversation or, with a record for each answer, in the tokens of the records
+// that fit. It is quadratic for a template that changes the turns before the previous question. It is also quadratic
+// for a tokenizer whose turn tokens are all normalized, or are not added tokens.
+//
 // The second result describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
 func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut truncation, err error) {
 	e, messages = e.dedupeToolMarkup(messages)

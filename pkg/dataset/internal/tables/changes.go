@@ -26,7 +26,8 @@ import (
 const (
 	// minChangeRows is the number of rows needed to detect a change. Fewer rows may share a value by chance.
 	minChangeRows = 20
-	nearlyAll     = 0.9
+	// nearlyAll is the fraction of rows that counts as "nearly all". "Most" rows means more than half of them.
+	nearlyAll = 0.9
 	// maxNewValues limits how many distinct new values are counted per column.
 	maxNewValues = 64
 	yearSeconds  = 366 * 86400
