@@ -61,6 +61,19 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 // records encodes a conversation for training or evaluation. Each answer is preceded by exactly the tokens that would
 // be its prompt in generation. The boolean result is true if the reasoning of the last message is left out of training,
 // which happens when the template's prompt closes the thinking block.
+//
+// The tokens and loss masks equal those of TRL's SFTTrainer with assistant_only_loss, except in these cases:
+//
+//   - A line break after the end token has no loss, because the model never generates it.
+//   - A Qwen3 conversation gets one record per answer. TRL builds one record, with a changed template that keeps all
+//     reasoning.
+//   - If the prompt opens <think> and the answer has no reasoning, the model learns to close the block. TRL removes
+//     <think> from the prompt.
+//   - For SmolLM3, DeepSeek-R1 and the first templates of Gemma 4, reasoning_content becomes the thinking block. TRL
+//     drops it.
+//   - If only the prompt of Gemma 4 has an empty or open thinking block, the answer follows that prompt in a record of
+//     its own. TRL omits the block.
+//   - Tool arguments that are given as a string are parsed. TRL passes the string to the template.
 func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut truncation, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, cut, false, err
