@@ -18,6 +18,8 @@ const (
 	awaitsData = "waiting for another job that prepares the same data"
 )
 
+// maxPreemptions is how often the preparation of one job may be interrupted in favor of other jobs. Each interruption
+// restarts the preparation, so without a limit a job might never be prepared.
 const maxPreemptions = 2
 
 var errPreempted = errors.New("a more urgent job needs the slot")

@@ -86,6 +86,7 @@ func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []
 		if err := c.files.Fetch(ctx, j.DataRoot, 0); err != nil {
 			return nil, err
 		}
+		// The files are not verified, because they only supply the rows and file names that the web UI displays.
 		tree, err := c.files.Blobs.Open(ctx, j.DataRoot)
 		if err != nil {
 			return nil, err

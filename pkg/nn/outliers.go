@@ -22,6 +22,9 @@ func (p *Plan) HasOutlierChannels() bool { return p.g.Precision().HasOutliers() 
 // chooseOutliers selects the input channels that each int8 layer computes in float32, and returns them. It runs the
 // model on random records, and picks the channels with the largest activations. The parameters must already be
 // quantized, and must not have outlier channels yet.
+//
+// Every worker makes this choice by itself before the first step. That costs the worker two forward passes, and a
+// second read of the frozen weights.
 func (s *Parameters) chooseOutliers(eng *tensor.Engine) (graph.Channels, error) {
 	e, err := NewExecutor(eng, s.shortened(), 1, 1)
 	if err != nil {

@@ -43,7 +43,8 @@ func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn
 	}
 
 	// If the model is an adapter, build it with the adapter's own options, so that it is not merged into the base
-	// weights. Merging would load each whole matrix in every pass.
+	// weights. Merging would load each whole matrix in every pass. The probe therefore measures the model without its
+	// adapter, except in layers that have their own rank or alpha.
 	options, _ := folder.AdapterOptions()
 	options.Output, options.Mode = pretrained.Hidden, cmp.Or(options.Mode, pretrained.Full)
 	n, err := pretrained.Build(config, options)

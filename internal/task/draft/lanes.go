@@ -13,7 +13,7 @@ import (
 
 // Sizing holds the parameters from which a kind of job gets its default batch size and its number of lanes (fixed
 // slices of the batch). The rules depend on the job and its data, but never on the cluster, which must not affect the
-// trained model. docs/reference/defaults.md states them.
+// trained model. docs/reference/defaults.md summarizes them.
 type Sizing struct {
 	// Batch is the batch size of a small job. For a larger job it grows up to MaxBatch, as long as the job still has at
 	// least EnoughSteps steps.

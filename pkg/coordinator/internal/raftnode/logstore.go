@@ -62,6 +62,7 @@ func (s *logStore) update(write func() error) (err error) {
 	if s.faults.LogFull != nil && s.faults.LogFull() {
 		err = syscall.ENOSPC
 	} else if s.lease != nil {
+		// Renew the lease before every write. If another process has taken the directory over, the write must fail.
 		err = s.lease.Refresh()
 	}
 	if err == nil {
