@@ -1,4 +1,4 @@
-# Three coordinators and their workers on this machine; see docs/guides/operations.md.
+# Three coordinators and their workers on this machine; see docs/clusters/standing-cluster.md.
 #
 #   docker compose up -d --scale worker=5 worker    five workers; repeat it with another number at any time
 #   docker compose up -d                            the workers w1, w2 and w3

@@ -1,7 +1,7 @@
 """Tests a wheel as a new user meets it, on any system, and prints the seconds from the wheel to the first model.
 
 In a new virtual environment that is not activated, on a PATH without Go, the wheel and pandas run the first example of
-docs/guides/python.md. Then `lockstep demo` must give the hash of README.md. The times include pip's downloads, unless it has them in its cache.
+docs/use/python.md. Then `lockstep demo` must give the hash of README.md. The times include pip's downloads, unless it has them in its cache.
 """
 
 import argparse
@@ -58,9 +58,9 @@ def write_houses(file: Path) -> None:
 def test(wheel: Path, venv: Path, pip_flags: list[str], work: Path) -> str:
     """Return the hash of the demo."""
     scripts = venv / ("Scripts" if os.name == "nt" else "bin")
-    example = first(r"```python\n(.*?)```", "docs/guides/python.md")
+    example = first(r"```python\n(.*?)```", "docs/use/python.md")
     if len([line for line in example.splitlines() if line]) > 5:
-        sys.exit("the first example of docs/guides/python.md has more than five lines")
+        sys.exit("the first example of docs/use/python.md has more than five lines")
     write_houses(work / "train.csv")
     user = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEP_") and name != "PYTHONPATH"}
     user |= dict.fromkeys(("PATH", "HOME", "USERPROFILE", "APPDATA", "LOCALAPPDATA", "XDG_CACHE_HOME", "XDG_DATA_HOME"), str(work))

@@ -47,7 +47,7 @@ class Split:
 
 
 def split(rows: pd.DataFrame) -> Split:
-    """Holds out the last fifth of the liked items, as docs/guides/recommendations.md says."""
+    """Holds out the last fifth of the liked items, as docs/reference/tasks.md says."""
     s, middle = Split({}, {}, {}), (rows["rating"].min() + rows["rating"].max()) / 2
     for number, (user, own) in enumerate(rows.groupby("user", sort=False)):
         own = own.sort_values("time", kind="stable")

@@ -123,7 +123,7 @@ func textOfLength(t *tokenizer.Tokenizer, ids []int32, length int) string {
 }
 
 func readManual() (string, error) {
-	pages, _ := filepath.Glob("docs/guides/*.md")
+	pages, _ := filepath.Glob("docs/train/*.md")
 	if len(pages) == 0 {
 		return "", errors.New("docs has no pages")
 	}

@@ -3,7 +3,7 @@
 data-dir: /var/lib/lockstep/coordinator
 
 # As it is, only this machine reaches the coordinator. For a cluster of several machines, create an
-# authority and a token as /usr/share/doc/lockstep/docs/guides/operations.md shows, and set:
+# authority and a token as /usr/share/doc/lockstep/docs/reference/clusters.md shows, and set:
 #
 # listen: 10.0.0.1:7400
 # authority: /etc/lockstep/authority

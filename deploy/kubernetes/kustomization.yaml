@@ -1,5 +1,5 @@
 # Three coordinators and two to ten workers, with mutual TLS. They need the Secrets lockstep-authority
-# and lockstep-token: see "On Kubernetes" in docs/guides/operations.md.
+# and lockstep-token: see "On Kubernetes" in docs/clusters/standing-cluster.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [coordinators.yaml, workers.yaml, network.yaml]

@@ -29,37 +29,106 @@ markdown_extensions:
 
 validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn}
 
+# Most of these pages are pointers from the old addresses that released programs print.
 not_in_nav: |
   /examples/*/data/
   /python/
   /docs/*.md
   !/docs/README.md
+  /docs/guides/
   /docs/job/
+  /docs/reference/backups.md
+  /docs/reference/job-spec.md
 
 nav:
   - Start:
       - README.md
       - docs/README.md
+      - docs/start/install.md
       - docs/start/quickstart.md
       - docs/start/troubleshooting.md
-      - CHANGELOG.md
-  - Guides:
-      - Tables: [docs/guides/tables.md, docs/guides/forecasting.md, docs/guides/recommendations.md, docs/guides/anomalies.md]
-      - Images: docs/guides/images.md
-      - Fine-tuning: [docs/guides/pretrained.md, docs/guides/language-models.md, docs/guides/embeddings.md, docs/guides/token-classification.md, docs/guides/precision.md]
-      - Your own networks: [docs/guides/tasks.md]
-      - Improving a model: [docs/guides/runs.md, docs/guides/tune.md, docs/guides/continuing.md]
-      - Using models: [docs/guides/models.md, docs/guides/serve.md, docs/guides/export.md, docs/guides/onnx.md]
-      - Clusters: [docs/guides/launch.md, docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md, docs/guides/backups.md, docs/guides/upgrading.md]
-      - Libraries: [docs/guides/python.md, docs/guides/pytorch.md, docs/guides/loaders.md, docs/guides/go.md]
-  - Concepts: [docs/concepts/*.md]
+      - docs/start/glossary.md
+  - Train:
+      - docs/train/tables.md
+      - docs/train/images.md
+      - docs/train/text.md
+      - docs/train/language-models.md
+      - docs/train/embeddings.md
+      - docs/train/forecasts.md
+      - docs/train/recommendations.md
+      - docs/train/anomalies.md
+      - docs/train/pytorch.md
+      - docs/train/job-files.md
+      - docs/train/tuning.md
+  - Use a model:
+      - docs/use/predict.md
+      - docs/use/serve.md
+      - docs/use/export.md
+      - docs/use/web-ui.md
+      - docs/use/python.md
+      - docs/use/go.md
+  - Clusters:
+      - docs/clusters/run.md
+      - docs/clusters/standing-cluster.md
+      - docs/clusters/users.md
+      - docs/clusters/jobs.md
+      - docs/clusters/scaling.md
+      - docs/clusters/backups.md
+      - docs/clusters/upgrading.md
+  - Concepts:
+      - docs/concepts/determinism.md
+      - docs/concepts/failures.md
+      - docs/concepts/scheduling.md
+      - docs/concepts/storage.md
+      - docs/concepts/precision.md
+      - docs/concepts/versions.md
   - Reference:
       - docs/reference/commands.md
-      - Data: [docs/reference/job/data.md, docs/reference/job/files.md, docs/reference/job/table-files.md, docs/reference/job/columns.md, docs/reference/job/images.md, docs/reference/job/arrays.md, docs/reference/job/formats.md]
-      - Job files: [docs/reference/job-spec.md, docs/reference/defaults.md, docs/reference/job/anomalies.md, docs/reference/job/augment.md, docs/reference/job/continuing.md, docs/reference/job/embeddings.md, docs/reference/job/fields.md, docs/reference/job/forecasting.md, docs/reference/job/language.md, docs/reference/job/layers.md, docs/reference/job/loss.md, docs/reference/job/metrics.md, docs/reference/job/model.md, docs/reference/job/optimizer.md, docs/reference/job/pretrained.md, docs/reference/job/recipe.md, docs/reference/job/recommendations.md, docs/reference/job/schedule.md, docs/reference/job/slow-networks.md, docs/reference/job/syntax.md, docs/reference/job/tables.md, docs/reference/job/tagged.md]
-      - Clusters and models: [docs/reference/python.md, docs/reference/pytorch.md, docs/reference/api.md, docs/reference/certificates.md, docs/reference/backups.md, docs/reference/metrics.md, docs/reference/runs.md, docs/reference/searches.md, docs/reference/records.md, docs/reference/serve.md, docs/reference/export.md, docs/reference/onnx.md]
+      - docs/reference/data.md
+      - docs/reference/tasks.md
+      - docs/reference/defaults.md
+      - docs/reference/serving-and-export.md
+      - docs/reference/pytorch-support.md
+      - docs/reference/clusters.md
+      - docs/reference/nodes-and-files.md
+      - docs/reference/api.md
+      - docs/reference/metrics.md
+      - docs/reference/older-releases.md
+      - Job files:
+          - docs/reference/job/README.md
+          - docs/reference/job/example-jobs.md
+          - docs/reference/job/syntax.md
+          - docs/reference/job/fields.md
+          - docs/reference/job/formats.md
+          - docs/reference/job/augment.md
+          - docs/reference/job/model.md
+          - docs/reference/job/layers.md
+          - docs/reference/job/loss.md
+          - docs/reference/job/evaluation.md
+          - docs/reference/job/optimizer.md
+          - docs/reference/job/schedule.md
+          - docs/reference/job/recipe.md
   - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:
-      - Results: [bench/results/*.md, bench/results/large-train/*.md]
-      - Methods: [bench/*/README.md]
-  - Development: [ARCHITECTURE.md, CONTRIBUTING.md, docs/packages.md, python/ARCHITECTURE.md]
+      - Results:
+          - bench/results/README.md
+          - bench/results/one-machine.md
+          - bench/results/mixed-precision.md
+          - bench/results/default-models.md
+          - bench/results/serving.md
+          - bench/results/recovery.md
+          - bench/results/cluster-scaling.md
+      - Clusters and large machines:
+          - bench/results/scaling.md
+          - bench/results/plans.md
+          - bench/results/allreduce.md
+          - bench/results/cores.md
+          - bench/results/long-jobs.md
+          - bench/results/nat.md
+          - bench/results/slow.md
+          - bench/results/cluster.md
+      - Machines: [bench/results/large-train/*.md]
+      - Methods: [bench/README.md, bench/*/README.md]
+  - Project:
+      - Development: [CONTRIBUTING.md, ARCHITECTURE.md, docs/development/*.md, docs/packages.md, python/ARCHITECTURE.md]
+      - Changes: [CHANGELOG.md, docs/changelog/*.md]

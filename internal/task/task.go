@@ -26,7 +26,7 @@
 //	answer    has predictions, and their fields in JSON, tables and tensors
 //	tasks     lists all tasks, and finds the task of a job
 //
-// CONTRIBUTING.md explains how to add a task.
+// docs/development/extending.md explains how to add a task.
 package task
 
 import (

@@ -330,7 +330,7 @@ func TestJoinAndRenewAfterLosingTheLeader(t *testing.T) {
 	})
 }
 
-// The steps of docs/guides/access.md take those who have joined to a new authority.
+// The steps of docs/reference/clusters.md#rotating-the-authority take those who have joined to a new authority.
 func TestRotateAuthority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, next := newJoinable(t, 1), t.TempDir()

@@ -665,7 +665,7 @@ type Prompter = language.Prompter
 //		// values are missing. "" is like "zero", but causes a warning.
 //		Gaps string
 //		// Smoothing appends exponential smoothing forecasts of the targets to each window. They form five blocks with one
-//		// row per forecast step, which docs/guides/forecasting.md describes.
+//		// row per forecast step, which docs/reference/tasks.md describes.
 //		Smoothing bool
 //		// contains filtered or unexported fields
 //	}

@@ -3,7 +3,7 @@
 //
 // # Terms
 //
-//	job file    a YAML file that describes a job; docs/reference/job-spec.md lists its fields
+//	job file    a YAML file that describes a job; docs/reference/job/fields.md lists its fields
 //	override    a "path=value" argument of --set, which replaces one field of the file;
 //	            a top-level "path: value" entry in the file has the same effect
 //	problem     an error in a job file, with its line and column

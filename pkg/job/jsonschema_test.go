@@ -58,7 +58,7 @@ func documentedJobs(t *testing.T) map[string]string {
 			jobs[name] = text
 		}
 	}
-	block := regexp.MustCompile("(?s)```yaml\n(.*?)```")
+	block := regexp.MustCompile("(?s)```yaml[^\n]*\n(.*?)```")
 	for _, top := range []string{"README.md", "docs", "examples", "bench"} {
 		err := fs.WalkDir(repository, top, func(name string, _ fs.DirEntry, err error) error {
 			if ext := path.Ext(name); err != nil || ext != ".md" && ext != ".yaml" {

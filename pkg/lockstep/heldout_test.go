@@ -138,7 +138,7 @@ func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
 
 // The series begin to grow in their held-out rows. The network's intervals cover too little, and the calibrated ones
 // enough of the future. The check of those fails by enough for a warning, and the model is refitted. Its forecasts
-// lag behind so recent a trend, and are a little worse than the seasonal naive ones, as docs/guides/forecasting.md says.
+// lag behind so recent a trend, and are a little worse than the seasonal naive ones, as docs/reference/tasks.md says.
 func TestShortSeasonalSeries(t *testing.T) {
 	tier.From(t, tier.CI)
 	tier.Compute(t)

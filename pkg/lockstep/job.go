@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Job specifies what to train. The format of job files is documented in docs/reference/job-spec.md.
+// Job specifies what to train. The format of job files is documented in docs/reference/job/README.md.
 type Job struct {
 	// File is the path of a job file, of a table, or of a folder with one subfolder of images per class. For a table,
 	// Target is the column to predict. For a table or an image folder, the model and its hyperparameters are chosen

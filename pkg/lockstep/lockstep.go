@@ -100,7 +100,7 @@ func Open(modelFile string, o Options) (*model.Model, error) {
 // then exits the process with the command's exit code.
 //
 // A custom kind replaces a built-in kind of the same name. Every program in a cluster must be built with the same
-// kinds; see docs/guides/go.md.
+// kinds; see docs/use/go.md.
 func Main(kinds nn.Kinds) { os.Exit(cli.Program{Kinds: kinds}.Main()) }
 
 func resultOf(r runner.Result) Result {

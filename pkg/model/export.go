@@ -20,7 +20,7 @@ func (m *Model) WriteSafetensors(w io.Writer) error {
 	return safetensors.Write(w, tensors, metadata)
 }
 
-// WriteONNX exports the model in ONNX format. docs/guides/onnx.md describes the contents of the file.
+// WriteONNX exports the model in ONNX format. docs/reference/serving-and-export.md describes the contents of the file.
 func (m *Model) WriteONNX(w io.Writer) error {
 	if data := cmp.Or(m.pairs, m).parts.Data; data != nil && slices.ContainsFunc(data.Fit.Tokenizers, func(t shard.Tokenizer) bool { return t.Unpooled > 0 }) {
 		return fmt.Errorf("%s pools without its prompts (include_prompt: false), which a graph cannot tell from the text; export it as a Hugging Face folder", m.Name())

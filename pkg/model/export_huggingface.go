@@ -23,7 +23,7 @@ type HuggingFaceOptions struct {
 }
 
 // WriteHuggingFace exports a fine-tuned pretrained model as a folder for transformers, timm or sentence-transformers.
-// docs/guides/export.md describes the folder's contents. dir must be empty or not exist.
+// docs/reference/serving-and-export.md describes the folder's contents. dir must be empty or not exist.
 //
 // It returns an error if the network has other layers besides the pretrained model.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {

@@ -14,8 +14,8 @@ import (
 )
 
 // WriteRawONNX exports a tabular model as an ONNX graph that includes the preprocessing. The graph takes the raw
-// columns by name, and returns classes, or values in the units of the data. docs/reference/onnx.md lists its inputs and
-// outputs.
+// columns by name, and returns classes, or values in the units of the data. docs/reference/serving-and-export.md lists
+// its inputs and outputs.
 func (m *Model) WriteRawONNX(w io.Writer) error {
 	raw, err := m.rawGraph()
 	if err != nil {

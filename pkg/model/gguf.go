@@ -21,8 +21,8 @@ type GGUFOptions struct {
 }
 
 // GGUF is a language model in the file format that llama.cpp, Ollama and LM Studio read. The file contains the weights,
-// with any LoRA adapters merged in, the tokenizer and the chat template. docs/guides/export.md lists the supported
-// model families.
+// with any LoRA adapters merged in, the tokenizer and the chat template. docs/reference/serving-and-export.md lists the
+// supported model families.
 type GGUF struct {
 	// Notes describes where those programs will behave differently from training, for example by tokenizing some texts
 	// differently.

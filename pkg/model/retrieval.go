@@ -16,7 +16,7 @@ import (
 )
 
 // Retrieval holds metrics of how well a model ranks documents for queries. Each metric is computed on the top 10
-// documents, and is averaged over the queries. docs/guides/embeddings.md defines the metrics.
+// documents, and is averaged over the queries. docs/reference/tasks.md defines the metrics.
 type Retrieval struct {
 	// Queries is the number of queries. Documents is the size of the corpus or, if a reranker is evaluated on pairs,
 	// the number of pairs.

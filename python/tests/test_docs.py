@@ -1,4 +1,4 @@
-"""The examples of docs/guides/python.md and docs/reference/api.md work as written, except for the addresses."""
+"""The examples of docs/use/python.md and docs/reference/api.md work as written, except for the addresses."""
 
 import hashlib
 import os
@@ -34,7 +34,7 @@ def same_files(*names: str) -> bool:
 
 def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCKSTEP_COORDINATORS", plain_cluster.addresses["c1"])
-    first, *others = blocks("guides/python.md", "python", plain_cluster)
+    first, *others = blocks("use/python.md", "python", plain_cluster)
     houses(300).to_csv("train.csv", index=False)
     names: dict[str, Any] = {}
     exec(first, names)  # noqa: S102
@@ -43,7 +43,7 @@ def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
         exec(block, names)  # noqa: S102
     assert names["prices"]["value"].corr(names["houses"]["price"]) > 0.9  # now of the search
     assert len(names["search"].trials()) >= 4
-    (command,) = re.findall(r"`(lockstep train train.csv .*?)`", (DOCS / "guides/python.md").read_text())
+    (command,) = re.findall(r"`(lockstep train train.csv .*?)`", (DOCS / "use/python.md").read_text())
     shell(f"{command} --out local.safetensors")
     assert same_files("houses.safetensors", "local.safetensors")
 

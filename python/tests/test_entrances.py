@@ -21,7 +21,7 @@ from PIL import Image
 
 import lockstep
 
-GUIDE = Path(__file__).parents[2] / "docs/guides/onnx.md"
+GUIDE = Path(__file__).parents[2] / "docs/reference/serving-and-export.md"
 QUICK = ("--workers=1", "--threads=1", "--set=epochs=3")
 TYPES = "--set=data.columns={store: id, code: category, dose: category, note: %s, photo: %s}"
 

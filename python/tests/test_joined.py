@@ -1,4 +1,4 @@
-"""A user who has run `lockstep join` needs no parameters. The rules are those of docs/guides/access.md."""
+"""A user who has run `lockstep join` needs no parameters. The rules are those of docs/clusters/users.md."""
 
 import hashlib
 import os

@@ -45,7 +45,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		saved, err = indexOf(state)
 	}
 	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/backups.md#restoring", path, err))
+		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/clusters.md#restoring", path, err))
 	}
 	// Restore the jobs first, because a model can be uploaded only for a job that the cluster has.
 	ids, err := restoreState(ctx, c, state, saved, len(models) > 0)

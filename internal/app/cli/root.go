@@ -30,7 +30,7 @@ coordinators are lost.
                so that one may fail
   worker       trains; run one on each machine
   job file     describes the network, its data and its training; see
-               docs/reference/job-spec.md
+               docs/train/job-files.md
 
 New here? This starts a cluster on this machine and trains a network that reads
 handwritten digits, in less than a minute:

@@ -29,11 +29,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The table "What works with what" of docs/reference/export.md has a row for each task and model. Each way out
-// gives the results of predict, or is refused before training.
+// The table "What works with what" of docs/reference/serving-and-export.md has a row for each task and model.
+// Each way out gives the results of predict, or is refused before training.
 func TestEveryTaskModelAndWayOut(t *testing.T) {
 	tier.From(t, tier.CI)
-	_, text, _ := strings.Cut(string(contentOf(t, "../../../docs/reference/export.md")), "| task | model | `predict` | `serve` | `export --hf` | ONNX | continuing |\n")
+	_, text, _ := strings.Cut(string(contentOf(t, "../../../docs/reference/serving-and-export.md")), "| task | model | `predict` | `serve` | `export --hf` | ONNX | continuing |\n")
 	graphs := map[string]onnxCase{}
 	for _, task := range []string{"classes", "multi-label", "number", "pair", "embedding", "word tags", "language"} {
 		for _, kind := range []string{"plain layers", "encoder", "decoder", "image"} {
@@ -299,7 +299,7 @@ type onnxCase struct {
 	file   []byte
 	inputs []onnxtest.Input
 	want   wayResult
-	decode func(y []float32) wayResult // as docs/guides/onnx.md says
+	decode func(y []float32) wayResult // as docs/reference/serving-and-export.md says
 }
 
 func (c wayCase) onnx(t *testing.T, want wayResult) onnxCase {

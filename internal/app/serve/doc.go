@@ -1,5 +1,6 @@
 // Package serve is the inference server of `lockstep serve`. It serves one model through three APIs: its own /predict,
-// the Open Inference Protocol under /v2, and OpenAI's API under /v1. docs/guides/serve.md describes them.
+// the Open Inference Protocol under /v2, and OpenAI's API under /v1.
+// docs/reference/serving-and-export.md describes them.
 //
 // # The path of a request
 //

@@ -13,10 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 )
 
-// documentedOperators returns the operators in the tables of docs/reference/onnx.md.
+// documentedOperators returns the operators in the tables of docs/reference/serving-and-export.md.
 func documentedOperators(t *testing.T) (ops []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/reference/onnx.md")
+	text, err := os.ReadFile("../../../docs/reference/serving-and-export.md")
 	if err != nil {
 		t.Fatal(err)
 	}

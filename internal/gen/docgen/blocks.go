@@ -22,20 +22,20 @@ type row struct {
 	main                          bool // main is true if the field is required or has a short form.
 }
 
-// pages returns the generated blocks of each page, by file name.
+// pages returns the generated blocks of each page, by its path from docs/reference/job.
 func pages() map[string][]block {
 	return map[string][]block{
-		"fields.md":    {{"fields", list(rows("", job.Schema()))}},
-		"data.md":      {{"files", list(rows("", splitFields()))}},
-		"formats.md":   {{"formats", entries("format")}, {"mappings", list(mappingRows())}},
-		"augment.md":   {{"augmentations", entries("augmentation")}},
-		"model.md":     {{"every layer", list(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
-		"layers.md":    {{"layers", entries("layer")}, {"activations", entries("activation")}},
-		"loss.md":      {{"losses", entries("loss")}},
-		"optimizer.md": {{"optimizers", entries("optimizer")}},
-		"schedule.md":  {{"schedules", entries("schedule")}},
-		"metrics.md":   {{"metrics", entries("metric")}},
-		"recipe.md":    {{"recipes", entries("recipe")}},
+		"fields.md":     {{"fields", list(rows("", job.Schema()))}},
+		"../data.md":    {{"files", list(rows("", splitFields()))}},
+		"formats.md":    {{"formats", entries("format")}, {"mappings", list(mappingRows())}},
+		"augment.md":    {{"augmentations", entries("augmentation")}},
+		"model.md":      {{"every layer", list(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
+		"layers.md":     {{"layers", entries("layer")}, {"activations", entries("activation")}},
+		"loss.md":       {{"losses", entries("loss")}},
+		"optimizer.md":  {{"optimizers", entries("optimizer")}},
+		"schedule.md":   {{"schedules", entries("schedule")}},
+		"evaluation.md": {{"metrics", entries("metric")}},
+		"recipe.md":     {{"recipes", entries("recipe")}},
 	}
 }
 
@@ -193,12 +193,14 @@ func kindOf(f nn.Field) string {
 func pageOf(kind string) string {
 	switch kind {
 	case nn.TypeFormat:
-		return "data"
+		return "formats"
 	case nn.TypeAugmentations:
 		return "augment"
 	case nn.TypeLayers:
 		return "model"
-	case nn.TypeLoss, nn.TypeOptimizer, nn.TypeSchedule, nn.TypeMetrics, nn.TypeRecipe:
+	case nn.TypeMetrics:
+		return "evaluation"
+	case nn.TypeLoss, nn.TypeOptimizer, nn.TypeSchedule, nn.TypeRecipe:
 		return kind
 	}
 	return ""

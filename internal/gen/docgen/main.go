@@ -1,5 +1,5 @@
-// Docgen writes the generated parts of the pages in docs/reference/job. These parts list every field of a job file, and
-// come from the same tables that drive the job file parser. Text outside the markers
+// Docgen writes the generated parts of the pages in docs/reference/job, and of docs/reference/data.md. These parts list
+// every field of a job file, and come from the same tables that drive the job file parser. Text outside the markers
 //
 //	<!-- begin NAME -->
 //	<!-- end NAME -->

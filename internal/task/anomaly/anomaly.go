@@ -1,5 +1,5 @@
 // Package anomaly implements the task of finding unusual rows in a table. An autoencoder learns to reconstruct typical
-// rows, and package detector uses it to score rows. docs/guides/anomalies.md describes the task.
+// rows, and package detector uses it to score rows. docs/reference/tasks.md describes the task.
 package anomaly
 
 import (

@@ -1,5 +1,5 @@
 // Package forecast implements the task of time series forecasting. It provides the default model, measures errors per
-// series, and formats predictions with one row per forecast step. docs/guides/forecasting.md states the rules.
+// series, and formats predictions with one row per forecast step. docs/reference/tasks.md states the rules.
 package forecast
 
 import (

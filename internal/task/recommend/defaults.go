@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// These constants configure the default recommender. docs/guides/recommendations.md states the rules.
+// These constants configure the default recommender. docs/reference/tasks.md states the rules.
 const (
 	itemDim = 128
 	// The default data.stride increases by 1 for every likesPerStride liked items in the data, up to maxItemStride.

@@ -1,5 +1,5 @@
 // Package recommend implements the task of ranking items for a user. The network scores all items, based on the items
-// that the user has liked. docs/guides/recommendations.md describes the task.
+// that the user has liked. docs/reference/tasks.md describes the task.
 package recommend
 
 import (

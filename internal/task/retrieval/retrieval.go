@@ -1,5 +1,5 @@
 // Package retrieval implements the task of training text embeddings on pairs of matching texts. It also turns the data
-// of a reranker into labeled pairs, after which the reranker is an ordinary table job. docs/guides/embeddings.md
+// of a reranker into labeled pairs, after which the reranker is an ordinary table job. docs/reference/tasks.md
 // describes both.
 package retrieval
 

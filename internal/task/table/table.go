@@ -1,5 +1,5 @@
 // Package table implements the task of predicting classes, labels or numbers for the rows of a table. It chooses the
-// column types and the default network, and finds the decision threshold of a binary classifier. docs/guides/tables.md
+// column types and the default network, and finds the decision threshold of a binary classifier. docs/reference/tasks.md
 // states the rules.
 package table
 

@@ -57,7 +57,7 @@ func TestFrozenJobsKeepTheirHashes(t *testing.T) {
 			t.Parallel()
 			got := trainFile(t, filepath.Join(dir, frozen.name+".yaml"), nil, "--workers", "1", "--threads", "1", "--runs", "none")
 			if got.WeightsSHA256 != frozen.hash {
-				t.Errorf("the model has the hash %s, but lockstep %s gave %s; keep the old result for this job: see Editions in CONTRIBUTING.md",
+				t.Errorf("the model has the hash %s, but lockstep %s gave %s; keep the old result for this job: see docs/development/compatibility.md#editions",
 					got.WeightsSHA256, frozen.version, frozen.hash)
 			}
 		})
@@ -85,7 +85,7 @@ func TestFrozenFedJobKeepsItsHashes(t *testing.T) {
 	noError(t, os.WriteFile(file, []byte(readFile(t, "testdata/frozen/fed.yaml")), 0o644))
 	for _, workers := range []string{"1", "3"} {
 		if got := startLoader(t, file, "train", "--workers", workers, "--runs", "none").finish(); got != want {
-			t.Errorf("on %s workers: %+v, want %+v; see Editions in CONTRIBUTING.md", workers, got, want)
+			t.Errorf("on %s workers: %+v, want %+v; see docs/development/compatibility.md#editions", workers, got, want)
 		}
 	}
 }

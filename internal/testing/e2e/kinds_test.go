@@ -78,7 +78,7 @@ func smallJobs() [][2]string {
 }
 
 // TestEveryKindFromAJobFile trains three steps of jobs that together use every kind of
-// the catalogue, in exact and in fast arithmetic. docs/guides/tasks.md covers the recipes and
+// the catalogue, in exact and in fast arithmetic. docs/reference/job/example-jobs.md covers the recipes and
 // formats.
 func TestEveryKindFromAJobFile(t *testing.T) {
 	tier.From(t, tier.CI)

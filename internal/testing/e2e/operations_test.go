@@ -16,17 +16,17 @@ import (
 // prompt matches the machine on which a command of the documentation is typed.
 var prompt = regexp.MustCompile(`^([a-z0-9.]+)\$ +(.*)$`)
 
-// typedIn returns the commands of a section of a page in docs/guides as lines of a script: "on
+// typedIn returns the commands of a section of a page of the manual as lines of a script: "on
 // MACHINE COMMAND", where laptop is this shell.
 func typedIn(t *testing.T, page, heading string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", page))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/guides/%s has no section %q", page, heading)
+		t.Fatalf("docs/%s has no section %q", page, heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	var script strings.Builder
@@ -52,7 +52,7 @@ func typedIn(t *testing.T, page, heading string) string {
 
 // backupCommands returns the commands of the guide to backups. Those for the new coordinator call c9.
 func backupCommands(t *testing.T) (script string) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "backups.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "clusters", "backups.md"))
 	noError(t, err)
 	for line := range strings.SplitSeq(string(text), "\n") {
 		if m := prompt.FindStringSubmatch(line); m != nil && strings.HasPrefix(m[2], "lockstep cluster ") {
@@ -62,7 +62,7 @@ func backupCommands(t *testing.T) (script string) {
 	return script
 }
 
-// The commands of docs/guides/operations.md work as they are written: on machines with these addresses,
+// The manual's commands for operators work as they are written: on machines with these addresses,
 // in a network of their own, while a job runs. Only ssh and scp are stand-ins: ssh
 // restarts a machine's process, as installing the package does.
 func TestOperationsAsDocumented(t *testing.T) {
@@ -76,8 +76,9 @@ func TestOperationsAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := strings.NewReplacer(
-		"@replace@", typedIn(t, "operations.md", "Replacing a coordinator"), "@backup@", backupCommands(t),
-		"@certificates@", typedIn(t, "access.md", "Certificates by hand"), "@upgrade@", typedIn(t, "upgrading.md", "A cluster"),
+		"@replace@", typedIn(t, "reference/clusters.md", "Replacing a coordinator"), "@backup@", backupCommands(t),
+		"@certificates@", typedIn(t, "reference/clusters.md", "Certificates by hand"),
+		"@upgrade@", typedIn(t, "clusters/upgrading.md", "A cluster"),
 	).Replace(operations)
 	file := filepath.Join(dir, "operations.sh")
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {

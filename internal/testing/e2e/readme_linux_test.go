@@ -149,7 +149,7 @@ func threeWays(t *testing.T) []string {
 }
 
 func TestOperationsBeginsWithTheExamplesOfTheREADME(t *testing.T) {
-	guide, _, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "docs", "guides", "operations.md")), "```console")
+	guide, _, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "docs", "clusters", "standing-cluster.md")), "\n## On several machines\n")
 	if diff := cmp.Diff(threeWays(t), shellBlocks(guide)); diff != "" {
 		t.Error(diff)
 	}

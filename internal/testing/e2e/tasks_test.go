@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"math"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,23 +14,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// TestRecipesOfTheDocument trains every job with layers in docs/guides/tasks.md, tables.md and forecasting.md
-// for three steps, on random data of the right form, in exact and in fast arithmetic.
+// TestRecipesOfTheDocument trains the manual's complete jobs with layers for three steps, on random data of the right
+// form, in exact and in fast arithmetic.
 func TestRecipesOfTheDocument(t *testing.T) {
 	tier.From(t, tier.CI)
-	text, err := os.ReadFile("../../../docs/guides/tasks.md")
-	if err != nil {
-		t.Fatal(err)
+	const examples = "docs/reference/job/example-jobs.md"
+	text := readFile(t, "../../../"+examples)
+	_, forecaster, _ := strings.Cut(readFile(t, "../../../docs/reference/tasks.md"), "\n### A forecaster with your own layers\n")
+	forecaster, _, _ = strings.Cut(forecaster, "\n##")
+
+	var blocks [][]string
+	for i, page := range []string{text, readFile(t, "../../../docs/train/tables.md"), readFile(t, "../../../docs/reference/data.md"), forecaster} {
+		jobs := regexp.MustCompile("(?s)```yaml\n(name:.*?)```").FindAllStringSubmatch(page, -1)
+		if len(jobs) == 0 {
+			t.Errorf("page %d of the list has no job", i+1)
+		}
+		blocks = append(blocks, jobs...)
 	}
-	tables, err := os.ReadFile("../../../docs/guides/tables.md")
-	noError(t, err)
-	forecasting, err := os.ReadFile("../../../docs/guides/forecasting.md")
-	noError(t, err)
+
 	recipes := map[string]bool{}
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text)+string(tables)+string(forecasting), -1)
 	for _, block := range blocks {
 		for _, arithmetic := range []string{"exact", "fast"} {
-			spec, err := job.Decode("tasks.md", []byte(block[1]), []string{"arithmetic=" + arithmetic, "lanes=2", "global_batch=6"})
+			spec, err := job.Decode("job.yaml", []byte(block[1]), []string{"arithmetic=" + arithmetic, "lanes=2", "global_batch=6"})
 			if err != nil {
 				t.Fatalf("%v\n%s", err, block[1])
 			}
@@ -44,13 +48,13 @@ func TestRecipesOfTheDocument(t *testing.T) {
 	}
 	for _, e := range nn.Catalogue() {
 		if e.Class == "recipe" && e.Name != "supervised" && !recipes[e.Name] {
-			t.Errorf("recipe %s is not in docs/guides/tasks.md", e.Name)
+			t.Errorf("recipe %s is not in %s", e.Name, examples)
 		}
 	}
 	// Every task of the table has a section with a job.
-	for _, link := range regexp.MustCompile(`\n\| \[.*?\]\(#(.*?)\)`).FindAllStringSubmatch(string(text), -1) {
-		if !sectionHasJob(string(text), link[1]) {
-			t.Errorf("docs/guides/tasks.md links to #%s, but has no such section with a job", link[1])
+	for _, link := range regexp.MustCompile(`\n\| \[.*?\]\(#(.*?)\)`).FindAllStringSubmatch(text, -1) {
+		if !sectionHasJob(text, link[1]) {
+			t.Errorf("%s links to #%s, but has no such section with a job", examples, link[1])
 		}
 	}
 }
@@ -60,7 +64,7 @@ func sectionHasJob(text, anchor string) bool {
 	for _, section := range strings.Split(text, "\n## ")[1:] {
 		title, body, _ := strings.Cut(section, "\n")
 		if strings.ReplaceAll(strings.ToLower(title), " ", "-") == anchor {
-			return strings.Contains(body, "```yaml")
+			return strings.Contains(body, "```yaml\nname:")
 		}
 	}
 	return false

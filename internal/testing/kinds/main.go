@@ -1,6 +1,6 @@
 // Kinds is a build of the lockstep tool with a custom layer, prelu, and a custom training recipe, noisy. Job files can
 // use them like the built-in ones. The program demonstrates and tests how to add Go code that the built-in operations
-// cannot express, using only public packages. See docs/guides/go.md.
+// cannot express, using only public packages. See docs/use/go.md.
 package main
 
 import (

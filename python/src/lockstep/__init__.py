@@ -10,7 +10,7 @@ A Client queues jobs on a cluster, and follows them:
         job.wait()
         prices = job.predict(new_houses)
 
-docs/guides/python.md in the repository is the manual.
+docs/use/python.md in the repository is the manual.
 """
 
 from lockstep._client import Client

@@ -12,7 +12,7 @@ from torch.utils.data import DataLoader
 
 import lockstep.torch
 
-GUIDE = Path(__file__).parents[3].joinpath("docs/guides/pytorch.md").read_text()
+GUIDE = Path(__file__).parents[3].joinpath("docs/train/pytorch.md").read_text()
 PLAIN, HUGGING_FACE = re.findall(r"```diff\n(.*?)```", GUIDE, re.DOTALL)
 
 

@@ -21,7 +21,7 @@ def test_installing_and_ci_have_the_same_versions() -> None:
 
 def test_the_guide_and_ci_have_the_same_oldest_transformers() -> None:
     assert minor((ROOT / ".ci/torch-oldest-requirements.txt").read_text().partition("transformers==")[2]) == OLDEST_TRANSFORMERS
-    assert minor((ROOT / "docs/guides/pytorch.md").read_text().partition("`Trainer` of transformers")[2]) == OLDEST_TRANSFORMERS
+    assert minor((ROOT / "docs/train/pytorch.md").read_text().partition("`Trainer` of transformers")[2]) == OLDEST_TRANSFORMERS
 
 
 @pytest.mark.filterwarnings("error")

@@ -24,14 +24,14 @@ import (
 const exportHelp = `Write a model for other programs. Without MODEL, the weights are those that the job
 starts from.
 
---onnx writes a graph that other programs can run (see docs/guides/onnx.md). With --raw, it takes
+--onnx writes a graph that other programs can run (see docs/use/export.md). With --raw, it takes
 the columns of a table by name, and returns classes or values in the units of the data. Without
 it, the graph is the network alone: it expects records that are ranked, scaled and encoded as in
 training. The metadata field lockstep.fit of the file says how.
 
 --hf writes a fine-tuned pretrained model as a folder for transformers, timm or
 sentence-transformers, with its labels, tokenizer or preprocessing, and a model card
-(see docs/guides/export.md). LoRA is merged into the weights, unless --adapter is given.
+(see docs/use/export.md). LoRA is merged into the weights, unless --adapter is given.
 
 --gguf writes a fine-tuned language model as one file for llama.cpp, Ollama and LM Studio,
 with LoRA merged, its tokenizer and its chat template. Beside NAME.gguf it writes

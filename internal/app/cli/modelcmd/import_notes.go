@@ -46,7 +46,7 @@ func exportNotes(d importer.Differences) string {
 	if notes == nil {
 		return ""
 	}
-	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/guides/onnx.md\n"
+	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/reference/serving-and-export.md#files-from-pytorch\n"
 }
 
 // scalingNote explains how a job rescales a network's input data by default, and how to change that.

@@ -44,7 +44,7 @@ Concurrent requests are batched, which changes no bit of their results. SIGHUP o
 changed model file reloads the model without dropping a request; if the new one cannot
 be loaded, the old one stays. Ctrl-C and SIGTERM finish the requests in flight.
 
-An address other than loopback needs --token-file or --https-cert. docs/guides/serve.md
+An address other than loopback needs --token-file or --https-cert. docs/use/serve.md
 describes the APIs and the limits.`
 
 // minTokenLength is the minimum length of the server's bearer token. Shorter tokens would be too easy to guess.

@@ -205,8 +205,8 @@ func TestWithoutLingeringNothingIsInstalled(t *testing.T) {
 func TestOtherSystemsAreToldHow(t *testing.T) {
 	_, section, _ := strings.Cut(noSystemd("darwin", Up).Error(), `"`)
 	section, _, _ = strings.Cut(section, `"`)
-	if !strings.Contains(read(t, filepath.Join("..", "..", "..", "..", "docs", "guides", "operations.md")), "# "+section+"\n") {
-		t.Errorf("docs/guides/operations.md has no section %q", section)
+	if !strings.Contains(read(t, filepath.Join("..", "..", "..", "..", "docs", "clusters", "standing-cluster.md")), "# "+section+"\n") {
+		t.Errorf("docs/clusters/standing-cluster.md has no section %q", section)
 	}
 }
 

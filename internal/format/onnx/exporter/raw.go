@@ -46,8 +46,8 @@ type Head struct {
 }
 
 // WriteRaw is like Write, but includes the preprocessing and postprocessing in the graph. The graph has one input for
-// each column of the table, and returns predictions, as docs/reference/onnx.md describes. Columns are encoded in
-// float64, as in package dataset.
+// each column of the table, and returns predictions, as docs/reference/serving-and-export.md describes. Columns are
+// encoded in float64, as in package dataset.
 func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[string]string, raw Raw) error {
 	file, err := export(plan, tensors)
 	if err != nil {

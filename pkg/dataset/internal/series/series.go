@@ -61,7 +61,7 @@ type Series struct {
 	// values are missing. "" is like "zero", but causes a warning.
 	Gaps string
 	// Smoothing appends exponential smoothing forecasts of the targets to each window. They form five blocks with one
-	// row per forecast step, which docs/guides/forecasting.md describes.
+	// row per forecast step, which docs/reference/tasks.md describes.
 	Smoothing bool
 
 	// legacy builds windows as older releases did. The function Fitted sets it for a model from such a release, which

@@ -61,7 +61,7 @@ func fitEmbedding(s *Site) Fitted {
 	}
 	if l.Column >= 0 && l.Columns > 1 && l.size >= LargeTable && s.positions == 0 && s.Int("tokens") == 0 {
 		s.warn(fmt.Sprintf("reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
-			"a new model is smaller if each column has its own input in data.inputs (see docs/guides/tasks.md#rating-prediction for the limits)", l.Columns, in.Tokens))
+			"a new model is smaller if each column has its own input in data.inputs (see docs/reference/job/example-jobs.md#rating-prediction for the limits)", l.Columns, in.Tokens))
 	}
 	deviation := s.Float("deviation")
 	switch {

@@ -6,7 +6,7 @@ The folders are the stages. torch.export captures the module and the loss (_capt
 where a table of operators builds layers (_lower). With the optimizer and its schedule (_recipe) those become an ordinary
 job (_job), of which one step is compared with PyTorch (_compare). The job then gets the batches of the loader (_feed).
 If a callback changes the training (_changes), a further job continues it (_course, _relay).
-docs/guides/pytorch.md in the repository is the manual.
+docs/train/pytorch.md in the repository is the manual.
 """
 
 try:

@@ -18,7 +18,7 @@ from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._table import Curve
 from lockstep.torch._remedies import remedy
 
-_GANS = "for a GAN, write a job file with the recipe gan, as docs/guides/tasks.md shows"
+_GANS = "for a GAN, write a job file with the recipe gan, as docs/reference/job/example-jobs.md shows"
 _PLATEAU = "leave out scheduler=, and call its step with your score in on_epoch"
 _FIXED_SCHEDULE = 'set lr_scheduler_type to a schedule that depends only on the step, such as "linear" or "cosine"'
 
