@@ -15,12 +15,13 @@ import (
 // typed is a command of a transcript, with the lines of its output that are shown.
 type typed struct {
 	machine     string
+	line        string // the command as it is typed
 	args, shown []string
 }
 
 // transcript returns the commands in the console blocks of a page.
 func transcript(text string) (all []typed) {
-	prompt, word := regexp.MustCompile(`^(\w+)\$ ([^#]*)`), regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`)
+	prompt, word := regexp.MustCompile(`^(\w*)\$ ([^#]*)`), regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`)
 	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		for line := range strings.Lines(strings.ReplaceAll(block[1], "\\\n", " ")) {
 			m := prompt.FindStringSubmatch(line)
@@ -28,7 +29,7 @@ func transcript(text string) (all []typed) {
 				all[len(all)-1].shown = append(all[len(all)-1].shown, strings.TrimSpace(line))
 				continue
 			}
-			c := typed{machine: m[1]}
+			c := typed{machine: m[1], line: strings.TrimSpace(strings.TrimPrefix(line, m[1]+"$"))}
 			for _, w := range word.FindAllStringSubmatch(m[2], -1) {
 				c.args = append(c.args, strings.Join(w[1:], ""))
 			}
@@ -96,13 +97,14 @@ func (w *world) withTokens(args []string) []string {
 }
 
 // shows checks that the output has the lines of the transcript, in their order. An ellipsis stands for any text.
+// Indentation and the width of columns do not matter.
 func (w *world) shows(c typed, out string) {
 	w.t.Helper()
 	w.printed += out
 	w.t.Logf("%s$ %s", c.machine, tokenText.ReplaceAllString(strings.Join(c.args, " ")+"\n"+out, "lks_…"))
 	for _, line := range c.shown {
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.Join(strings.Fields(line), " ")), " ", " +")
-		at := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, "…", ".*") + "$").FindStringIndex(out)
+		at := regexp.MustCompile("(?m)^ *" + strings.ReplaceAll(pattern, "…", ".*") + "$").FindStringIndex(out)
 		if at == nil {
 			w.t.Fatalf("the page shows %q, but the command does not print it there", line)
 		}
