@@ -24,7 +24,9 @@ const (
 	maxTimedBytes = 1 << 30
 	// batchSeconds is the target duration of a timed batch. It determines how many lanes (slices of the job's batch)
 	// are timed together.
-	batchSeconds   = 0.4
+	batchSeconds = 0.4
+	// maxLaneSeconds is the longest estimated duration of a lane that is still timed. For a slower job, no step is
+	// run, and the estimate comes from counting operations.
 	maxLaneSeconds = 0.7
 	// minSteps is the minimum number of training steps in a timing run. It includes the first step, which is not
 	// measured because it chooses the gradient scales and faults in the memory.
