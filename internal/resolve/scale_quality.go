@@ -13,7 +13,7 @@ import (
 )
 
 // These constants describe what a variant with a larger batch needs to reach the model quality of the one-machine job.
-// The evidence is in bench/results/plans.md and scaling.md. Run those benchmarks again after a change.
+// The evidence is in bench/results/plans.md and cluster-scaling.md. Run those benchmarks again after a change.
 //
 // Only Muon gets local steps, because Adam and SGD missed the quality with them. 4-bit gradients are used only with
 // local steps and in full fine-tuning. When training from scratch, the small gradients of a single step would underflow

@@ -23,7 +23,7 @@ where the rest of their time goes. FILE is a job file or data, as for train.
 
 Counts that this machine has are measured; use an idle machine. All are simulated:
 one thread times every part of a real step, which is then replayed on a model of a
-server (bench/results/cores.md). Cores are physical ones, and reading the data is
+server (see bench/README.md). Cores are physical ones, and reading the data is
 left out. With local_steps, a step is a whole round.
 
 "step" is the simulated time, and "fork-joins" counts the operations that threads
