@@ -189,8 +189,7 @@ test-slurm: # train on Slurm, through cancellations, requeues and failed nodes (
 bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
 	go build -o dist/lockstep ./cmd/lockstep
 	for n in $(or $(WORKERS),250 500 1000 2000); do dist/lockstep bench cluster --workers $$n --jobs $$((n / 10)) --kills $(or $(KILLS),3) --json || exit 1; done > dist/cluster.json
-	{ go run ./bench/cluster < dist/cluster.json && echo && sed -n '/^## Generated jobs/,$$p' bench/results/cluster.md; } > dist/cluster.md
-	mv dist/cluster.md bench/results/cluster.md
+	go run ./bench/cluster < dist/cluster.json
 
 bench-recovery: # measure the recovery time after kills
 	go build -o dist/lockstep ./cmd/lockstep
@@ -205,7 +204,7 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 bench-large bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-cores
-bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cores.md (Linux)
+bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cluster-scaling.md (Linux)
 	go run ./bench/large cores $(MACHINE)
 
 .PHONY: bench-int8-memory bench-int8-accuracy
@@ -223,11 +222,15 @@ bench-mixed-accuracy: # compare the test loss of five jobs in mixed precision an
 
 .PHONY: bench-long-jobs
 bench-long-jobs: # simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
-	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md
+	@mkdir -p dist
+	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/dist/long-jobs.txt
+	@cat dist/long-jobs.txt
 
 .PHONY: bench-nat
 bench-nat: # simulate LoRA on 8 workers behind NAT at 100 Mbit/s, and check it with real processes; needs root
-	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run NATGoal ./internal/testing/sim -report $(CURDIR)/bench/results/nat.md
+	@mkdir -p dist
+	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run NATGoal ./internal/testing/sim -report $(CURDIR)/dist/nat.txt
+	@cat dist/nat.txt
 
 bench-gloo: # compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Compares the ring with Gloo, in turns, and writes a table to bench/results/. Needs
+# Compares the ring with Gloo, in turns, and prints the tables. Needs
 # PyTorch for the Python named by $PYTHON; says so and leaves if it is missing.
 # As root, the ranks of the TCP table run in separate network namespaces.
 # Arguments are passed on: -runs 3, -mib 16, -out FILE.
@@ -15,4 +15,4 @@ cpu=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo 2>/dev/null | head -1)
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 go build -o "$tmp/lockstep" ./cmd/lockstep
-go run ./bench/gloo -lockstep "$tmp/lockstep" -python "$python" -machine "$cpu, $versions" -out bench/results/allreduce.md "$@"
+go run ./bench/gloo -lockstep "$tmp/lockstep" -python "$python" -machine "$cpu, $versions" "$@"

@@ -1,6 +1,6 @@
 // Cluster writes a table of the coordinators' resource use and recovery times for large numbers of workers, and
 // extrapolates it to 10,000 workers. It reads the output of `lockstep bench cluster --json` from standard input. `make
-// bench-cluster` measures several cluster sizes.
+// bench-cluster` measures several cluster sizes, and bench/README.md describes the method.
 package main
 
 import (
@@ -92,26 +92,14 @@ func write(w io.Writer, from io.Reader) error {
 			fmt.Fprintf(w, " "+row.format+" |", row.value(r))
 		}
 	}
-	fmt.Fprint(w, method)
+	fmt.Fprintln(w)
 	return estimate(w, all)
 }
-
-// method is the text below the table, which explains how it was measured.
-const method = `
-
-` + "`make bench-cluster`" + ` measures the table. Each worker has its own certificate and port, and the leader checks its address with a
-second TLS connection, as for a real worker. At first they start 64 at a time; after a kill they behave as real ones.
-CPU use and memory are measured while all jobs run: workers send heartbeats, every job
-two reports per second, and every member of a job a checkpoint after 30 s. Times after a kill are medians. An election is a term of Raft,
-so a split vote counts as two. A new leader checks the addresses again only after the workers have stopped arriving; jobs do not wait for that.
-The workers share the cores with the coordinators, so the largest sizes wait for this machine. While its cores are saturated, which
-2,000 workers can do to two, a leader may miss its lease and cause another election; their number varies from run to run.
-`
 
 // extrapolatedWorkers is the number of workers to which estimate extrapolates.
 const extrapolatedWorkers = 10_000
 
-// estimate extrapolates the measured results to a cluster of 10,000 workers, and writes a section about it. The results
+// estimate extrapolates the measured results to a cluster of 10,000 workers, and prints the estimates. The results
 // must be sorted by cluster size, smallest first.
 func estimate(w io.Writer, all []bench.ClusterResult) error {
 	a, b := all[len(all)-2], all[len(all)-1]
@@ -126,15 +114,8 @@ func estimate(w io.Writer, all []bench.ClusterResult) error {
 	// The time includes the election, during which workers already queue up to reconnect.
 	rate := float64(b.Workers) / b.ToSessions.Median
 	_, err := fmt.Fprintf(w, `
-## What limits 10,000 workers
-
-On paper, the leader would need %.1f cores and a follower %.1f, at the highest cost per worker in the table, and the leader %.1f GB of
-memory, by the line through the two largest sizes. Nearly all of it is the cost of messages. From 500 workers on the leader asks for fewer
-heartbeats, but for at least three within `+"`--worker-ttl`"+`, so raising that lowers the cost. Planning takes 40 ms for 10,000 workers and 1000 jobs
-(`+"`go test ./pkg/cluster -bench Plan`"+`).
-
-The first limit is the death of the leader. The new one admits a few workers at a time, and decides nothing while members of jobs still return.
-Here %.0f workers connect per second, so 10,000 need %.0f s. Training itself goes on meanwhile, and jobs keep their rings.
+For 10,000 workers, the leader would need %.1f cores, each follower %.1f cores, and the leader %.1f GB of memory.
+After an election %.0f workers connect per second, so 10,000 workers would need %.0f s.
 `, busiest(func(r bench.ClusterResult) bench.Usage { return r.Leader }), busiest(func(r bench.ClusterResult) bench.Usage { return r.Follower }),
 		memory/1e9, rate, extrapolatedWorkers/rate)
 	return err

@@ -45,8 +45,9 @@ func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
 	// serialFraction is the fraction of a worker's computation that does not run in parallel. quantizedSerialFraction
-	// is the same fraction for jobs with quantized gradients, whose operations are smaller. See bench/results/cluster-scaling.md
-	// for measurements. Changing these constants changes the settings that the planner chooses for jobs.
+	// is the same fraction for jobs with quantized gradients, whose operations are smaller. See
+	// bench/results/cluster-scaling.md for measurements. Changing these constants changes the settings that the planner
+	// chooses for jobs.
 	serialFraction, quantizedSerialFraction = 0.02, 0.035
 	// jitter models the delay from the slowest of several identical machines. Each doubling of their number adds this
 	// fraction to the compute time of a step.

@@ -199,30 +199,15 @@ const natConditions = `# LoRA on eight workers behind NAT
 
 Run at commit %s.
 
-` + "`make bench-nat`" + ` repeats this. It needs Linux, root and iproute2. Efficiency is the computing time of one worker, divided by eight
-times the duration from submission to the stored model.
-
 ## Simulation
 
-**These are results of a simulation, not measurements.** The job, the data and the machines are those of [long-jobs.md](long-jobs.md): Llama-3.2-1B with
-LoRA of rank 16, a batch of 128 chats, a gradient of 45 MB in 32 bits, and 16 cores per machine.
-
-- **Network:** every machine, the coordinator too, has 100 Mbit/s in each direction. A round trip takes 50 ms. Each NAT has one worker behind it.
-  No packet is lost, and TCP has no slow start. There is no TLS.
-- All of the all-reduce follows the backward pass; with the real network most would overlap with it.
-- The workers fetch the shards, but have the frozen weights at the start. Sending 2.5 GB of weights takes 200 s per copy at this rate.
-- **Scale:** the gradient, the state and the link rate are divided by %d.
+bench/README.md describes the method. The gradient, the state and the link rate are divided by %d.
 `
 
 const checkConditions = `
 ## Check with real processes
 
-The same job with the chats of %d steps, a smaller gradient and %d times less computing, so that the network decides the duration. A round trip takes 50 ms.
-A coordinator and eight workers run in network namespaces, in real time, over the kernel's TCP. A router in user space delays the packets
-(MTU 9000), drops those that would queue for more than 100 ms, and drops connections to the workers behind NAT; it rewrites no address. The model
-still pauses instead of computing, so this checks the network side of the simulation, not the assumed speed of the machines.
-The load average is that of the whole machine, at the end of each run. Both sides gave the same hash.
-In so few steps the ranks have not yet grouped their buckets, so each bucket pays the latency of a whole all-reduce.
+This job has %d steps and %d times less computing. The simulated and the real runs gave the same hash.
 
 | workers behind NAT | links | gradient | simulated | real | difference | load average |
 |---|---:|---:|---:|---:|---:|---:|
