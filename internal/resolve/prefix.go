@@ -119,6 +119,6 @@ func (j *Fitted) PrefixNote() string {
 		records = fmt.Sprintf("%.0f %% of the records", 100*spec.PrefixFraction)
 	}
 	return fmt.Sprintf("shared_prefix: %s begin with the same %d tokens, of %.0f on average. A step computes them once, "+
-		"which makes it an estimated %.1f times as fast on one worker; %s turns that off",
+		"which makes it an estimated %.2f times as fast on one worker; %s turns that off",
 		records, len(spec.Net.Prefix), mean, stepSeconds(whole)/stepSeconds(j), remedy.Set(prefixField, false))
 }
