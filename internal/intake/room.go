@@ -14,6 +14,10 @@ import (
 // ShardBytes estimates the disk space that a job's data will take once they are encoded into shards, without reading
 // any data. It counts only the files in the first list, which is a subset of the whole upload in the second. It returns
 // 0 for an invalid job, whose errors Check reports.
+//
+// A CSV, TSV or Parquet table counts four bytes for each value, which may be too little for categories and texts. Time
+// series and tables in other formats are not counted. For uploads from Python or the web UI, the estimate also omits
+// all tables, images in Parquet or .tar.zst files, and images that the job selects with the field "under".
 func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, whole *blobstore.List) int64 {
 	if len(j.JobYaml) == 0 {
 		return 0

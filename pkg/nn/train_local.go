@@ -22,6 +22,9 @@ import (
 // with the same parameters and the same optimizer state. No lane keeps any state of its own between rounds, so lanes
 // can then move to other ranks.
 //
+// Training pauses while the replicas are combined. In a test with a small GPT, applying the average late hurt the model
+// more than averaging half as often.
+//
 // To run a round, call Step for each step of the first lane, then for each step of the next lane, and so on. Then call
 // Gradient, sum Buckets and Stats over the ranks, and call Commit, as with a Trainer.
 type Replicas struct {

@@ -64,6 +64,9 @@ func (p FixedPoint) terms(i int) int { return p.Spec.Lanes * max(p.Params[i].Use
 // Margin returns the minimum headroom, in bits, between the largest recent gradient of parameter i and the range 2^e of
 // its fixed-point format. With this headroom, the gradients of all lanes (slices of the batch) can grow to 4 times that
 // size without an overflow. With 32-bit sums, a single lane can instead grow to 16 times that size.
+//
+// With quantized gradients, a step is repeated if the gradient of one lane grows 8 to 16 times. With 8 bits, that
+// gradient must also be about 4,000 times as large as the tensor's typical values, and with 4 bits about 60,000 times.
 func (p FixedPoint) Margin(i int) int {
 	if p.QuantizedSteps() {
 		return 3
