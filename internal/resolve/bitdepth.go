@@ -32,6 +32,8 @@ func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary
 // withBitDepth sets bit_depth and black_level for a job whose 16-bit images use only part of the 16-bit range. The
 // caller must then read the data again. It returns spec itself if the job has no such images, or if these fields may
 // not be changed.
+//
+// A job that continues a trained model keeps that model's bit depth and black level.
 func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 	within := "data.image."
 	if dataset.Has(spec.Data.Format, "bit_depth") {

@@ -13,6 +13,9 @@ const maxScaleRows, maxScaleFeatures = 20_000, 1 << 21
 
 // study returns the analysis that runs after training. It measures the scales that normalize anomaly scores, on a
 // sample of the training rows.
+//
+// A model that is saved before the end of training (--unfinished) lacks these scales, so its scores are only
+// approximate.
 func study(j *heldout.Job) heldout.Study {
 	s := &sample{job: j, detector: detector.New(j.Spec, j.Plan, j.Train)}
 	return func(r *heldout.Result, sum heldout.Sum) (err error) {

@@ -19,6 +19,9 @@ func objectiveOf(spec *job.Spec, train *shard.Manifest) draft.Objective {
 // goalOf returns the kind of prediction that a job with pretrained models makes, such as classification or regression.
 // The kind normally follows from the target. If the target is ambiguous, the job's loss decides, or the classification
 // head with which the model was published.
+//
+// For example, a kept head with a single output is trained with binary cross-entropy if the target has two classes. The
+// same holds for targets between 0 and 1, unless the model's configuration declares a regression.
 func goalOf(spec *job.Spec, train *shard.Manifest) draft.Goal {
 	head, keepsHead := publishedHead(spec)
 	binary := nn.BaseLoss(spec.Net.Loss) == draft.BinaryLoss

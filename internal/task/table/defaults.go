@@ -161,6 +161,9 @@ func (a *auto) checkEncoders() error {
 
 // setCalibration turns on temperature scaling for classifiers that tend to be overconfident, which are those with a
 // pretrained encoder or without early stopping. It reports whether the job is such a classifier and will be calibrated.
+//
+// Even after calibration, a model on a frozen text encoder usually has a higher log loss than a tuned logistic
+// regression on the same embeddings. Fine-tuning the encoder gives better probabilities.
 func (a *auto) setCalibration(targets []profile.Column) bool {
 	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
 	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {

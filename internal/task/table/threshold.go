@@ -114,6 +114,8 @@ func flag(records []scored, threshold float64) (f heldout.Flagged) {
 // bestF1 returns the highest threshold that achieves the best F1 score. The records must be sorted by descending
 // probability. The threshold lies between the probabilities of two adjacent records, and is rounded to as few digits as
 // possible.
+//
+// All records count equally, even if the job weights its rows with data.weight.
 func bestF1(records []scored) float64 {
 	actual, correct := flag(records, 0).Actual, 0
 	var best, lowestIn, highestOut float64

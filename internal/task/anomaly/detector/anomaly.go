@@ -165,6 +165,9 @@ type judged struct {
 // judge returns each column's contribution to a row's error, which determines the anomaly score. It also returns the
 // error's two terms: residual is large if a column contradicts the others, and distance is large if the row lies far
 // from most rows. x is the row, and y is its reconstruction.
+//
+// A vector column is unusual if one element is unexpected, or if the whole vector is far from similar rows. A value in
+// a list column is scored like a category, except that a value that did not occur in training does not raise the score.
 func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float64) {
 	s, weight := d.scales.Sample, d.centersWeight()
 	all = make([]judged, len(d.columns))

@@ -85,6 +85,9 @@ type imageReader struct {
 
 // newImageReader returns a reader for the image files that a split refers to. It returns nil if the table was piped in
 // or uploaded, because the sender must not be able to read this machine's files.
+//
+// If the table is a folder of files, image paths are relative to that folder. If the table is a glob pattern, they are
+// relative to the part before the first wildcard.
 func newImageReader(e *core.Env, s core.Split) *imageReader {
 	if e.Copied != "" {
 		return nil

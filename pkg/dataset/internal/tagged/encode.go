@@ -67,6 +67,10 @@ func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 
 // locate returns a sentence with both its text and its words, including each word's character offsets. If the input is
 // a list of words, the text is those words joined by spaces. If the input is a text, it is split into words.
+//
+// Texts are split by BERT's rules, whatever the model's tokenizer, because tagged training data also treat each
+// punctuation mark as a word. With BERT's tokenizers, the predicted entities therefore equal those of the transformers
+// pipeline with aggregation_strategy="first".
 func locate(in sentence) *core.Sentence {
 	s, spans := &core.Sentence{Text: in.Text}, tokenizer.SplitWords(in.Text)
 	if in.Words != nil {

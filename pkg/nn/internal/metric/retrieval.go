@@ -1,6 +1,8 @@
 package metric
 
 // Retrieval is the weighted fraction of rows whose correct candidate is among the K highest-ranked candidates.
+//
+// If the correct candidate ties with another candidate, the correct candidate ranks lower.
 type Retrieval struct{ K int }
 
 // Size implements [Metric]. The two statistics are the total weight of all rows and the total weight of the hits.

@@ -11,6 +11,10 @@
 // The budget estimates how many bytes the operation will read and write (see cost.go). If that exceeds what is left,
 // rendering fails before the operation runs. Each operand is still evaluated exactly once, in the original order. The
 // budget does not measure elapsed time, so a template is rejected either on every machine or on none.
+//
+// The library differs from Python's Jinja in a few details. The operator ~ and the filters join and format print 2.0 as
+// 2, and ~ and join drop null values. A division by zero gives 0 instead of an error. In contrast, {{ x }} and the
+// filters string and tojson print values as Python does, except for infinity and NaN.
 package template
 
 import (
