@@ -11,6 +11,10 @@ func feedFields() []nn.Field {
 
 // checkFeed validates a job that has the "feed" field, which means that a client sends the batches during training. It
 // rejects settings that would need the training records before the job starts.
+//
+// Such a job gives the same weights as training on a stored dataset with "shuffle: none", provided that every batch is
+// full. Its record count and final throughput assume full batches. Long and short records are not spread evenly among
+// its workers, and planning for several machines ignores the network traffic of its batches.
 func (d *decoder) checkFeed(s *Spec) {
 	if s.FeedSteps == 0 {
 		return

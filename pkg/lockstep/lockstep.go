@@ -12,6 +12,9 @@
 // The functions may be called concurrently. They do not start processes, handle signals or print anything. When its
 // context ends, a function cancels its jobs and returns an error that wraps the context's error. It leaves no files
 // behind except for its results and any downloads in the user's cache.
+//
+// In Job.Train and Job.Test, a vector or a one-column matrix holds one class or number for each record. If each record
+// needs several axes, begin the network with a reshape layer.
 package lockstep
 
 import (

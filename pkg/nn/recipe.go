@@ -22,6 +22,13 @@ type Recipe interface {
 }
 
 // Kinds holds layers and recipes that a program adds to the Catalogue.
+//
+// To keep the results bit-identical, each output row of a layer must depend only on the same row of its inputs. Sums
+// over rows, such as parameter gradients, must be computed separately for each lane (slice of the batch). The order of
+// the additions must depend only on the shapes.
+//
+// A panic in a layer or a recipe fails the job, and the worker logs the stack trace. A panic in a goroutine that a
+// layer has started crashes the whole worker. To open a model that uses these layers, pass the Kinds in model.Options.
 type Kinds struct {
 	Layers  []LayerKind
 	Recipes []RecipeKind

@@ -1,6 +1,9 @@
 // Package verify checks that a model is reproducible, for `lockstep verify` and pkg/lockstep. It retrains the model
 // from the job that is recorded in the model file, and compares the two files. The data files are found by their
 // content, because a model records no paths.
+//
+// The search for the data examines up to 64 files and folders, at most three levels below the data root. A model cannot
+// be verified if its training was continued on a later release that is known to compute differently.
 package verify
 
 import (

@@ -17,6 +17,26 @@
 //
 // Shapes are inferred from the data, so shape errors are not reported until the job is checked against its data.
 // `lockstep layers` lists all layers and their fields.
+//
+// # Examples
+//
+// [Layer] applies any layer that has no function of its own. This fine-tunes a pretrained backbone on an input that
+// data.inputs names "text":
+//
+//	h := op.Layer("pretrained", []op.Value{op.Input("text")}, op.Set("model", "hf://owner/name"), op.Set("mode", "lora"))
+//
+// Attention pooling over a text h ignores the padding, but the text must not be empty:
+//
+//	e := op.Exp(op.Dense(op.Tanh(h), 1))
+//	pooled := op.Div(op.SequencePool(op.Mul(e, h)), op.SequencePool(e))
+//
+// A loss can turn a class number into a one-hot vector, here for three classes:
+//
+//	oneHot := op.Equal(class, op.Constant(logits, 0, 1, 2))
+//
+// To set the loss of one of several outputs, add this override to Job.Set:
+//
+//	job.Setting{Path: "outputs[0].loss", Value: loss}.Override()
 package op
 
 import (

@@ -1,4 +1,8 @@
-"""A model that stays loaded between predictions, in a process of `lockstep predict --repeat`."""
+"""A model that stays loaded between predictions, in a process of `lockstep predict --repeat`.
+
+The pickle of a pretrained model holds its name instead of its weights. The same is true of a base model that is stored
+separately.
+"""
 
 import json
 import os

@@ -1,4 +1,7 @@
-"""Turns the CSV of `lockstep predict` into a DataFrame with proper types."""
+"""Turns the CSV of `lockstep predict` into a DataFrame with proper types.
+
+Times and kept columns retain the types of the input. A kept column that has the name of an output column gets the suffix _kept.
+"""
 
 import csv
 import datetime

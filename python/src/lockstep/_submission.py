@@ -1,4 +1,7 @@
-"""Brings a job and its files to the cluster."""
+"""Brings a job and its files to the cluster.
+
+If a model was saved with --without-base, its base model is not uploaded.
+"""
 
 import os
 import uuid

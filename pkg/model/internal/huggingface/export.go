@@ -10,6 +10,11 @@
 //	any output of a timm model           timm
 //
 // The weights are written as float32, and are all held in memory during the export. The output is deterministic.
+//
+// The weights have the names and layouts of the base model, and tied weights stay tied. The labels are in config.json,
+// in the order of the outputs, or in 2_Dense/labels.json if the head is a Dense module of sentence-transformers. If the
+// job crops images differently from the base model, the Python image processor's crop can differ from ours by one
+// pixel.
 package huggingface
 
 import (

@@ -3,6 +3,10 @@
 // Ollama formats conversations with Go templates, while models come with Jinja templates. To translate a template, the
 // package renders short probe conversations with it, extracts the text between their messages, and builds a Go template
 // from those pieces. It uses the result only if both templates also agree on other conversations.
+//
+// Some differences from training remain. Ollama sorts tool properties and call arguments by name, and drops the parts
+// of a JSON schema that it does not know. The translated template does not trim messages, and it leaves out the
+// reasoning of earlier turns. A raw prompt for Gemma 4 must begin with <bos>.
 package ollama
 
 import (

@@ -2,6 +2,10 @@
 
 The rule is to compare before and after: tensors and settings by value, the loss by its trace, and the data by a few records.
 Any difference makes a further job, so a false alarm costs only time.
+
+Some changes are noticed late or never. Streams, and loaders with their own batch_sampler or set_epoch, cannot be read again. A
+change that on_step makes to a variable of an imported module, or to one in __slots__, may be noticed only later. A loader that
+runs during the training can usually change its data without a further job, unless the shapes of its batches change.
 """
 
 from collections.abc import Callable, Iterator, Mapping

@@ -1,4 +1,9 @@
-"""Calls the user's functions after epochs and steps, with the module, the optimizer and the scheduler as these have left them."""
+"""Calls the user's functions after epochs and steps, with the module, the optimizer and the scheduler as these have left them.
+
+If the job uses ema, the module has the moving average of the weights during a callback. A callback that changes nothing has no
+effect on the model. After stop(), a job with early_stop still restores its best weights. If a job was cancelled, or is suspended
+and its script has gone, `lockstep resume` continues it without callbacks.
+"""
 
 import inspect
 import math

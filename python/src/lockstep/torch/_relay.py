@@ -4,6 +4,9 @@
 
 Each job starts from the weights and the optimizer's state of the one before. Its checkpoints end with it, so the relay
 saves that state before it lets the job end, and a repeated call skips the jobs that have ended.
+
+If a job begins within an epoch, the training metrics of that epoch cover only the new job's steps. The model file records only
+the last job.
 """
 
 import hashlib

@@ -1,4 +1,8 @@
-"""Refuses a step whose computation would change during the training, as far as trial calls show that beforehand."""
+"""Refuses a step whose computation would change during the training, as far as trial calls show that beforehand.
+
+The changes that trial calls make to the user's counters and lists are undone afterwards, and torch.save writes nothing during
+them.
+"""
 
 import pickle
 import random

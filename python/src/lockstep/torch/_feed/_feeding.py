@@ -1,4 +1,9 @@
-"""Decides whether a call can feed its job. Otherwise the epochs of a random loader are written ahead."""
+"""Decides whether a call can feed its job. Otherwise the epochs of a random loader are written ahead.
+
+The epochs are also written ahead if an override needs all records in advance, as augment, shuffle and local_steps do. The same
+holds for an override whose state a further job would lose, such as schedule or early_stop, and for adjust=True with an iterator
+or padded batches. The exception is a DataLoader with a length, a batch_size and no padding, which needs no further job.
+"""
 
 import re
 from collections.abc import Callable, Iterator

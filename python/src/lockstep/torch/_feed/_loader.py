@@ -2,6 +2,10 @@
 
 Records that are the same in every epoch are read once, and the job shuffles them if the sampler does. Any other loader
 is run for each epoch, beside the training or ahead of it: that keeps random transforms, collators and samplers.
+
+Test reads show whether a loader is random. If the loader has num_workers, they happen only in its worker processes. Otherwise
+they advance any generator or counter inside the dataset, so the batches are reproducible but differ from those of the script's
+own loop.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized

@@ -1,4 +1,9 @@
-"""What a plan with adjust has made of a script's recipe. The steps of such a job are its updates."""
+"""What a plan with adjust has made of a script's recipe. The steps of such a job are its updates.
+
+The script's schedule is stretched to end at the job's last step. The reported rate includes any warm-up that the plan has added,
+but not a schedule from overrides. If the script trains on less than one pass over a fixed dataset, the job treats those records
+as one epoch and repeats them. A Trainer's epoch still counts passes over the whole dataset.
+"""
 
 from dataclasses import dataclass
 

@@ -1,6 +1,11 @@
 """Runs Trainer.train, in which fit takes the place of all epochs. After a foreign checkpoint from within an epoch, the rest of that is a call of its own.
 
 So the Trainer itself creates its loader, optimizer and scheduler, resumes, evaluates, saves, and loads the best model.
+
+The job can run without the script if the data is fixed, the Trainer neither evaluates nor saves before the last step, and there
+is no custom callback or log method. With gradient accumulation, a worker needs memory for only one batch of the Trainer, unless
+lanes or machines is set. A summed loss gives the Trainer's update, except that a last update with fewer batches is scaled
+differently. With packing or padding_free, the updates match the Trainer's, but the job still pads the rows.
 """
 
 import math
