@@ -35,6 +35,8 @@ func readDense(v values) any {
 
 // project appends the Dense modules of a sentence-transformers model, and returns the size of the resulting embedding.
 // With LoRA these modules stay frozen, because a PEFT adapter only covers the backbone.
+//
+// Only a network that outputs embeddings has these modules. A classifier that is built on the model leaves them out.
 func (b *builder) project() (size int) {
 	size, b.inHead = b.Width, true
 	for i, module := range b.config.denseModules() {

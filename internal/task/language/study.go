@@ -13,7 +13,7 @@ import (
 )
 
 // study returns the analysis that scores generated answers before and after fine-tuning. It returns nil unless the job
-// sets score_answers and has held-out records.
+// sets score_answers and has held-out records. It scores the test set, or the validation set if there is no test set.
 func study(j *heldout.Job) heldout.Study {
 	if _, ok := j.Spec.Data.Options.(*dataset.Language); !ok || j.Spec.ScoreAnswers == 0 || len(j.HeldOut) == 0 {
 		return nil

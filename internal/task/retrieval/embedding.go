@@ -101,6 +101,8 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 // embeddingTraining returns the default training settings for an embedding model. The batch is larger than for a
 // classifier, because each record uses the other records of its batch as negatives. The batch does not grow with the
 // dataset, because a single worker needs memory for all of it.
+//
+// A lane (slice of the batch) holds at most 8 records by default, so the default batch has at least 8 lanes.
 func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
 	t := finetune.TextTraining(p, train, o)
 	t.Batch, t.MaxBatch = 64, 64

@@ -107,6 +107,8 @@ func (l *layer) reshapePositions(x, out string, record []int) string {
 // maskScores masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding,
 // future positions if the layer is causal, and positions outside the sliding window if window is nonzero.
 //
+// A sliding window therefore saves no work in an exported graph, which computes the scores of all pairs of positions.
+//
 // Masked scores get the lowest finite float, because a row of only -inf would give NaN. If the layer has a mask input,
 // which may itself contain that lowest float, they get -inf instead. attentionWeights then handles the fully masked
 // rows.

@@ -13,7 +13,8 @@ import (
 // as "add".
 
 // maxInline is the maximum number of elements in a constant that is written inline in a layer's settings, instead of
-// being stored as a tensor.
+// being stored as a tensor. A larger constant can only be imported as a tensor, and `lockstep import` warns if the
+// PyTorch module's state_dict lacks that tensor.
 const maxInline = 16
 
 // operation adds an arithmetic layer of the given kind, such as "add", for a node with one constant input. The second

@@ -168,6 +168,7 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 		c.Shift, c.Scale = f.low, f.high-f.low
 	case "robust":
 		c.Shift, c.Scale, c.Clip = median, quartile(3)-quartile(1), robustClip
+		// If the interquartile range is 0, as in a column that mostly has one value, scale by half of the whole range.
 		if c.Scale == 0 {
 			c.Scale = (f.high - f.low) / 2
 		}

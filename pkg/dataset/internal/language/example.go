@@ -86,6 +86,9 @@ func isConversation(v value) bool {
 	return len(list) > 0 && (objectOf(list[0]).has("role") || objectOf(list[0]).has("from"))
 }
 
+// read parses a record in the layout that its keys indicate. If the record has the keys of several layouts, the keys
+// that the job names in data.prompt and data.answer have priority. They are followed by "messages", "completion",
+// "text", "conversations" and "instruction", in that order.
 func (k fieldKeys) read(object fields) (e example, err error) {
 	e.rules = k.Rules
 	named, err := k.rename(object)

@@ -18,6 +18,9 @@ const detectedRows = 200
 //
 // It looks for the tags in the column o.Target or, if that is "", in the columns with conventional names. types holds
 // the column types that the job specifies.
+//
+// If the tags mark entities, as B-PER does, the column of words may have any name. With other tags, that column needs a
+// conventional name such as "tokens", or the type text.
 func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env, s core.Split) *Tagged {
 	if src, err := e.Open(s.Path, s.Files.Path); err == nil {
 		defer src.Close()

@@ -23,6 +23,9 @@ import (
 //
 // The layer saves no intermediate results for the backward pass, which recomputes the states one head at a time. The
 // cache for incremental decoding does not grow with the sequence length L.
+//
+// The layer always computes in float32, whatever the job's precision. Only the dense layers that project its inputs and
+// its output can use int8 products or LoRA adapters.
 type DeltaRule struct {
 	heads, keyHeads      int
 	keyWidth, valueWidth int

@@ -127,6 +127,9 @@ func (l Contrastive) newGlobalBatch(lanes int, mem *tensor.Arena) *globalBatch {
 // Compute implements [Gatherer]. It takes part in an all-reduce, so it must run even on a worker without records. It
 // applies the record weights itself, because the gradient of an embedding has contributions from the losses of all
 // records.
+//
+// A record's weight scales only the loss of its own anchor. Whatever the weight, the record's other texts serve as
+// negatives for the rest of the batch.
 func (l Contrastive) Compute(p *LossPass) {
 	v, eng := layer.ViewOf(p.Pass), p.Engine()
 	if v.Room.Kept == nil { // Allocate the buffers on first use, because an executor that only predicts never needs them.

@@ -3,6 +3,7 @@
     python3 check.py LOCKSTEP MODEL    needs ollama and llama-server in PATH
 
 The servers listen on free loopback ports. Ollama gets a temporary home, and its cloud features are off.
+Set SKIP_OLLAMA_RUN=1 to run the check without querying Ollama.
 """
 
 import contextlib
