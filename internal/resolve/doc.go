@@ -1,6 +1,6 @@
 // Package resolve fills in the settings that a job file does not specify, and records the origin and the reason of
 // each. No other package chooses a training setting, apart from the tasks (see package task), whose hooks this package
-// calls. docs/reference/defaults.md states the rules.
+// calls. docs/reference/defaults.md gives an overview.
 //
 // # Terms
 //

@@ -52,6 +52,9 @@ func (r *resolver) hasNewLayers() bool {
 }
 
 // headFactor returns the factor by which the learning rate of new layers exceeds the rate of pretrained layers.
+//
+// If the job sets the rate of an optimizer like Adam, new layers get the higher of that rate and their default rate.
+// With any other optimizer, all layers share one rate.
 func (r *resolver) headFactor() float64 {
 	usual, head := r.batch.Rate(r.usual.LR), r.batch.Rate(r.usual.HeadLR)
 	lr, _ := r.spec.Net.Optimizer.Fields["lr"].(float64)

@@ -18,7 +18,7 @@ import (
 )
 
 // heir fills in a job's unspecified settings from the model that the job continues, so that training resumes with the
-// same preprocessing and loss. docs/reference/defaults.md states the rules.
+// same preprocessing and loss. docs/reference/defaults.md gives an overview.
 type heir struct {
 	draft.Draft
 	old *startmodel.Model

@@ -16,7 +16,7 @@ import (
 // The files scale*.go implement the job's field scale, which asks for a plan for a cluster. The job is first resolved
 // as if for one machine. scale_search.go then compares variants of that job with larger batches and less communication.
 // scale_quality.go, scale_muon.go and scale_finetune.go estimate what a variant needs to reach the same model quality.
-// This file turns a variant into job settings. docs/reference/defaults.md states the rules.
+// This file turns a variant into job settings. docs/reference/defaults.md gives an overview.
 
 // namedSettings reports which of the settings in job.AdjustableSettings the job specifies. These are the settings that
 // may be changed to adapt a job to a cluster.

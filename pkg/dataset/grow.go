@@ -46,6 +46,7 @@ func (s Spec) WithColumnsOf(old *shard.Manifest) Spec {
 // NewValues returns the input columns of a table whose new values the model can learn only after [Spec.Grow]. These are
 // columns with numbers or dates in a different range, and columns that have missing values for the first time. If the
 // inputs are named, columns with new words or categories are included too.
+// A column whose rare values already share one category, because of max_categories, never gets new categories.
 //
 // m must hold the fit of the new data alone, and old is the manifest of the earlier model.
 func (s Spec) NewValues(m, old *shard.Manifest) (columns []string) {

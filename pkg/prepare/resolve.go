@@ -16,7 +16,7 @@ import (
 //
 // Other jobs are returned unchanged, except that the settings which they leave open are added to scale.adjust.
 //
-// The result depends only on the job and its data. docs/reference/defaults.md describes the rules.
+// The result depends only on the job and its data. docs/reference/defaults.md gives an overview.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
 	return resolve.Complete(ctx, spec, root)
 }

@@ -95,6 +95,9 @@ func featureNames(m *shard.Manifest, input string) (names []string) {
 
 // resizesOf traces the features that are in the new data (now) but not in the old data (then) through the network. It
 // returns how each affected tensor must be resized, keyed by tensor name, and the number of new features and tokens.
+//
+// New features must end in an embedding, dense or ensemble_head layer. On the way, they may pass only through
+// piecewise_linear, ensemble, concat, flatten, identity, relu, dropout and gaussian_noise layers.
 func resizesOf(plan *nn.Plan, now, then *shard.Manifest) (resizes map[string]resize, added int, err error) {
 	values, nodes := plan.Graph()
 	layouts := make([]*layout, len(values)) // nil for a value that gets no new features

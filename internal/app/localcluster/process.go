@@ -93,7 +93,8 @@ func (c *Cluster) Restart(name string) error {
 
 // inherited returns the environment for a child process. It removes the LOCKSTEP_ variables, which the child would
 // interpret as its own flags. It keeps the few that are meant for the nodes: the instruction set, the log level, the
-// search path for base weights, and the limits on preparing jobs.
+// search path for base weights, and the limits on preparing jobs. Those limits are LOCKSTEP_PREPARE_MEMORY,
+// LOCKSTEP_PREPARE_TIMEOUT and LOCKSTEP_PREPARE_JOBS.
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")

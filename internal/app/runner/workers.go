@@ -18,7 +18,7 @@ import (
 // do. But each worker must update all parameters, and exchanges its gradients on a single thread.
 //
 // Extra workers therefore pay off only if each one computes at least minFlops floating-point operations per step, and
-// at least minFlopsPerParameter per parameter and thread (see docs/reference/clusters.md).
+// at least minFlopsPerParameter per parameter and thread.
 const (
 	minFlops             = 10e6
 	minFlopsPerParameter = 400

@@ -1,6 +1,6 @@
 // Package finetune holds the defaults for jobs with pretrained models. It has the rules for text and image
 // classification, which other tasks partly override. It also handles classification heads that are used as they were
-// published. docs/reference/defaults.md states the rules.
+// published. docs/reference/defaults.md gives an overview.
 //
 // An entry is one occurrence of a pretrained model in a job's list of layers. Pinning an entry writes the model's exact
 // version, options and preprocessing into the job.

@@ -111,7 +111,8 @@ type workerTrace struct {
 	*pb.TraceResponse
 }
 
-// at returns the wall-clock time at which a span began.
+// at returns the wall-clock time at which a span began. That time comes from the worker's own clock, so the timelines
+// of two machines are shifted by the difference between their clocks.
 func (w workerTrace) at(s *pb.Span) time.Time {
 	return w.GetClockStart().AsTime().Add(time.Duration(s.GetBeginNanos()))
 }

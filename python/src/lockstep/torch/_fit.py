@@ -236,6 +236,7 @@ def load(module: nn.Module, model: Model | StrPath, *, loss: Loss | None = None)
 
     After step, loss is an nn.ParameterList of the optimizer's parameters that the module lacks.
     A tensor that does not fit the module raises an error before anything is changed.
+    If model is the path of a file, the num_batches_tracked of batch normalization layers is not updated.
     """
     if missing := _load(unwrapped(module), loss, model):
         warn(

@@ -23,7 +23,10 @@ class Reference:
 
 
 class WithoutRandomness(TorchDispatchMode):
-    """Replaces random numbers by the values that the job's layers have in inference. level is that of uniform numbers."""
+    """Replaces random numbers by the values that the job's layers have in inference. level is that of uniform numbers.
+
+    In inference, normal noise is replaced by its mean, and randint returns the middle of its range.
+    """
 
     def __init__(self, level: float) -> None:
         super().__init__()

@@ -2,6 +2,9 @@
 
 If a later step contradicts them, the training continues in another job, for which the preview reads ahead again.
 The limits count steps and bytes, never time or free space, because the job depends on them.
+
+The first steps also become the job's sample in data.train, which is uploaded and encoded like any dataset. For photos, that
+sample makes a coordinator write about 200 MB.
 """
 
 import math
