@@ -37,18 +37,54 @@ func (j *Job) Rows(lanes int) int {
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
 		return j.Spec.Workers.Rows(lane, lanes)
 	}
-	activationLimit := float64(maxActivations)
-	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
-		// Double the limit, because the memory estimate assumes the longest sequence and most sequences are shorter.
-		activationLimit *= 2
-	}
-	if s := j.Spec.Scale; s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes {
+	activationLimit := j.activationLimit()
+	if j.overlapsAllReduce(lanes) {
 		// On a cluster, the gradient all-reduce can only overlap with the computation of the last group of lanes.
 		// Double the limit so that this group is larger.
 		activationLimit *= 2
 	}
 	fit := min(activationLimit/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
+}
+
+// activationLimit returns the default limit on the estimated bytes of the activations.
+func (j *Job) activationLimit() float64 {
+	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
+		// Double the limit, because the memory estimate assumes the longest sequence and most sequences are shorter.
+		return 2 * maxActivations
+	}
+	return maxActivations
+}
+
+// overlapsAllReduce reports whether a worker with the given number of lanes is one of several machines that the job was
+// planned for, and may enlarge its groups of lanes without changing the result.
+func (j *Job) overlapsAllReduce(lanes int) bool {
+	s := j.Spec.Scale
+	return s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes
+}
+
+// RowsOn returns the number of records that a worker computes at once, given its number of lanes (slices of the global
+// batch), its threads, and the bytes of memory that it may use. If that memory is unknown, pass 0.
+//
+// On a slow link the result can exceed [Job.RowsWithin]. A gradient is final only in the backward pass of the worker's
+// last group of lanes, so only that pass can hide the all-reduce. The more threads a worker has, and the slower its
+// link is, the more records that pass needs. The worker spends at most half of its memory on this.
+func (j *Job) RowsOn(lanes, threads int, bytes float64) int {
+	if bytes <= 0 {
+		return j.Rows(lanes)
+	}
+	bytes -= j.ThreadMemory(threads)
+	rows := j.RowsWithin(lanes, bytes)
+	if !j.overlapsAllReduce(lanes) || j.Spec.Workers.Records > 0 || j.Plan.LocalSteps() > 0 {
+		return rows
+	}
+
+	// Each thread gets the default limit on a link of up to 1 Gbit/s, and proportionally less on a faster one.
+	const slowLink = 1e9
+	wanted := j.activationLimit() * float64(threads) * slowLink / max(float64(j.Spec.Scale.BitsPerSecond), slowLink)
+	lane, state := j.laneRows(), j.MemoryFor(0, lanes)
+	fit := min(wanted, float64(bytes/2)-state) / (j.MemoryFor(lane, lanes) - state)
+	return max(rows, lane*evenGroup(lanes, int(min(fit, float64(lanes)))))
 }
 
 // RowsWithin returns the number of records that a worker computes at once if its memory is limited to the given number

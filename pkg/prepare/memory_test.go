@@ -53,3 +53,37 @@ func TestLanesAtOnceInAPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
+	root := t.TempDir()
+	writeTable(t, root, "x,kind\n"+strings.Repeat("1,a\n2,b\n", 3200))
+	const wide = "[{dense: 300000}, relu, {dense: 2}]" // A lane has 100 records, and 240 MB of activations.
+	slow, fast := &job.Scale{Planned: 2, BitsPerSecond: 1e9}, &job.Scale{Planned: 2, BitsPerSecond: 10e9}
+	for _, c := range []struct {
+		name, set      string
+		scale          *job.Scale
+		lanes, threads int
+		bytes          float64
+		want           int
+	}{
+		{"enough threads and memory", "", slow, 32, 16, 64e9, 3200},
+		{"few threads", "", slow, 32, 4, 64e9, 1100},
+		{"half of the memory", "", slow, 32, 16, 6e9, 800},
+		{"too little memory for the default", "", slow, 32, 16, 0.6e9, 100},
+		{"unknown memory", "", slow, 32, 16, 0, 600},
+		{"a fast link", "", fast, 32, 16, 64e9, 600},
+		{"a single worker", "", slow, 64, 16, 64e9, 300},
+		{"no plan", "", nil, 32, 16, 64e9, 300},
+		{"the user's limit", "workers.records=200", slow, 32, 16, 64e9, 200},
+		{"fast arithmetic", "arithmetic=fast", slow, 32, 16, 64e9, 300},
+	} {
+		j, err := Outline(t.Context(), continuedJob(t, "x: number", wide, strings.Fields("global_batch=6400 lanes=64 "+c.set)...), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j.Spec.Scale = c.scale
+		if got := j.RowsOn(c.lanes, c.threads, c.bytes); got != c.want {
+			t.Errorf("%s: %d rows, want %d", c.name, got, c.want)
+		}
+	}
+}

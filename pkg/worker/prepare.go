@@ -129,10 +129,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 // newTrainer creates a trainer for the given number of lanes (slices of the global batch). If an old trainer is passed,
 // it resizes that one instead. It checks that the trainer fits into memory before it reads the weights.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.config.Threads)
-	if w.memory.limit > 0 {
-		rows = j.RowsWithin(lanes, float64(w.memory.limit)-scratch)
-	}
+	rows, scratch := j.RowsOn(lanes, w.config.Threads, float64(w.memory.limit)), j.ThreadMemory(w.config.Threads)
 	need := j.MemoryFor(rows, lanes) + scratch
 	if w.memory.exceeds(need) {
 		advice := j.MemoryAdvice()
