@@ -117,7 +117,7 @@ func (w *worker) stream(a *pb.Assignment, j *prepare.Job, m *shard.Manifest) (_ 
 		records, err := dataset.StreamSplit(j.Spec.Data, j.Root, m)
 		return records, func() {}, err
 	}
-	shards := w.shardsOf(a, &activity{})
+	shards := w.shardsOf(a, nil, &activity{})
 	set, err := dataset.OpenShards(m, shards)
 	if err != nil {
 		shards.Close()

@@ -199,7 +199,7 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	if err != nil {
 		return nil, nil, local("job file: %w", err)
 	}
-	shards := w.shardsOf(a, &w.reporter.work)
+	shards := w.shardsOf(a, firstLanes(j), &w.reporter.work)
 	shards.preshuffleHelps = preshuffleHelps(j)
 	all, err := openSplits(j, shards, func(m *shard.Manifest) (*dataset.Set, error) { return dataset.OpenShards(m, shards) })
 	return j, all, err

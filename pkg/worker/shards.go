@@ -35,6 +35,21 @@ func preshuffleHelps(j *prepare.Job) bool {
 	return held > shard.WindowFor(m.RecordBytes()) && !s.InOrder && s.Draws <= 1 && s.FeedSteps == 0
 }
 
+// firstLanes maps the name of each training shard to a lane (a slice of the global batch) that reads it in the first
+// epoch. It returns nil if the job does not divide the shards among its lanes.
+func firstLanes(j *prepare.Job) map[string]int32 {
+	if j.Spec.InOrder || j.Spec.FeedSteps > 0 {
+		return nil
+	}
+	train, lanes := j.Train, map[string]int32{}
+	for lane := range train.Dealer.Lanes() {
+		for _, k := range train.Dealer.LaneShards(0, lane) {
+			lanes[train.Manifest.Shards[k].SHA256] = int32(lane)
+		}
+	}
+	return lanes
+}
+
 // jobShards wraps the source of a job's shards. It cancels waits for a shard when training is stopped, and keeps the
 // watchdog from treating those waits as hangs.
 type jobShards struct {
@@ -48,10 +63,12 @@ type jobShards struct {
 
 // shardsOf returns the source of the job's shards, which the caller must close. Downloads report their progress to the
 // given activity, so that the watchdog does not mistake them for a hang.
-func (w *worker) shardsOf(a *pb.Assignment, work *activity) *jobShards {
+// firstLanes is the result of the function with that name, or nil.
+func (w *worker) shardsOf(a *pb.Assignment, firstLanes map[string]int32, work *activity) *jobShards {
 	s := &jobShards{work: work}
 	s.generation.Store(new(context.Background()))
-	s.Shards = w.disk.OpenShards(work.watching(context.Background()), a, func(ctx context.Context) error { return w.rebuildShards(ctx, a) })
+	rebuild := func(ctx context.Context) error { return w.rebuildShards(ctx, a) }
+	s.Shards = w.disk.OpenShards(work.watching(context.Background()), a, firstLanes, rebuild)
 	return s
 }
 

@@ -37,7 +37,7 @@ func smallCache(t *testing.T) (_ *disk.Shards, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	source := shardcache.New(t.Context(), shardcache.Config{List: list, Store: small, From: func() []blobstore.Source { return nil }})
+	source := shardcache.New(t.Context(), shardcache.Config{List: list, Store: small, From: func(...string) []blobstore.Source { return nil }})
 	t.Cleanup(source.Close)
 	return &disk.Shards{Source: source}, name
 }
@@ -62,5 +62,35 @@ func TestSmallCacheAdvisesPreshuffleWhereItHelps(t *testing.T) {
 		if !errors.Is(err, shardcache.ErrTooSmall) || strings.Contains(err.Error(), "`--set preshuffle=true`") != c.want || s.advise(nil) != nil {
 			t.Errorf("case %d: %v", i, err)
 		}
+	}
+}
+
+func TestEveryShardHasALaneThatReadsItFirst(t *testing.T) {
+	const lanes, shardRecords = 4, 10
+	m := &shard.Manifest{Version: shard.Version, Records: 20 * shardRecords, Window: 16, Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: 1}}}
+	for first := int64(0); first < m.Records; first += shardRecords {
+		m.Shards = append(m.Shards, shard.Shard{First: first, Records: shardRecords, SHA256: fmt.Sprintf("%064x", first)})
+	}
+	sampler, err := shard.NewSampler(m, 1, lanes, 2*lanes)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// Each lane reads five whole shards, so every record must be in a shard of the lane that reads it.
+	j := &prepare.Job{Spec: &job.Spec{}, Train: &prepare.Split{Manifest: m, Dealer: sampler}}
+	got := firstLanes(j)
+	for step := range sampler.StepsPerEpoch() {
+		for lane := range lanes {
+			for _, record := range sampler.MicroBatch(nil, 0, step, lane) {
+				if first, ok := got[m.Shards[record/shardRecords].SHA256]; !ok || int(first) != lane {
+					t.Fatalf("lane %d reads record %d, but its shard is expected at lane %d", lane, record, first)
+				}
+			}
+		}
+	}
+
+	j.Spec.InOrder = true
+	if firstLanes(j) != nil {
+		t.Error("a job whose lanes all read every shard has a first lane for some")
 	}
 }

@@ -60,8 +60,9 @@ type Config struct {
 	Store *blobstore.Store
 	// Local lists directories that may have the shards already.
 	Local []datacache.Dir
-	// From returns the machines from which to fetch shards, in order of preference.
-	From func() []blobstore.Source
+	// From returns the machines from which to fetch the shards with the given names, in order of preference. It gets
+	// no names when the list of the shards is fetched.
+	From func(names ...string) []blobstore.Source
 	// Online reports whether the worker is currently connected to a coordinator.
 	Online func() bool
 	// Rebuild prepares the dataset again from its original files, and writes the shards to one of the Local
@@ -268,7 +269,7 @@ func (s *Source) fetch(ctx context.Context, shard blobstore.File) (datacache.Fil
 			return nil, fmt.Errorf("%w; check the disk", err)
 		}
 		if err := s.share(ctx, shard.SHA256, s.retrying(func(ctx context.Context) error {
-			return s.conf.Store.FetchFile(ctx, shard, s.conf.From())
+			return s.conf.Store.FetchFile(ctx, shard, s.conf.From(shard.SHA256))
 		})); err != nil {
 			return nil, err
 		}
@@ -283,7 +284,7 @@ func (memoryFile) Close() error { return nil }
 func (s *Source) download(ctx context.Context, shard blobstore.File) (datacache.File, error) {
 	var content []byte
 	err := s.retrying(func(ctx context.Context) (err error) {
-		content, err = blobstore.Download(ctx, shard, s.conf.From())
+		content, err = blobstore.Download(ctx, shard, s.conf.From(shard.SHA256))
 		return err
 	})(ctx)
 	return memoryFile{bytes.NewReader(content)}, err

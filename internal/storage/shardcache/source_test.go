@@ -78,7 +78,7 @@ func onSite(t *testing.T, play func(*site)) {
 		conn := must(grpc.NewClient("10.0.0.1:1", must(secure.DialOptions(secure.Config{Dialer: network.Port("10.0.0.2")}))...))
 		s.Source = New(t.Context(), Config{
 			List: id, Store: must(blobstore.NewStore(s.cache, 4*shardBytes+5000, nil)),
-			From:    func() []blobstore.Source { return []blobstore.Source{{Address: "c1", Conn: conn}} },
+			From:    func(...string) []blobstore.Source { return []blobstore.Source{{Address: "c1", Conn: conn}} },
 			Online:  func() bool { return !s.offline.Load() },
 			Rebuild: func(context.Context) error { return errors.New("no data files") },
 		})

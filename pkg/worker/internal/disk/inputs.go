@@ -78,10 +78,23 @@ type Shards struct {
 
 // OpenShards returns the source of the job's shards, which the caller must close. Downloads report their progress to
 // ctx. If no machine has a shard, rebuild is called to recreate the dataset in the DataCache directory.
-func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, rebuild func(context.Context) error) *Shards {
+//
+// firstLanes maps the name of a shard to a lane that reads it in the first epoch, and may be nil. Each later epoch
+// gives the shard to another worker, which asks the worker of that lane for it. Otherwise the coordinator's link would
+// carry most of the dataset again in every epoch, and a large cluster would wait for it.
+func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[string]int32, rebuild func(context.Context) error) *Shards {
 	m := d.machinesOf(a)
+	from := func(names ...string) []blobstore.Source {
+		var lanes []int32
+		for _, name := range names {
+			if lane, ok := firstLanes[name]; ok {
+				lanes = append(lanes, lane)
+			}
+		}
+		return m.sources(firstPeers, lanes...)
+	}
 	return &Shards{shardcache.New(ctx, shardcache.Config{
-		List: a.Shards, Store: d.shards, From: func() []blobstore.Source { return m.sources(firstPeers) }, Online: d.conf.Cluster.Online, Rebuild: rebuild,
+		List: a.Shards, Store: d.shards, From: from, Online: d.conf.Cluster.Online, Rebuild: rebuild,
 		Local: []datacache.Dir{datacache.Dir(d.conf.ImageCache), datacache.Dir(d.path("cache"))},
 		Warn: func(advice string) {
 			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))

@@ -73,11 +73,12 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 }
 
 // sources returns the machines in the order in which to ask them for a file: a few workers, then the coordinators, and
-// then the remaining workers. The argument is the maximum number of workers that precede the coordinators.
+// then the remaining workers. first is the maximum number of workers that precede the coordinators. The workers that
+// compute one of the given lanes are likely to have the file, so they come before the other workers.
 //
 // Workers that accept no incoming connections always come after the coordinators, because a coordinator might have to
 // relay their traffic anyway.
-func (m *machines) sources(first int) []blobstore.Source {
+func (m *machines) sources(first int, lanes ...int32) []blobstore.Source {
 	var coordinators []*pb.Member
 	for _, address := range m.cluster.Coordinators() {
 		coordinators = append(coordinators, &pb.Member{Address: address})
@@ -85,11 +86,20 @@ func (m *machines) sources(first int) []blobstore.Source {
 	rand.Shuffle(len(coordinators), func(i, j int) { coordinators[i], coordinators[j] = coordinators[j], coordinators[i] })
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := 0
-	for n < min(first, len(m.peers)) && m.peers[n].Origin == "" {
+
+	var likely, others []*pb.Member
+	for _, p := range m.peers {
+		if p.Origin == "" && slices.ContainsFunc(p.Lanes, func(lane int32) bool { return slices.Contains(lanes, lane) }) {
+			likely = append(likely, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	peers, n := append(likely, others...), 0
+	for n < min(first, len(peers)) && peers[n].Origin == "" {
 		n++
 	}
-	return m.dialLocked(slices.Concat(m.peers[:n], coordinators, m.peers[n:]))
+	return m.dialLocked(slices.Concat(peers[:n], coordinators, peers[n:]))
 }
 
 // dial returns a download source for each of the given machines, reusing existing connections.
