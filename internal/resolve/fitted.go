@@ -29,6 +29,9 @@ type Fitted struct {
 	MeanLengths map[string]float64
 	// Uneven is true if the training records differ in length.
 	Uneven bool
+	// PlannedRows returns the number of records that a worker with the given lanes computes at once, if the job is
+	// planned for the given cluster and the worker has the given bytes of memory.
+	PlannedRows func(cluster job.Scale, lanes int, bytes float64) int
 	// Fit builds the network for a modified copy of the job, so that alternative settings can be compared.
 	Fit Fit
 }

@@ -21,7 +21,8 @@ func fitted(j *prepare.Job) *resolve.Fitted {
 		}
 		return fitted(other), nil
 	}
-	return &resolve.Fitted{Spec: j.Spec, Plan: j.Plan, Data: dataset.Manifests{Train: j.Train.Manifest}, Sampler: j.Train.Dealer, Estimates: j, Fit: fit}
+	return &resolve.Fitted{Spec: j.Spec, Plan: j.Plan, Data: dataset.Manifests{Train: j.Train.Manifest}, Sampler: j.Train.Dealer, Estimates: j, Fit: fit,
+		PlannedRows: func(_ job.Scale, lanes int, _ float64) int { return j.Rows(lanes) }}
 }
 
 // speedup returns the lowest speed-up that rounds to the one in the note of a plan.

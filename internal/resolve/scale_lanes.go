@@ -13,7 +13,27 @@ const (
 	maxLanesEach = 4
 	// minUnequalLane is the smallest lane size, in records, at which lanes may differ in size by one record.
 	minUnequalLane = 4
+	// maxSplitLanes is the largest number of lanes into which a plan splits a batch to save memory.
+	maxSplitLanes = 512
 )
+
+// fitWithSmallerLanes is like fit, but doubles the number of lanes for as long as the job needs too much memory. It
+// also returns that number.
+//
+// A worker holds the activations of at least one lane. With long records, a fixed number of lanes would therefore keep
+// the batch far below the size that the quality allows, and the workers would all-reduce more often than necessary.
+func (p *planner) fitWithSmallerLanes(v variant) (j *Fitted, lanes int, ok bool) {
+	// With local steps, each lane trains a model of its own, so the number of lanes affects the quality.
+	maySplit := markOf(p.base.Spec).Version.Table().PlansSmallerLanes && p.open("lanes") && v.machines > 1 && !v.local
+	for ; ; v.lanes *= 2 {
+		if j, ok = p.build(v); !ok || p.fitsMemory(j) {
+			return j, v.lanes, ok
+		}
+		if !maySplit || 2*v.lanes > maxSplitLanes {
+			return nil, 0, false
+		}
+	}
+}
 
 // withMoreLanes divides the batch of a cluster plan into more slices (lanes) per machine if that shortens the expected
 // training time. More lanes are easier to redistribute when a machine is missing. The number of machines and the
@@ -33,7 +53,7 @@ func (p *planner) withMoreLanes(c choice) choice {
 		if !ok || j.normalizesBatch() != c.job.normalizesBatch() || !hasEvenLanes(j) {
 			continue
 		}
-		more := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
+		more := choice{variant: v, job: j, seconds: p.variantSeconds(j, v.machines)}
 		if minGain*p.expectedSeconds(more) < p.expectedSeconds(best) {
 			best = more
 		}
@@ -50,5 +70,5 @@ func hasEvenLanes(j *Fitted) bool {
 // expectedSeconds returns the expected training time of a plan if one of its machines is missing for a fraction of the
 // steps (see absence).
 func (p *planner) expectedSeconds(c choice) float64 {
-	return float64((1-absence)*c.seconds) + float64(absence*p.seconds(c.job.Cost(), c.machines-1))
+	return float64((1-absence)*c.seconds) + float64(absence*p.variantSeconds(c.job, c.machines-1))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -36,6 +37,27 @@ func TestPlansWeighTheCostOfLanes(t *testing.T) {
 	for network, want := range map[string]int{"30Mbit": 8, "1Gbit": 32} {
 		if j := resolved(t, root, tuningJob(), slowEight, "scale.network="+network); j.Spec.Scale.Planned != 8 || j.Spec.Lanes != want {
 			t.Errorf("%s: %s, want %d lanes", network, planSummary(j), want)
+		}
+	}
+}
+
+// A record of this network has 24 MB of activations, so a lane of 256 records needs more memory than a plan may use.
+func TestPlansSplitLanesThatNeedTooMuchMemory(t *testing.T) {
+	t.Parallel()
+	const wide = `name: wide
+data: {format: csv, train: numbers.csv, target: y, columns: {y: number}}
+model: [{dense: 3000000}, relu, {dense: 1}]
+loss: mse
+optimizer: {adam: 0.001}
+global_batch: 32
+lanes: 1
+epochs: 1000
+`
+	root, cluster := scaleRoot(t), job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e6, Adjust: job.AdjustableSettings()}
+	for version, want := range map[string]int{"0.10": 1024, "0.11": 2048} {
+		j := resolved(t, root, wide, "version="+version)
+		if got := 32 * resolve.NewPlanner(fitted(j), cluster).BestGrowth(8); got != want {
+			t.Errorf("version %s plans a batch of %d for eight machines, want %d", version, got, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	// smallMemory is part of the memory limit for a job that is adapted to a cluster, which must still be able to run
 	// on one machine. The job may use 1.1 times its original memory, or this many bytes if that is more.
 	smallMemory = 4 << 30
+	// memoryPerCore is the memory in bytes that plans assume for each core when they estimate how many records a worker
+	// computes at once. A machine with less computes fewer, and waits longer for the all-reduce.
+	memoryPerCore = 4 << 30
 )
 
 // planner searches for the variant of a one-machine job that reaches the same model quality in the least time on a
@@ -79,6 +83,25 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 		link = cost.Link{}
 	}
 	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
+}
+
+// variantSeconds is like seconds, but for a variant of the job that is planned for those machines.
+func (p *planner) variantSeconds(j *Fitted, machines int) float64 {
+	c, table := j.Cost(), markOf(p.base.Spec).Version.Table()
+	c.FewGradients = table.PlansQuantizedAdapters && p.trainsOnlyAdapters()
+	if table.PlansLastPass {
+		c.LastPass = p.lastPass(j, machines)
+	}
+	return p.seconds(c, machines)
+}
+
+// lastPass returns the fraction of its lanes that the busiest of the given number of machines computes in its last pass.
+func (p *planner) lastPass(j *Fitted, machines int) float64 {
+	cluster, lanes := p.scale, (j.Spec.Lanes+machines-1)/machines
+	cluster.Planned = machines
+	memory := float64(max(cluster.Cores, 1)) * memoryPerCore
+	perPass := j.PlannedRows(cluster, lanes, memory) / j.PlannedRows(cluster, 1, memory)
+	return float64((lanes-1)%perPass+1) / float64(lanes)
 }
 
 // search returns the best plan. If changing the settings that the user has specified would allow a much faster plan,
@@ -204,11 +227,12 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 		most = 1
 	}
 	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= p.epochRecords()/4); v.growth *= 2 {
-		j, ok := p.fit(v)
+		j, lanes, ok := p.fitWithSmallerLanes(v)
 		if !ok {
 			continue
 		}
-		c := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
+		v.lanes = lanes
+		c := choice{variant: v, job: j, seconds: p.variantSeconds(j, v.machines)}
 		// Keep searching after a small slowdown. Doubling the batch again may give each lane (slice of the batch)
 		// enough records for batch_norm to need no communication.
 		if best.job != nil && c.seconds > 1.25*best.seconds {
@@ -224,10 +248,27 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 // fit applies one candidate set of cluster settings to the job, and builds its network. It returns false if the
 // resulting job is not valid or needs too much memory.
 func (p *planner) fit(v variant) (*Fitted, bool) {
+	j, ok := p.build(v)
+	return j, ok && p.fitsMemory(j)
+}
+
+// build is like fit, but does not check the memory.
+func (p *planner) build(v variant) (*Fitted, bool) {
 	d, ok := p.settings(v)
 	if !ok {
 		return nil, false
 	}
 	j, err := p.base.variant(d)
-	return j, err == nil && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+	return j, err == nil
+}
+
+// fitsMemory reports whether a variant of the job can still run on a machine that can run the job itself.
+func (p *planner) fitsMemory(j *Fitted) bool {
+	return j.MinMemory(j.Spec.Lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+}
+
+// trainsOnlyAdapters reports whether the job has a single pretrained model, and adapts it with LoRA.
+func (p *planner) trainsOnlyAdapters() bool {
+	models := p.base.Spec.Pretrained
+	return len(models) == 1 && models[0].Mode == pretrained.LoRA
 }

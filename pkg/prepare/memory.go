@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -85,6 +86,13 @@ func (j *Job) RowsOn(lanes, threads int, bytes float64) int {
 	lane, state := j.laneRows(), j.MemoryFor(0, lanes)
 	fit := min(wanted, float64(bytes/2)-state) / (j.MemoryFor(lane, lanes) - state)
 	return max(rows, lane*evenGroup(lanes, int(min(fit, float64(lanes)))))
+}
+
+// plannedRows implements resolve.Fitted.PlannedRows.
+func (j *Job) plannedRows(cluster job.Scale, lanes int, bytes float64) int {
+	planned, spec := *j, *j.Spec
+	planned.Spec, spec.Scale = &spec, &cluster
+	return planned.RowsOn(lanes, cluster.Cores, bytes)
 }
 
 // RowsWithin returns the number of records that a worker computes at once if its memory is limited to the given number

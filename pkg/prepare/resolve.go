@@ -98,7 +98,7 @@ func (j *Job) fitted() *resolve.Fitted {
 	return &resolve.Fitted{
 		Spec: j.Spec, Plan: j.Plan, Data: data, Sampler: j.Train.Dealer, Estimates: j, Fit: fitVariant,
 		FeatureBytes: j.featureBytes(), CanScale: j.scaling().CanScale(),
-		MeanLengths: meanLengths(data.Train), Uneven: longestOverMean(data.Train, 0) > 1,
+		MeanLengths: meanLengths(data.Train), Uneven: longestOverMean(data.Train, 0) > 1, PlannedRows: j.plannedRows,
 	}
 }
 

@@ -145,6 +145,18 @@ type Table struct {
 	// slow workers are left out.
 	PlansSpeeds bool
 
+	// PlansSmallerLanes lets the multi-machine planner split the batch into more lanes (slices of the batch) if a lane
+	// would need too much memory. Otherwise that memory limits the batch.
+	PlansSmallerLanes bool
+
+	// PlansLastPass makes the multi-machine planner assume that only a worker's last pass over its lanes hides the
+	// all-reduce. Otherwise it assumes that all passes do.
+	PlansLastPass bool
+
+	// PlansQuantizedAdapters lets the multi-machine planner assume that quantizing the gradients of LoRA does not slow
+	// down a machine with many cores.
+	PlansQuantizedAdapters bool
+
 	// FinishesHeldRates makes a default model that uses Muon train for all of its epochs instead of stopping early. The
 	// best epoch is still kept. The schedule of such a model holds the learning rate constant at first, and evaluations
 	// are erratic until the rate falls.
@@ -217,6 +229,9 @@ func (v Version) Table() Table {
 	if v.since(Release011) {
 		t.CapsHeadRate = true
 		t.SharesPrefix = true
+		t.PlansSmallerLanes = true
+		t.PlansLastPass = true
+		t.PlansQuantizedAdapters = true
 	}
 	return t
 }

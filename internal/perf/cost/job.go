@@ -81,6 +81,12 @@ type Job struct {
 	Bytes float64 `json:"bytes"`
 	// Packed is the number of gradient elements that are bit-packed for the all-reduce, which costs CPU time.
 	Packed float64 `json:"packed,omitempty"`
+	// FewGradients is true if computing the parameters' gradients is a small part of a step, as with LoRA. Quantizing
+	// them then leaves the threads as efficient as before. Only the planner sets this field, so it is not stored.
+	FewGradients bool `json:"-"`
+	// LastPass is the fraction of a worker's records that it computes in its last pass, which alone overlaps with the
+	// all-reduce. 0 means 1. Only the planner sets this field, so it is not stored.
+	LastPass float64 `json:"-"`
 	// Exchanges is the number of small additional all-reduces per step, as for the statistics of batch_norm. With local
 	// steps, it is the number per round of steps.
 	Exchanges int `json:"exchanges,omitempty"`

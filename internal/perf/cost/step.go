@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"time"
@@ -79,7 +80,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		return Step{}
 	}
 	s, serial := Step{}, serialFraction
-	if j.Packed > 0 && j.LocalSteps == 0 {
+	if j.Packed > 0 && j.LocalSteps == 0 && !j.FewGradients {
 		serial = quantizedSerialFraction
 	}
 
@@ -216,6 +217,7 @@ func makespan(lanes int, perLane []float64) float64 {
 // compute time. The last argument is the part of that time which a shared prefix takes.
 func (j Job) wait(n, threads int, link Link, compute, prefix float64) float64 {
 	backward, exchanges := compute*j.Backward/(j.Forward+j.Backward), j.exchanges(n, link)
+	backward = float64(backward * cmp.Or(j.LastPass, 1))
 	if p := j.Prefix; p.Bytes > 0 { // No gradient is final before the backward pass of the prefix.
 		backward = prefix * p.Backward / (p.Forward + p.Backward)
 		exchanges += link.allReduce(n, p.Bytes)
