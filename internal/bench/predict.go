@@ -205,7 +205,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 	}
 	net.Workers, net.Threads = workers, o.Threads
 	net.Busy = o.Computing == 0 && o.Threads >= runtime.NumCPU()
-	s, _, err := work.predict(net, laps)
+	s, _, err := work.timed(laps).predict(net)
 	if err != nil {
 		return PredictResult{}, err
 	}

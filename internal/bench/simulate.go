@@ -256,7 +256,7 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 		}
 	}
 	laps := r.work.steady.typicalLaps()
-	step, trying, err := r.work.predict(net, laps)
+	step, trying, err := r.work.timed(laps).predict(net)
 	s = Simulation{Step: step.Time.Seconds(), Waiting: step.Waiting.Seconds(), Bytes: float64(step.Sent)}
 
 	c, computing := j.Cost(), r.work.computing(laps)

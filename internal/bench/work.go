@@ -170,105 +170,29 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 	return append(sizes, rows*float64(len(bitpack.Append(nil, rounded))))
 }
 
-// predict predicts the duration of a step from the measured durations of its sections. Real workers try several ways of
-// grouping their gradient buckets into all-reduces, and predict returns the fastest. Its second result is the time that
-// the workers lose on those trials.
-func (w *work) predict(net ringModel, laps []time.Duration) (best predictedStep, trying time.Duration, err error) {
-	operations := slices.Clone(w.operations)
+// timed combines the recorded all-reduces with the measured durations of the step's sections.
+func (w *work) timed(laps []time.Duration) timedStep {
 	next := func() time.Duration {
 		lap := laps[0]
 		laps = laps[1:]
 		return lap
 	}
-	operations[0].After = next() * time.Duration(max(w.localSteps, 1))
-	for i := range operations {
-		operations[i].After += next()
-		if operations[i].Wait && i < len(operations)-1 { // The worker waits for this all-reduce in the middle of the step.
-			operations[i].Meanwhile = next()
+	s := timedStep{Operations: slices.Clone(w.operations), Gathers: slices.Clone(w.gathers), Groupings: overlap.Groupings(w.loop.Learner), Local: w.localSteps > 0}
+	s.Operations[0].After = next() * time.Duration(max(w.localSteps, 1))
+	for i := range s.Operations {
+		o := &s.Operations[i]
+		o.After += next()
+		if o.Wait && i < len(s.Operations)-1 { // The worker waits for this all-reduce in the middle of the step.
+			o.Meanwhile = next()
 		}
-	}
-	update, err := w.update(net, laps)
-	if err != nil {
-		return best, 0, err
 	}
 
-	const trialSteps, hopeless = 4, 1.25 // These values match the trial rules of package overlap.
-	var tried []time.Duration
-	for _, g := range overlap.Groupings(w.loop.Learner) {
-		s, err := net.Predict(grouped(operations, g), 0)
-		if err != nil {
-			return s, 0, err
-		}
-		if tried == nil || s.Time < best.Time {
-			best = s
-		}
-		tried = append(tried, s.Time)
-		if s.Waiting.Seconds() > hopeless*best.Waiting.Seconds() && w.localSteps == 0 {
-			break
-		}
+	if len(s.Gathers) > 0 {
+		s.Update = next() // The trainer settles the gradient before Muon begins.
 	}
-	for _, took := range tried {
-		trying += trialSteps * (took - best.Time)
+	for i := range s.Gathers {
+		s.Gathers[i].After = next()
 	}
-	return predictedStep{best.Time + update.Time, best.Ring + update.Ring, best.Waiting + update.Waiting, best.Sent + update.Sent, best.Messages + update.Messages}, trying, nil
-}
-
-// update predicts the optimizer update that follows the all-reduce. For Muon, it picks the fastest of three strategies:
-// every worker computes the whole update, or the workers split it and all-gather the result at once, or they all-gather
-// it in stages.
-func (w *work) update(net ringModel, laps []time.Duration) (best predictedStep, err error) {
-	rest := laps[len(laps)-1]
-	if len(w.gathers) == 0 {
-		return predictedStep{Time: rest}, nil
-	}
-	rest += laps[0]
-	stages, atOnce := slices.Clone(w.gathers), ringOperation{Gather: true}
-	for i := range stages {
-		stages[i].After = laps[1+i]
-		atOnce.After += stages[i].After
-		atOnce.Numbers += stages[i].Numbers
-	}
-	best.Time = rest + atOnce.After*time.Duration(w.workers)
-	for _, way := range [][]ringOperation{{atOnce}, stages} {
-		s, err := net.Predict(way, rest)
-		if err != nil {
-			return s, err
-		}
-		if s.Time < best.Time {
-			best = s
-		}
-	}
-	return best, nil
-}
-
-// grouped merges the all-reduces of a step according to the grouping g. The last operation of each group carries the
-// whole group's data, and the other operations become empty. Bit-packed buckets come first in a group, and the unpacked
-// ones are sent along with them.
-func grouped(operations []ringOperation, g overlap.Grouping) []ringOperation {
-	operations = slices.Clone(operations)
-	part, held := 0, ringOperation{}
-	for i := range operations {
-		o := &operations[i]
-		if o.Wait && i < len(operations)-1 {
-			continue // An all-reduce that the worker waits for in the middle of the step is never grouped.
-		}
-		held.Numbers += o.Numbers
-		if held.Packed == nil && o.Packed != nil {
-			held.Packed = make([]float64, len(o.Packed))
-		}
-		for k := range held.Packed {
-			if o.Packed != nil {
-				held.Packed[k] += o.Packed[k]
-			} else {
-				held.Packed[k] += float64(4 * o.Numbers)
-			}
-		}
-		o.Numbers, o.Packed = 0, nil
-		if g[part] {
-			o.Numbers, o.Packed = held.Numbers, held.Packed
-			held = ringOperation{}
-		}
-		part++
-	}
-	return operations
+	s.Update += laps[len(laps)-1]
+	return s
 }
