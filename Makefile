@@ -177,9 +177,13 @@ bench-quality: # train the plans of the field scale that have no result yet, for
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small -seeds 3) train
 
-bench-scaling: # simulate fine-tuning on eight machines, with its measured start and delivery (root; Debian: iproute2); DATA names a folder of datasets
+bench-scaling: # simulate fine-tuning on 8 and 32 machines, with its measured start and delivery (root; Debian: iproute2); DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
-	for command in ends simulate report check; do go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),large) $$command || exit; done
+	go build -o dist/quality ./bench/quality
+	dist/quality -data "$(DATA)" data
+	for command in plans profile ends; do dist/quality -data "$(DATA)" -version 0.10,0.11 -size night $$command && dist/quality -data "$(DATA)" -version 0.10,0.11 -size large -jobs distilbert $$command || exit; done
+	dist/quality report
+	for link in "-batch 24 -slower 1" "-batch 16 -slower 10"; do dist/quality -data "$(DATA)" -size large -jobs minilm,resnet18 $$link check || exit; done
 
 .PHONY: test-slurm
 test-slurm: # train on Slurm, through cancellations, requeues and failed nodes (root; installs Slurm and PyTorch)

@@ -28,6 +28,8 @@ type bed struct {
 	users  int
 	dir    string
 	quota  float64 // quota is the fraction of a core that each emulated machine gets.
+	// unlimited is true if the links keep the speed of the host, whatever slowLinks is asked for.
+	unlimited bool
 }
 
 // newBed returns a test bed with a machine for each worker, for the coordinator, and for each user. The machines and
@@ -63,7 +65,12 @@ func (b *bed) dilation(cores int) float64 { return float64(cores) / b.quota }
 
 // slowLinks slows down the network links to match the slowed-down machines. The factor is the test bed's slowdown
 // relative to real machines with the given number of cores.
-func (b *bed) slowLinks(cores int) error { return b.net.Limit(linkRate / b.dilation(cores)) }
+func (b *bed) slowLinks(cores int) error {
+	if b.unlimited {
+		return nil
+	}
+	return b.net.Limit(linkRate / b.dilation(cores))
+}
 
 // throttle limits every emulated machine to its CPU quota.
 func (b *bed) throttle() (err error) {

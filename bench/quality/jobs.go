@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -24,7 +25,11 @@ type task struct {
 	data        string // data is the dataset's folder, relative to the -data flag.
 	file, set   string // file is the job file, and set holds its overrides, separated by spaces.
 	heldOut     bool   // heldOut is true if the task was not used to tune the rules that scale jobs to clusters.
+	// standsFor is the number of times that the real dataset is larger than the task's data. 0 means 1.
+	standsFor float64
 }
+
+func (t task) dataFactor() float64 { return max(t.standsFor, 1) }
 
 // size is a suite of benchmark jobs of similar size, together with the machines that they are planned for.
 type size struct {
@@ -36,6 +41,8 @@ type size struct {
 	// slowLatency is the one-way latency of the emulated links between sites.
 	slowLatency time.Duration
 	workers     []int // workers lists the numbers of workers on which the adapted job is timed, in order.
+	// simulated lists the numbers of machines for which the jobs are planned and simulated.
+	simulated []int
 	// set holds overrides for all tasks. They keep the resolved jobs identical to those of the recorded results.
 	set   string
 	tasks []task
@@ -51,33 +58,42 @@ const recorded = "edition=9 version=0.8"
 // largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned with
 // the defaults of the given lockstep version, for machines with the given number of cores.
 func largeSize(version string, cores int) size {
-	return size{name: "large", cores: cores, workers: []int{planned}, set: "version=" + version, tasks: []task{
-		{"distilbert", "DistilBERT", "splits/wordnet", "bench/quality/distilbert.yaml", "", true},
-		{"minilm", "MiniLM-L6", "splits/clinc", "bench/quality/minilm.yaml", "", true},
-		{"resnet18", "ResNet-18", "splits/cifar-small", "bench/quality/resnet18.yaml", "", true},
+	return size{name: "large", cores: cores, workers: []int{planned}, simulated: []int{planned}, set: "version=" + version, tasks: []task{
+		{name: "distilbert", title: "DistilBERT", data: "splits/wordnet", file: "bench/quality/distilbert.yaml", heldOut: true},
+		{name: "minilm", title: "MiniLM-L6", data: "splits/clinc", file: "bench/quality/minilm.yaml", heldOut: true},
+		{name: "resnet18", title: "ResNet-18", data: "splits/cifar-small", file: "bench/quality/resnet18.yaml", heldOut: true},
+	}}
+}
+
+// nightSize returns the suite of one-line jobs that take hours on one machine of 16 cores, and are only simulated.
+func nightSize(version string) size {
+	return size{name: "night", cores: 16, workers: []int{planned}, simulated: []int{planned, 32}, set: "version=" + version, tasks: []task{
+		{name: "bert", title: "BERT-base", data: "splits/long-texts", file: "bench/quality/bert.yaml"},
+		{name: "resnet50", title: "ResNet-50", data: "splits/photos", file: "bench/quality/resnet50.yaml", standsFor: 100_000.0 / photoNames},
+		{name: "chats", title: "LoRA, 1.1 billion parameters", data: "splits/chats", file: "bench/quality/chats.yaml"},
 	}}
 }
 
 func sizes() []size {
 	return []size{
-		{"small", 2, 0, time.Millisecond, nil, recorded, []task{
-			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
-			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam, false},
-			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
-			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1 " +
-				"optimizer=adam optimizer.adam.lr=0.005 optimizer.adam.clip_norm=1 schedule=cosine schedule.cosine.warmup=50", true},
-			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
-				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
+		{name: "small", cores: 2, slowLatency: time.Millisecond, set: recorded, tasks: []task{
+			{name: "resnet", title: "ResNet, 6 layers", data: "fashion-mnist", file: "bench/quality/small-resnet.yaml"},
+			{name: "gpt", title: "GPT, 2 blocks", data: "tinyshakespeare", file: "bench/quality/small-gpt.yaml", set: tunedAdam},
+			{name: "lora", title: "SmolLM2-135M, LoRA, 16 tokens", data: "tinyshakespeare", file: "bench/quality/lora.yaml", set: "data.length=16 data.train.take=20000 data.test.fraction=0.2"},
+			{name: "gru", title: "GRU, 64 units", data: "tinyshakespeare", file: "examples/shakespeare-gru/job.yaml", set: "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1 " +
+				"optimizer=adam optimizer.adam.lr=0.005 optimizer.adam.clip_norm=1 schedule=cosine schedule.cosine.warmup=50", heldOut: true},
+			{name: "cnn", title: "CNN, 8 and 16 filters", data: "fashion-mnist", file: "examples/fashion-mnist/job.yaml",
+				set: "model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", heldOut: true},
 		}},
-		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, recorded, []task{
-			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
-				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
-			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
-			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
+		{name: "full", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, workers: []int{planned, 1, 16, 4, 2}, set: recorded, tasks: []task{
+			{name: "gpt", title: "GPT, 4 blocks", data: "tinyshakespeare", file: "examples/shakespeare-gpt/job.yaml", set: "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
+				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam},
+			{name: "resnet", title: "ResNet, 7 layers", data: "fashion-mnist", file: "examples/fashion-resnet/job.yaml", set: "epochs=4"},
+			{name: "lora", title: "SmolLM2-135M, LoRA", data: "tinyshakespeare", file: "bench/quality/lora.yaml"},
 		}},
-		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, recorded, []task{
-			{"gpt", "long GPT", "gcide", "bench/quality/long-gpt.yaml", "", true},
-			{"lora", "long LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
+		{name: "long", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, workers: []int{planned, 1, 16}, set: recorded, tasks: []task{
+			{name: "gpt", title: "long GPT", data: "gcide", file: "bench/quality/long-gpt.yaml", heldOut: true},
+			{name: "lora", title: "long LoRA", data: "gcide", file: "bench/quality/long-lora.yaml", heldOut: true},
 		}},
 	}
 }
@@ -89,6 +105,7 @@ type target struct {
 	muon bool
 	// slow selects the slow links between sites, instead of a local network.
 	slow bool
+	rate float64 // rate is the bandwidth of the local network in bits per second. 0 means linkRate.
 }
 
 // link returns the bandwidth and latency of the target cluster's network. The latency of slow links depends on the
@@ -97,7 +114,7 @@ func (t target) link(s size) cost.Link {
 	if t.slow {
 		return cost.Link{BitsPerSecond: slowRate, Latency: s.slowLatency}
 	}
-	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
+	return cost.Link{BitsPerSecond: cmp.Or(t.rate, linkRate), Latency: job.DefaultLatency}
 }
 
 // plan resolves the task into a job for the target cluster. Jobs in the small and full suites are forced to float32,

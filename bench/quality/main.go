@@ -5,11 +5,13 @@
 // explains the method. Run the command in the root of the repository:
 //
 //	quality train     trains the plans whose quality is not known yet, and prints their quality
-//	quality simulate  simulates the jobs and their plans
+//	quality data      writes the inputs of the night-long jobs
+//	quality plans     plans the jobs for the simulated clusters
+//	quality profile   measures a step of the jobs and of their plans
 //	quality check     compares the simulation with two real workers; needs root
 //	quality ends      times job startup and model delivery on an emulated cluster; needs root
 //	quality compare   times steps on an emulated cluster, against DistributedDataParallel; needs root
-//	quality report    prints the table of the simulated jobs
+//	quality report    simulates the profiled jobs on their clusters, and prints the tables
 package main
 
 import (
@@ -35,13 +37,14 @@ type options struct {
 	simulations, version  string
 	size, jobs            string
 	seeds, threads, cores int
-	batch, slower         int
+	batch, slower, steps  int
+	profiles, checks      string
 
-	programs string
-	workers  string
-	seconds  float64
-	timeout  time.Duration
-	again    bool
+	programs        string
+	workers         string
+	seconds, spread float64
+	timeout         time.Duration
+	again           bool
 }
 
 func (o *options) addFlags() {
@@ -49,12 +52,16 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
 	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
 	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
-	flag.StringVar(&o.size, "size", "long", "small, full or long, for jobs of about 1, 10 or 60 CPU minutes; or large")
+	flag.StringVar(&o.size, "size", "long", "small, full or long, for jobs of about 1, 10 or 60 CPU minutes; or large or night")
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
-	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulations are kept")
-	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large jobs")
+	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulated plans are kept")
+	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large and night jobs; plans and profile take several, such as 0.10,0.11")
+	flag.IntVar(&o.steps, "steps", 3, "profile: the number of timed steps after the first")
+	flag.StringVar(&o.profiles, "profiles", "bench/results/profiles.jsonl", "file in which the measured steps are kept")
+	flag.Float64Var(&o.spread, "spread", -1, "check and report: the relative standard deviation of a rank's time; if negative, that of the kept checks")
+	flag.StringVar(&o.checks, "checks", "bench/results/checks.jsonl", "file in which the checks of the simulation are kept")
 	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
 	flag.IntVar(&o.batch, "batch", 16, "check: the global batch")
 	flag.IntVar(&o.slower, "slower", 25, "check: the links are this many times slower than 1 Gbit/s")
@@ -62,8 +69,8 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")
 	flag.Float64Var(&o.seconds, "seconds", 50, "compare: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "a cell on the test bed fails after this long")
-	flag.BoolVar(&o.again, "again", false, "compare and ends: also measure the cells that have a timing; the runs of one commit give medians")
-	flag.StringVar(&o.workers, "workers", "", "compare and ends: only these numbers of workers, such as 1,8")
+	flag.BoolVar(&o.again, "again", false, "compare, ends and profile: also measure what has a timing; the runs of one commit give medians")
+	flag.StringVar(&o.workers, "workers", "", "compare and ends: only these numbers of workers, such as 1,8 (default of ends: 1)")
 }
 
 func main() {
@@ -73,11 +80,11 @@ func main() {
 	each := func(measure func(*matrix, context.Context, plans)) func(context.Context) error {
 		return func(ctx context.Context) error { return o.measureAll(ctx, measure) }
 	}
-	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report,
-		"simulate": each((*matrix).simulate), "check": each((*matrix).check), "ends": each((*matrix).ends), "compare": each((*matrix).compare)}
+	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report, "data": o.writeData,
+		"plans": each((*matrix).storePlans), "profile": each((*matrix).profile), "check": each((*matrix).check), "ends": each((*matrix).ends), "compare": each((*matrix).compare)}
 	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | simulate | check | ends | compare | report")
+		log.Fatal("usage: quality [flags] train | data | plans | profile | check | ends | compare | report")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)
@@ -95,12 +102,13 @@ func selected(list, name string) bool {
 }
 
 func (o options) chosenSize() (size, error) {
-	for _, s := range append(sizes(), largeSize(o.version, o.cores)) {
+	newest := o.version[strings.LastIndex(o.version, ",")+1:]
+	for _, s := range append(sizes(), largeSize(newest, o.cores), nightSize(newest)) {
 		if s.name == o.size {
 			return s, nil
 		}
 	}
-	return size{}, fmt.Errorf("-size %s: expected small, full, long or large", o.size)
+	return size{}, fmt.Errorf("-size %s: expected small, full, long, large or night", o.size)
 }
 
 // train trains all plans that have no recorded result yet, and prints their quality. It finishes each seed for all

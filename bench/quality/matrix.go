@@ -31,7 +31,7 @@ type plans struct {
 	size
 	one, eight *prepare.Job
 	// These two variants exist only if adapting the job to 8 machines switches its optimizer to Muon. The field muon is
-	// the single-machine job with Muon, and is not set for large tasks. The field own is the 8-machine job with the
+	// the single-machine job with Muon, and is not set for simulated tasks. The field own is the 8-machine job with the
 	// original optimizer, and is set only for small tasks.
 	muon, own *prepare.Job
 	// slow is the job adapted to 8 machines on slow links. It is set only for small tasks, and only if the adapted job
@@ -65,9 +65,9 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 		return j
 	}
 	alone := target{machines: 1}
-	// Large jobs specify no optimizer, so even a plan for one machine would choose its own. Use the unplanned job as
+	// Simulated jobs specify no optimizer, so even a plan for one machine would choose its own. Use the unplanned job as
 	// the baseline.
-	if p.size.name == "large" {
+	if p.simulated != nil {
 		alone = target{}
 	}
 	p.one, p.eight = plan(alone), plan(target{machines: planned, muon: true})
@@ -77,14 +77,14 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind && p.size.name != "large" {
+	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind && p.simulated == nil {
 		p.muon = plan(target{machines: 1, muon: true})
 		if p.size.name == "small" {
 			p.own = plan(target{machines: planned})
 		}
 	}
 	if p.size.name == "small" {
-		if slow := plan(target{planned, true, true}); err == nil && slow.Plan.LocalSteps() > 0 {
+		if slow := plan(target{machines: planned, muon: true, slow: true}); err == nil && slow.Plan.LocalSteps() > 0 {
 			p.slow = slow
 		}
 	}
@@ -147,19 +147,20 @@ func (m *matrix) compare(ctx context.Context, p plans) {
 	}
 }
 
-// The method ends times both ends of a job: its startup and the delivery of its model. It does so on one machine and on
-// eight. In between, the job trains only a single step on a small batch.
+// The method ends times both ends of a job: its startup and the delivery of its model. In between, the job trains only
+// a single step on a small batch. The simulation extrapolates the times of one machine to clusters. To check that, the
+// flag -workers can also ask for eight emulated machines, which take much longer.
 func (m *matrix) ends(ctx context.Context, p plans) {
 	for i, j := range []*prepare.Job{p.one, p.eight} {
-		workers := []int{1, planned}[i]
-		if !selected(m.workers, fmt.Sprint(workers)) {
+		workers, program := []int{1, planned}[i], []string{localEnds, ends}[i]
+		if !selected(cmp.Or(m.workers, "1"), fmt.Sprint(workers)) {
 			continue
 		}
-		lanes := max(j.Spec.Lanes, workers)
+		lanes := workers
 		s, err := newSample(ctx, j, 1, 1, job.Setting{Path: "lanes", Value: lanes}, job.Setting{Path: "global_batch", Value: lanes})
 		m.errs = append(m.errs, err)
 		if err == nil {
-			m.measure(ctx, p, s, cell{Job: p.key(), Program: ends, Workers: workers})
+			m.measure(ctx, p, s, cell{Job: p.key(), Program: program, Workers: workers})
 		}
 	}
 }
@@ -202,7 +203,10 @@ func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, e
 		if c.Program == whole {
 			b.quota = 1
 		}
-		t.Quota = b.quota
+		t.Quota, b.unlimited = b.quota, c.Program == localEnds
+		if b.unlimited {
+			t.DataFactor = p.dataFactor()
+		}
 		if c.Program == ddp {
 			return s.timeDDP(ctx, b, m.python, &t)
 		}

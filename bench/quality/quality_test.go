@@ -5,8 +5,12 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
+	"math"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
@@ -41,7 +45,8 @@ func TestTrace(t *testing.T) {
 	text, _ := json.Marshal(map[string]any{"traceEvents": spans})
 	got, err := readTrace(text)
 	if err != nil || got.workers != 2 || got.oldest != 0 || got.firstEvaluation != 5 || got.lastEvaluation != 7 ||
-		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3}) {
+		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3}) ||
+		!slices.Equal(slices.Sorted(slices.Values(got.computing[2])), []float64{6, 8}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -78,20 +83,60 @@ func TestRunsOfTheLastCommitGiveMedians(t *testing.T) {
 	}
 }
 
+// simulated returns a task whose steps take 8 s on one machine and 1 s on each of eight, and send nothing.
+func simulated(t *testing.T, version string, epochBytes float64) (comparison, []storedProfile) {
+	c := comparison{subject: subject{"q", 2}, Title: "Q&A"}
+	var profiles []storedProfile
+	for _, workers := range []int{1, 8} {
+		p := storedProfile{subject: c.subject, Kind: fmt.Sprint(workers)}
+		text := fmt.Sprintf(`{"workers": %d, "cores": 2, "loads": [1], "even": %[2]d, "busiest": %[2]d, "timed": 1, "last_pass": 1,
+			"step": {"operations": [{"after": 1000000000, "wait": true}], "groupings": [[true]]}}`, workers, 8/workers)
+		if err := json.Unmarshal([]byte(text), &p.Profile); err != nil {
+			t.Fatal(err)
+		}
+		profiles = append(profiles, p)
+		c.Rows = append(c.Rows, planRow{Version: version, Machines: workers, BitsPerSecond: 8e6 / goodput, Kind: p.Kind,
+			Length: bench.Length{Steps: 300}, Epochs: 3, EpochBytes: epochBytes})
+	}
+	return c, profiles
+}
+
 func TestGainsIncludeStartAndDelivery(t *testing.T) {
-	c := comparison{subject: subject{Task: "q", Cores: 8, Version: "0.9"}, Title: "Q&A", Rows: []simulated{
-		{"plain", 1, bench.Simulation{Step: 1, Seconds: 97, Alone: 97}},
-		{"plan", 4, bench.Simulation{Step: 2, Waiting: 0.5, Bytes: 3e6, Seconds: 20, Alone: 122}},
-	}}
+	c, profiles := simulated(t, "0.11", 0)
 	var kept timings
-	var page bytes.Buffer
-	kept.put(timing{cell: cell{Job: "q", Program: ends, Workers: 1}, Start: 2, Delivery: 1})
-	if c.write(io.Discard, &kept) == nil {
+	if writeReport(io.Discard, []comparison{c}, profiles, &kept, 0) == nil {
 		t.Error("a plan has a gain without its start and delivery")
 	}
-	kept.put(timing{cell: cell{Job: "q", Program: ends, Workers: 8}, Start: 4, Delivery: 1})
-	const want = "| Q&A | 8 | 0.9 | 1 | plain | 1.00 | 0 % | 0 | 97 | 3.0 | **1.00** | – |\n| Q&A | 8 | 0.9 | 4 | plan | 2.00 | 25 % | 3 | 20 | 5.0 | **4.00** | 5.00 |\n"
-	if err := c.write(&page, &kept); err != nil || page.String() != want {
+	local := timing{cell: cell{Job: "q", Program: localEnds, Workers: 1}, Submit: 1, DataFactor: 10, Start: 20, Delivery: 30, ModelBytes: 20e6}
+	kept.put(local)
+	if writeReport(io.Discard, []comparison{c}, profiles[1:], &kept, 0) == nil {
+		t.Error("a plan has a gain without the profile of one machine")
+	}
+
+	// Both take 60 s to start and deliver, and the cluster sends the model twice at 1 MB/s.
+	var page bytes.Buffer
+	if err := writeReport(&page, []comparison{c}, profiles, &kept, 0); err != nil || !strings.Contains(page.String(), "| 100.1 | 400 | **6.15** |") {
 		t.Errorf("got\n%s%v", &page, err)
+	}
+	all, err := c.simulate(profiles, local, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sum float64
+	for _, seconds := range all[1].losses(all[0]) {
+		sum += seconds
+	}
+	if math.Abs(sum-all[1].seconds()) > 1e-6 {
+		t.Errorf("the causes add up to %g s, but the job takes %g s", sum, all[1].seconds())
+	}
+}
+
+// An epoch computes for 100 s, and its shards need 300 s of the coordinator's link.
+func TestWorkersWaitForShards(t *testing.T) {
+	for version, want := range map[string]float64{"0.10": 200 + 50, "0.11": 200} {
+		c, profiles := simulated(t, version, 300e6)
+		if all, err := c.simulate(profiles, timing{}, 0); err != nil || all[0].data != 0 || math.Abs(all[1].data-want) > 1e-3 {
+			t.Errorf("version %s: %+v, %v; want %g s", version, all, err, want)
+		}
 	}
 }

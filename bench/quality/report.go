@@ -3,12 +3,7 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -57,48 +52,4 @@ func (r *results) printQuality(all []plans) {
 			fmt.Printf("| %s | %s | %s | %.2f | %s | %d |\n", p.title, cluster(j), settings(j), epochsOf(j)/epochsOf(p.one), quality, seeds)
 		}
 	}
-}
-
-const heading = `| job | cores | version | machines | plan | step, s | waiting | MB sent | training, s | start and delivery, s | **times sooner** | than the plan on one machine |
-|---|---:|---|---:|---|---:|---:|---:|---:|---:|---:|---:|
-`
-
-// report prints the latest simulation for each combination of task, number of cores and version.
-func (o options) report(context.Context) error {
-	all, err := readLines[comparison](o.simulations)
-	kept, other := readTimings(o.timings)
-	fmt.Print(heading)
-	for i, c := range all {
-		if !slices.ContainsFunc(all[i+1:], func(later comparison) bool { return later.subject == c.subject }) {
-			err = errors.Join(err, c.write(os.Stdout, kept))
-		}
-	}
-	return errors.Join(err, other)
-}
-
-// write writes the table rows of a comparison. All multi-machine plans use the startup and delivery times that were
-// measured on eight machines.
-func (c comparison) write(w io.Writer, kept *timings) error {
-	var first, firstEnds float64
-	for i, r := range c.Rows {
-		workers := planned
-		if r.Workers == 1 {
-			workers = 1
-		}
-		t, found := kept.best(c.Task, ends, workers)
-		if !found {
-			return fmt.Errorf("%s has no start and delivery on %d workers; run quality ends", c.Title, workers)
-		}
-		total := t.Start + r.Seconds + t.Delivery
-		if i == 0 {
-			first, firstEnds = total, t.Start+t.Delivery
-		}
-		alone := "–"
-		if r.Workers > 1 && r.Alone > 0 {
-			alone = fmt.Sprintf("%.2f", (r.Alone+firstEnds)/total)
-		}
-		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** | %s |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
-			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total, alone)
-	}
-	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // The test bed runs in slow motion, and its links are slowed to match. Only the training steps use all cores of a real
@@ -65,7 +66,29 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	if err != nil {
 		return err
 	}
-	return r.measure(tr, s, b.dilation(1), t)
+	if err := r.measure(tr, s, b.dilation(1), t); err != nil || t.Program != localEnds {
+		return err
+	}
+	return r.measureParts(s.short, t)
+}
+
+// measureParts adds to t the parts from which the start and delivery on a cluster are extrapolated.
+func (r *run) measureParts(j *prepare.Job, t *timing) error {
+	t.Submit = r.queued.Sub(r.submitted).Seconds()
+	t.Start -= t.Submit
+
+	files, err := prepare.ModelFiles(j.Spec, j.Root)
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err != nil {
+			return err
+		}
+		t.ModelBytes += float64(info.Size())
+	}
+	return nil
 }
 
 // watch waits until the job ends, and meanwhile records the times of its phases.
@@ -127,12 +150,14 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	allCores := oneCore * float64(s.cores)
 	var steps, waiting, sent []float64
+	var computing [][]float64
 	for n := max(s.warmUp, tr.oldest) + 1; n <= len(s.work); n++ {
 		step, unit := tr.steps[n], allCores*s.work[n-1]
 		if step.discarded > 0 {
 			continue
 		}
 		steps, waiting = append(steps, step.all/unit), append(waiting, step.waiting/unit)
+		computing = append(computing, tr.computing[n])
 		for _, w := range r.sent {
 			if w[n-1] > 0 && w[n] > 0 {
 				sent = append(sent, w[n]-w[n-1])
@@ -143,6 +168,7 @@ func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 		return fmt.Errorf("the trace has %d steady steps of %d workers, and the model the hash %q", len(steps), tr.workers, r.sha256)
 	}
 	t.Step, t.Waiting, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(sent), r.sha256
+	t.spread = bench.Spread(computing)
 	t.Start = r.queued.Sub(r.submitted).Seconds() + max(0, r.computing.Sub(r.queued).Seconds()-tr.firstEvaluation)/oneCore
 	t.Delivery = max(0, r.succeeded.Sub(r.committed).Seconds()-tr.lastEvaluation) / oneCore
 	return nil

@@ -3,115 +3,211 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
 	"math"
+	"runtime/debug"
+	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-const (
-	// simulatedSteps is the number of steps that a simulation measures after the first one.
-	simulatedSteps = 6
-	// checkedSteps is the number of steps that are timed on real workers, after the workers have finished tuning their
-	// all-reduce.
-	checkedSteps = 11
-	// tolerance is the largest acceptable relative difference between a simulated step time and a real one.
-	tolerance = 0.1
-)
+// memoryPerCore is the memory of a simulated machine, in bytes for each of its cores.
+const memoryPerCore = 4 << 30
 
-// comparison holds the simulations of one task, which were measured in alternation. They cover the original job, its
-// single-machine variant with Muon if there is one, and its plan for eight machines.
+// subject identifies a task on machines with a given number of cores.
+type subject struct {
+	Task  string `json:"task"`
+	Cores int    `json:"cores"`
+}
+
+// comparison holds the plans of one task.
 type comparison struct {
 	subject
-	Title  string      `json:"title"`
-	Rows   []simulated `json:"rows"`
-	CPU    string      `json:"cpu"`
-	Commit string      `json:"commit"`
+	Title string `json:"title"`
+	// Rows holds the job without a plan, followed by its plan for each version and cluster.
+	Rows   []planRow `json:"rows"`
+	Commit string    `json:"commit"`
 }
 
-type subject struct {
-	Task    string `json:"task"`
-	Cores   int    `json:"cores"`
-	Version string `json:"version"`
+// storedProfile is the measurement of one kind of step.
+type storedProfile struct {
+	subject
+	Kind string `json:"kind"` // Kind is the result of kindOfStep.
+	// Derived is empty for a measured profile. Otherwise it says how the profile was computed from another one.
+	Derived string        `json:"derived,omitempty"`
+	CPU     string        `json:"cpu"`
+	Commit  string        `json:"commit"`
+	Profile bench.Profile `json:"profile"`
 }
 
-type simulated struct {
-	Plan    string `json:"plan"`
-	Workers int    `json:"workers"`
-	bench.Simulation
-}
-
-// simulate simulates all variants of a task, and appends the results to the file of simulations.
-func (m *matrix) simulate(ctx context.Context, p plans) {
-	c := comparison{subject: subject{p.key(), p.cores, defaults.Of(p.eight.Spec).Version.Release()}, Title: p.title, CPU: cpuName(), Commit: m.commit}
-	var setups []bench.Setup
-	for _, j := range p.all() {
-		setups = append(setups, bench.Setup{Job: j, Workers: machinesOf(j), Cores: p.cores, Link: target{}.link(p.size)})
+// findProfile returns the latest profile of the given kind of step.
+func findProfile(all []storedProfile, s subject, kind string) (bench.Profile, bool) {
+	for _, p := range slices.Backward(all) {
+		if p.subject == s && p.Kind == kind {
+			return p.Profile, true
+		}
 	}
-	results, err := bench.Simulate(ctx, setups, simulatedSteps)
-	for i, r := range results {
-		c.Rows = append(c.Rows, simulated{settings(setups[i].Job), setups[i].Workers, r})
-		log.Printf("%s: %+v", p.title, c.Rows[i])
+	return bench.Profile{}, false
+}
+
+// planRow describes the plan of one version for one cluster.
+type planRow struct {
+	Version       string  `json:"version"`
+	Machines      int     `json:"machines"` // Machines is the size of the cluster. The plan may use fewer.
+	BitsPerSecond float64 `json:"bits_per_second"`
+	Plan          string  `json:"plan"`
+	// Kind is the result of kindOfStep. Plans whose steps compute the same share a profile.
+	Kind string `json:"kind"`
+	bench.Length
+	Epochs float64 `json:"epochs"`
+	// EpochBytes is the size of the shards of the training set. FirstBytes is the part that the first step needs.
+	EpochBytes float64 `json:"epoch_bytes"`
+	FirstBytes float64 `json:"first_bytes"`
+	// HeldOutBytes is the size of the shards of the validation set and the test set.
+	HeldOutBytes float64 `json:"held_out_bytes"`
+}
+
+// clusters returns the clusters for which the suite's jobs are planned and simulated.
+func (s size) clusters() (all []target) {
+	for _, machines := range s.simulated {
+		for _, rate := range []float64{linkRate, 10 * linkRate} {
+			all = append(all, target{machines: machines, muon: true, rate: rate})
+		}
 	}
+	return all
+}
+
+// compareVersions plans the task for each cluster with each of the versions that the flag lists. It also returns the
+// setup of each row of the comparison.
+func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, setups []bench.Setup, err error) {
+	c = comparison{subject: subject{p.key(), p.cores}, Title: p.title, Commit: m.commit}
+	add := func(version string, to target, j *prepare.Job) {
+		row, s := p.describe(j), setupOf(j, machinesOf(j), p.cores, version)
+		row.Version, row.Machines, row.BitsPerSecond, row.Kind = version, max(to.machines, 1), to.rate, kindOfStep(s)
+		c.Rows, setups = append(c.Rows, row), append(setups, s)
+		log.Printf("%s, version %q, %.0f Gbit/s: %s; %s", p.title, version, to.rate/1e9, row.Plan, row.Kind)
+	}
+
+	add("", target{}, p.one)
+	for version := range strings.SplitSeq(m.version, ",") {
+		s := p.size
+		s.set = "version=" + version
+		for _, to := range s.clusters() {
+			j, err := p.plan(ctx, m.data, s, to)
+			if err != nil {
+				return c, nil, err
+			}
+			add(version, to, j)
+		}
+	}
+	return c, setups, nil
+}
+
+// before011 reports whether a version is older than 0.11. The simulation gives each version the workers of its release.
+func before011(version string) bool {
+	i := slices.Index(defaults.Releases(), version)
+	return 0 <= i && i < slices.Index(defaults.Releases(), "0.11")
+}
+
+// setupOf returns the setup of a job on workers of the given release.
+func setupOf(j *prepare.Job, workers, cores int, release string) bench.Setup {
+	lanes := (j.Spec.Lanes + workers - 1) / workers
+	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: j.RowsOn(lanes, cores, float64(cores)*memoryPerCore)}
+	if before011(release) {
+		s.Rows = j.Rows(lanes)
+	}
+	return s
+}
+
+// kindOfStep describes the settings that decide what a worker computes in a step.
+func kindOfStep(s bench.Setup) string {
+	spec := s.Job.Spec
+	return fmt.Sprintf("%d workers, batch %d, %d lanes, %d records at once, %s, int%d, mixed %t", s.Workers, spec.GlobalBatch, spec.Lanes,
+		s.Rows, spec.Net.Optimizer.Kind, cmp.Or(spec.Net.GradientBits, 32), spec.Net.Mixed)
+}
+
+// describe returns the length and the data of a job, for the whole dataset that the task's data stand for.
+func (t task) describe(j *prepare.Job) planRow {
+	c, factor, train := j.Cost(), t.dataFactor(), j.Train.Manifest
+	r := planRow{Plan: fmt.Sprintf("%s, %d lanes", settings(j), j.Spec.Lanes), Epochs: epochsOf(j) / factor}
+	r.EpochBytes = factor * float64(train.Records*train.RecordBytes())
+	r.FirstBytes = min(r.EpochBytes, float64(int64(j.Spec.Lanes)*train.Window*train.RecordBytes()))
+	for _, held := range []*prepare.Split{j.Validation, j.Test} {
+		if held != nil {
+			r.HeldOutBytes += factor * float64(held.Manifest.Records*held.Manifest.RecordBytes())
+		}
+	}
+
+	// The job evaluates after each epoch, and before the first one if it starts from trained weights. If those
+	// evaluations use the validation set, the test set follows once.
+	var evaluated float64
+	if each := cmp.Or(j.Validation, j.Test); each != nil {
+		times := math.Ceil(r.Epochs - 0.01) // A shortened dataset has a slightly different last step.
+		if j.Start != nil {
+			times++
+		}
+		evaluated = times * float64(each.Manifest.Records)
+	}
+	if j.Validation != nil && j.Test != nil {
+		evaluated += float64(j.Test.Manifest.Records)
+	}
+	r.Length = bench.Length{Steps: c.Steps, Verify: j.Spec.Workers.Verify, Evaluated: factor * evaluated / float64(j.Spec.GlobalBatch)}
+	return r
+}
+
+// storePlans appends the plans of a task to the file of simulations. It also encodes the data, which later commands
+// then find in the cache.
+func (m *matrix) storePlans(ctx context.Context, p plans) {
+	c, _, err := m.compareVersions(ctx, p)
 	if err == nil {
 		err = appendLine(m.simulations, c)
 	}
 	m.errs = append(m.errs, err)
 }
 
-// check validates the simulation against two real workers, which train the job with a small batch. Each worker has a
-// whole core, and their link is slow enough to be the bottleneck. The check fails if the simulated step time is too far
-// from the real one.
-func (m *matrix) check(ctx context.Context, p plans) {
-	if err := m.predictTwo(ctx, p); err != nil {
+// profile measures each kind of step of the task and its plans that has no profile yet.
+func (m *matrix) profile(ctx context.Context, p plans) {
+	if err := m.measureProfiles(ctx, p); err != nil {
 		m.errs = append(m.errs, fmt.Errorf("%s: %w", p.title, err))
 	}
 }
 
-func (m *matrix) predictTwo(ctx context.Context, p plans) error {
-	const workers, payload = 2, 0.95 // payload is the fraction of a link's bytes that is not protocol overhead.
-	lanes := workers * p.eight.Spec.Lanes / machinesOf(p.eight)
-	spec, err := p.eight.Spec.With(job.Setting{Path: "global_batch", Value: m.batch}, job.Setting{Path: "lanes", Value: lanes})
+func (m *matrix) measureProfiles(ctx context.Context, p plans) error {
+	known, err := readLines[storedProfile](m.profiles)
 	if err != nil {
 		return err
 	}
-	j, err := prepare.Outline(ctx, spec, p.eight.Root)
-	if err != nil {
-		return err
+	if m.again {
+		known = nil
 	}
-	trials := overlap.TrialSteps(1 + (j.Plan.Trained()-1)/cost.BucketSize(j.Plan.Trained()))
-	if trials+checkedSteps >= j.StepsPerEpoch() {
-		return fmt.Errorf("an epoch needs more than %d steps; lower -batch", trials+checkedSteps)
-	}
-	s, err := newSample(ctx, j, m.slower, trials+checkedSteps)
-	if err != nil {
-		return err
-	}
-	s.warmUp = trials
-	t, err := m.run(ctx, p, s, cell{Program: whole, Workers: workers})
+	c, setups, err := m.compareVersions(ctx, p)
 	if err != nil {
 		return err
 	}
 
-	// The emulated links were slowed down by the factor m.slower, and the measured times were divided by that factor.
-	// Multiplying by it gives the real times again.
-	slower := float64(m.slower)
-	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / slower}}}, simulatedSteps)
-	if err != nil {
-		return err
-	}
-	got, step := results[0], t.Step*slower
-	fmt.Printf("| %s | %.0f | %.2f | %.2f | **%+.0f %%** | %.0f %% | %.0f %% | %.1f | %.1f |\n", t.About, linkRate/slower/1e6, step, got.Step, 100*(got.Step/step-1),
-		100*t.Waiting/t.Step, 100*got.Waiting/got.Step, payload*t.Bytes/1e6, got.Bytes/1e6)
-	if math.Abs(got.Step/step-1) > tolerance {
-		return fmt.Errorf("the simulated step takes %.3g s, and the real one %.3g s", got.Step, step)
+	for _, s := range setups {
+		stored := storedProfile{subject: c.subject, Kind: kindOfStep(s), CPU: cpuName(), Commit: m.commit}
+		if _, found := findProfile(known, c.subject, stored.Kind); found {
+			continue
+		}
+		debug.FreeOSMemory() // The previous trainer may hold gigabytes.
+		if stored.Profile, err = bench.Measure(ctx, s, m.steps); err != nil {
+			return err
+		}
+		if err := stored.Profile.MeasureRing(ctx, s.Job.Spec.Net.GradientBits); err != nil {
+			return err
+		}
+		if err := appendLine(m.profiles, stored); err != nil {
+			return err
+		}
+		log.Printf("%s, %s: %.3g CPU seconds", p.title, stored.Kind, stored.Profile.Runs)
+		known = append(known, stored)
 	}
 	return nil
 }

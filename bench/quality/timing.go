@@ -23,6 +23,8 @@ const (
 	// ends is the measurement of lockstep's overhead before and after training. For this kind, cell.Job holds a task
 	// name instead of a job's hash.
 	ends = "start and delivery"
+	// localEnds is like ends, but for a single worker whose link to the coordinator is unlimited, as on one machine.
+	localEnds = "start and delivery without a link"
 )
 
 // cell identifies one measurement of the benchmark.
@@ -50,6 +52,12 @@ type timing struct {
 	// job has succeeded.
 	Start    float64 `json:"start,omitempty"`
 	Delivery float64 `json:"delivery,omitempty"`
+	// These are set only for localEnds, whose Start begins when the job is queued. Submit is the time until then, on
+	// two cores. DataFactor is how many times larger the simulated dataset is, and ModelBytes is the size of the
+	// pretrained model's files.
+	Submit     float64 `json:"submit,omitempty"`
+	DataFactor float64 `json:"data_factor,omitempty"`
+	ModelBytes float64 `json:"model_bytes,omitempty"`
 
 	SHA256  string  `json:"weights_sha256,omitempty"` // SHA256 is the hash of the shortened job's model.
 	Quota   float64 `json:"quota"`
@@ -57,12 +65,13 @@ type timing struct {
 	CPU     string  `json:"cpu"`
 	Commit  string  `json:"commit"`
 
-	runs int // runs is the number of runs over which the medians were taken.
+	spread float64 // spread is the relative standard deviation of a worker's computing time, if there are two workers.
+	runs   int     // runs is the number of runs over which the medians were taken.
 }
 
 // measurements returns the fields that differ between runs.
 func (t *timing) measurements() []*float64 {
-	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery}
+	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery, &t.Submit}
 }
 
 // timings holds the measurements from a JSON Lines file. If a measurement was repeated, it uses only the runs with the
@@ -137,7 +146,7 @@ func (k *timings) add(t timing) error {
 
 func (k *timings) checkHash(t timing) error {
 	for _, other := range k.all {
-		if other.Job == t.Job && other.Program == t.Program && t.Program != ends && other.Steps == t.Steps && other.SHA256 != t.SHA256 {
+		if other.Job == t.Job && other.Program == t.Program && t.Program != ends && t.Program != localEnds && other.Steps == t.Steps && other.SHA256 != t.SHA256 {
 			return fmt.Errorf("%s: the model of %d workers has the hash %.12s, and that of %d has %.12s", t.About, t.Workers, t.SHA256, other.Workers, other.SHA256)
 		}
 	}

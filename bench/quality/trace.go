@@ -12,6 +12,8 @@ import (
 type trace struct {
 	workers int
 	steps   map[int]stepTime // steps is indexed by step number, starting at 1.
+	// computing holds, for each step, the time that each worker spent in it other than waiting.
+	computing map[int][]float64
 	// oldest is the last step whose data may be incomplete, because workers keep only their most recent spans.
 	oldest int
 	// These are the durations of the evaluation before the first step, if there is one, and of the evaluation after the
@@ -43,7 +45,7 @@ func readTrace(text []byte) (trace, error) {
 			byWorker[s.Pid] = append(byWorker[s.Pid], s)
 		}
 	}
-	t := trace{workers: len(byWorker), steps: map[int]stepTime{}}
+	t := trace{workers: len(byWorker), steps: map[int]stepTime{}, computing: map[int][]float64{}}
 	for _, spans := range byWorker {
 		t.add(spans)
 	}
@@ -63,6 +65,7 @@ func (t *trace) add(spans []span) {
 	}
 	t.oldest = max(t.oldest, spans[0].Args.Step)
 	unit, last := 1e6*float64(t.workers), lastAttempts(spans)
+	computing := map[int]float64{}
 	for _, s := range spans {
 		step := t.steps[s.Args.Step]
 		switch {
@@ -76,11 +79,15 @@ func (t *trace) add(spans []span) {
 		// Between steps, a checkpoint span is the ranks polling each other, which counts as waiting.
 		case s.Name == "waiting" || s.Name == "checkpoint":
 			step.waiting += s.Dur / unit
-			fallthrough
+			step.all += s.Dur / unit
 		default:
 			step.all += s.Dur / unit
+			computing[s.Args.Step] += s.Dur / 1e6
 		}
 		t.steps[s.Args.Step] = step
+	}
+	for step, seconds := range computing {
+		t.computing[step] = append(t.computing[step], seconds)
 	}
 }
 

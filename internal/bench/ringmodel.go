@@ -7,7 +7,7 @@ import (
 )
 
 // This file models how long a training step takes on a cluster, without running one. "lockstep bench predict" and
-// Simulate use the model. It simulates every message of a measured step, so it needs a real trainer and is too slow for
+// Profile.Simulate use the model. It simulates every message of a measured step, so it needs a real trainer and is too slow for
 // the scheduler. All other code uses the closed-form estimate in package cost, and a test checks that the two agree.
 //
 // Terms:
@@ -36,16 +36,16 @@ import (
 
 // ringOperation is one all-reduce or all-gather in a training step.
 type ringOperation struct {
-	After   time.Duration // After is the compute time between the previous operation and this one.
-	Numbers int           // Numbers is the length of the vector, in 4-byte elements.
-	Wait    bool          // Wait is true if the worker cannot continue until the result has arrived.
+	After   time.Duration `json:"after,omitempty"` // After is the compute time between the previous operation and this one.
+	Numbers int           `json:"numbers"`         // Numbers is the length of the vector, in 4-byte elements.
+	Wait    bool          `json:"wait,omitempty"`  // Wait is true if the worker cannot continue until the result has arrived.
 	// Meanwhile is the time of postponed computation, which the worker catches up on while it waits for the result.
-	Meanwhile time.Duration
-	Gather    bool // Gather is true if the operation is only an all-gather.
+	Meanwhile time.Duration `json:"meanwhile,omitempty"`
+	Gather    bool          `json:"gather,omitempty"` // Gather is true if the operation is only an all-gather.
 	// Packed is nil unless the vector is sent bit-packed. Its encoded size then grows as the ring adds more terms.
 	// Packed[k-1] is the size in bytes of a partial sum over k workers, and the last element is the size of the final,
 	// rounded sum.
-	Packed []float64
+	Packed []float64 `json:"packed,omitempty"`
 }
 
 // ringModel describes a cluster's network links, and the CPU costs of its all-reduces.
@@ -55,7 +55,9 @@ type ringModel struct {
 	Latency        time.Duration // one way
 	Handling       float64       // Handling is the CPU time for each byte that a worker sends, in seconds.
 	PackedHandling float64       // PackedHandling is the CPU time for each byte of a bit-packed all-reduce.
-	Message        time.Duration // Message is the delay that the worker itself adds to each message.
+	// LinkHandling is further CPU time for each byte, which delays the computation but not the messages.
+	LinkHandling float64
+	Message      time.Duration // Message is the delay that the worker itself adds to each message.
 	// Busy is true if the computation uses all cores. The all-reduce's CPU time then delays the computation.
 	Busy    bool
 	Threads int // Threads is the number of threads per worker. 0 means 1.
@@ -146,7 +148,7 @@ func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err
 		known[o.Numbers] = one
 	}
 	r.now += one.time
-	r.handled += r.handling(one.sent)
+	r.handled += seconds(float64(one.sent) * (r.Handling + r.LinkHandling))
 	r.sent += float64(one.sent)
 	r.messages += one.messages
 	return err

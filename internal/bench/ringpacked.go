@@ -142,6 +142,6 @@ func (r *packedRing) handle(w *wave, round int) float64 {
 	bytes := float64(w.packed[r.rounds[round].terms-1] * w.fraction * float64(r.rounds[round].chunks))
 	took := seconds(bytes * w.handling / 2)
 	r.now += took / time.Duration(min(r.stripes, max(r.Threads, 1)))
-	r.handled += took
+	r.handled += took + seconds(bytes*r.LinkHandling/2)
 	return bytes
 }
