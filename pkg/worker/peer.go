@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/internal/unfinished"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -69,8 +70,21 @@ func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchSta
 	return nil
 }
 
+// requireMachine refuses a caller without a machine certificate, which every coordinator has. It guards the RPCs in
+// which the caller chooses a job, and so the files that this worker reads. Only coordinators make those calls.
+func requireMachine(ctx context.Context) error {
+	if callerRole(ctx) != secure.Machine {
+		return status.Error(codes.PermissionDenied, "a worker that has joined with a token may not read the models of another worker")
+	}
+	return nil
+}
+
 // FetchModel sends the model file of a finished job.
 func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchModelServer) error {
+	if err := requireMachine(stream.Context()); err != nil {
+		return err
+	}
+
 	f, size, release, err := p.model(stream.Context(), r)
 	defer release()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -98,6 +112,10 @@ func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResp
 
 // Examine applies the model of a finished job to its test data.
 func (p *peerServer) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.ExamineResponse, error) {
+	if err := requireMachine(ctx); err != nil {
+		return nil, err
+	}
+
 	text, err := p.examiner.of(ctx, r)
 	if err != nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "examine the model: %v", err)

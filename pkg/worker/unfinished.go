@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/unfinished"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -22,9 +22,8 @@ import (
 
 // Unfinished streams the model of a job's checkpoint to the leader, which relays it to a user.
 func (p *peerServer) Unfinished(a *pb.Assignment, stream pb.Inspection_UnfinishedServer) error {
-	// Require a machine certificate, because the caller chooses the job, and so the files that this worker reads.
-	if callerRole(stream.Context()) != secure.Machine {
-		return status.Error(codes.PermissionDenied, "a worker that has joined with a token may not ask for an unfinished model")
+	if err := requireMachine(stream.Context()); err != nil {
+		return err
 	}
 
 	err := p.withUnfinished(stream.Context(), a, func(m *unfinished.Model) error { return sendUnfinished(m, stream) })
@@ -43,7 +42,7 @@ func (w *worker) withUnfinished(ctx context.Context, a *pb.Assignment, use func(
 
 	from, err := w.filesOf(ctx, a)
 	if err != nil {
-		return err
+		return explainDroppedUpload(err)
 	}
 	defer func() { err = cmp.Or(err, from.close()) }()
 	j, err := w.fit(a, from)
@@ -74,6 +73,16 @@ func (w *worker) withUnfinished(ctx context.Context, a *pb.Assignment, use func(
 		return err
 	}
 	return use(m)
+}
+
+// explainDroppedUpload adds the cause and a remedy if the conversion of a checkpoint failed because the cluster no
+// longer has the job's files. The coordinators may evict the upload of a job that has ended.
+func explainDroppedUpload(err error) error {
+	if !errors.Is(err, blobstore.ErrAbsent) {
+		return err
+	}
+	return fmt.Errorf("the conversion needs files that were uploaded with the job, such as its pretrained weights, and the cluster no longer has them; "+
+		"upload the same files again, for example by submitting the job again, and then repeat the download: %w", err)
 }
 
 // readCheckpoint reads the checkpoint that an assignment names from this worker's disk, or else from its durable copy.
