@@ -43,9 +43,15 @@ const (
 //
 // The files only help with diagnosis, so a worker that cannot write them still trains. A nil postmortem does nothing.
 type postmortem struct {
+	id     string // the worker's id
 	dir    string
 	recent *logtail.Buffer
 	log    *zap.Logger
+
+	// previous holds the files that the previous process left behind, by name, and outbox holds the report about them.
+	// Both are nil if there was nothing to report.
+	previous map[string][]byte
+	outbox   *session.Outbox
 }
 
 // report sends the leader what the previous process has left behind. The details go into the worker's recent log,
@@ -61,12 +67,13 @@ func (p *postmortem) report(outbox *session.Outbox) {
 
 	// Keep the beginning of the crash report, which has the cause and the stack of the goroutine that failed.
 	crash = crash[:min(len(crash), postmortemBytes)]
+	p.previous, p.outbox = map[string][]byte{crashFile: crash, lastLogFile: lines, lastJobFile: job}, outbox
 	cause := causeOfDeath(crash)
 	fmt.Fprintf(p.recent, "%s\n", bytes.TrimSpace(append(lines, crash...)))
 	p.log.Warn("the previous process " + cause)
 
 	if len(job) > 0 {
-		message := "this worker is back; its previous process " + cause + "; administrators can read more with `lockstep logs --node`"
+		message := "this worker is back; its previous process " + cause + "; administrators can read more with `lockstep logs --node " + p.id + "`"
 		outbox.Note(&pb.ConnectRequest{Message: &pb.ConnectRequest_Note{Note: &pb.Note{JobId: string(bytes.ToValidUTF8(job, nil)), Message: message}}})
 	}
 }
@@ -109,6 +116,13 @@ func (p *postmortem) start(ctx context.Context) (stop func()) {
 		_ = debug.SetCrashOutput(nil, debug.CrashOptions{}) // This cannot fail without a file.
 		for _, name := range []string{crashFile, lastLogFile, lastJobFile} {
 			_ = os.Remove(filepath.Join(p.dir, name)) // Ignore the error: the file may never have been written.
+		}
+
+		// If this process never reached a leader, for example because its port was in use, leave the report to the next.
+		if p.outbox != nil && !p.outbox.Begun() {
+			for name, content := range p.previous {
+				p.write(name, content)
+			}
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 func newPostmortem(dir string) *postmortem {
 	recent := new(logtail.Buffer)
-	return &postmortem{dir: dir, recent: recent, log: recent.Tee(zap.NewNop())}
+	return &postmortem{id: "w2", dir: dir, recent: recent, log: recent.Tee(zap.NewNop())}
 }
 
 // A child process dies in several ways. Its successor tells the job the cause, but keeps the details in its own log.
@@ -86,6 +86,28 @@ func die(t *testing.T, dir, death string) {
 		panic("secret")
 	}()
 	select {}
+}
+
+func TestCrashReportOutlastsAFailedStart(t *testing.T) {
+	dir := t.TempDir()
+	crashed := newPostmortem(dir)
+	crashed.write(crashFile, []byte("SIGQUIT: quit"))
+	crashed.setJob("a-1.key")
+
+	for i, start := range []struct{ connects, reports bool }{{false, true}, {true, true}, {true, false}} {
+		p, outbox := newPostmortem(dir), session.NewOutbox()
+		p.report(outbox)
+		stop := p.start(t.Context())
+		if start.connects {
+			outbox.Begin()
+		}
+		stop()
+
+		note := outbox.Next().GetNote().GetMessage()
+		if reported := strings.Contains(note, "SIGQUIT") && strings.Contains(note, "--node w2"); reported != start.reports {
+			t.Errorf("start %d reports %q", i+1, note)
+		}
+	}
 }
 
 func TestSignalIsTheCauseOfDeath(t *testing.T) {

@@ -109,7 +109,7 @@ func (w *worker) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, w.disk.Close()) }()
 	if c.ownsProcess() {
-		w.postmortem = &postmortem{dir: c.DataDir, recent: &w.recentLog, log: c.Log}
+		w.postmortem = &postmortem{id: c.ID, dir: c.DataDir, recent: &w.recentLog, log: c.Log}
 		w.postmortem.report(w.outbox)
 		defer w.postmortem.start(ctx)()
 	}

@@ -89,6 +89,13 @@ func (o *Outbox) Begin() {
 	o.notify()
 }
 
+// Begun reports whether any session with a coordinator has begun.
+func (o *Outbox) Begun() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.session > 0
+}
+
 // Next returns the next message to send, or nil if there is none.
 func (o *Outbox) Next() *pb.ConnectRequest {
 	o.mu.Lock()
