@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,7 +26,7 @@ func auditedFields(method string) (fields []protoreflect.Name, audited bool) {
 	switch method {
 	case pb.Jobs_Submit_FullMethodName:
 		fields = []protoreflect.Name{"job_id", "file_name", "attached"}
-	case pb.Jobs_Cancel_FullMethodName, pb.Jobs_Resume_FullMethodName, pb.History_Delete_FullMethodName, pb.Calls_Collect_FullMethodName:
+	case pb.Jobs_Cancel_FullMethodName, pb.Jobs_Resume_FullMethodName, pb.History_Delete_FullMethodName:
 		fields = []protoreflect.Name{"job_id"}
 	case pb.Searches_Submit_FullMethodName, pb.Searches_Cancel_FullMethodName:
 		fields = []protoreflect.Name{"search_id"}
@@ -41,16 +42,28 @@ func auditedFields(method string) (fields []protoreflect.Name, audited bool) {
 		fields = []protoreflect.Name{"id", "role", "user", "valid_seconds"}
 	case pb.Certificates_Revoke_FullMethodName:
 		fields = []protoreflect.Name{"name", "keep_serial", "token_ids"}
-	case pb.Pending_Withdraw_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Restore_FullMethodName:
+	case pb.Renewal_Renew_FullMethodName, pb.Group_Restore_FullMethodName:
 	default:
 		return nil, false
 	}
 	return fields, true
 }
 
-// changesNothing reports whether a request only asks a question, although its RPC can also make changes.
-func changesNothing(req any) bool {
+// changesNothing reports whether a call that has ended only asked a question, although its RPC can also make changes.
+func changesNothing(req, reply any, err error) bool {
+	// Clients first try without their files, and upload them only after this refusal.
+	for _, detail := range status.Convert(err).Details() {
+		if _, missing := detail.(*pb.DataMissing); missing {
+			return true
+		}
+	}
+
 	switch r := req.(type) {
+	case *pb.RenewRequest: // Nearly every command asks whether its certificate is due.
+		issued, _ := reply.(*pb.Credentials)
+		return err == nil && len(issued.GetCertificate()) == 0
+	case *pb.CancelSearchRequest: // `lockstep cancel` tries every id as a search first.
+		return status.Code(err) == codes.NotFound
 	case *pb.SubmitRequest:
 		return r.ValidateOnly
 	case *pb.SubmitSearchRequest:
@@ -63,7 +76,7 @@ func changesNothing(req any) bool {
 
 func (c *Coordinator) auditUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	reply, err := handler(ctx, req)
-	if !changesNothing(req) {
+	if !changesNothing(req, reply, err) {
 		c.audit(ctx, info.FullMethod, err, req, reply)
 	}
 	return reply, err

@@ -25,7 +25,7 @@ var notAudited = []string{
 	// These change nothing.
 	"Group/State", "History/Trace", "Planning/Survey", "Uploads/CheckRoom", "Uploads/Describe", "Files/Missing", "Supervision/Weights",
 	// These carry the data and the progress of a job. Its submission is logged.
-	"Files/Send", "Pending/Announce", "Feed/Poll", "Feed/Append", "Supervision/Poll", "Storage/Commit",
+	"Files/Send", "Pending/Announce", "Pending/Withdraw", "Calls/Collect", "Feed/Poll", "Feed/Append", "Supervision/Poll", "Storage/Commit",
 	// The caller has no name until the handler has chosen one, so the handler logs it.
 	"Admission/Join",
 }
@@ -82,6 +82,12 @@ func testChangesAreLogged(t *testing.T) {
 	must(pb.NewJobsClient(sue).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a"), ValidateOnly: true}))
 	must(pb.NewJobsClient(sue).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a"), Overrides: []string{"data.train=https://host/?key=secret"}}))
 	must(pb.NewJobsClient(sue).List(g.ctx(), &pb.ListRequest{}))
+	if _, err := pb.NewSearchesClient(sue).Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: "a-1"}); err == nil {
+		t.Error("a job was cancelled as a search")
+	}
+	if _, err := pb.NewDataSetsClient(sue).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: flatsUpload(t, "").ID}); dataMissing(err) == nil {
+		t.Errorf("a dataset without its files: %v", err)
+	}
 	g.post(dir, "ada", node, "/api/jobs/a-1/cancel", "")
 	must(pb.NewHistoryClient(sue).Delete(g.ctx(), &pb.DeleteRequest{JobId: "a-1"}))
 	must(pb.NewGroupClient(sue).Limit(g.ctx(), &pb.LimitRequest{}))
@@ -107,5 +113,15 @@ func testChangesAreLogged(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("log (-want +got):\n%s", diff)
+	}
+}
+
+func TestOnlyRenewalsThatIssueACertificateOrFailAreLogged(t *testing.T) {
+	r := &pb.RenewRequest{}
+	if !changesNothing(r, &pb.Credentials{}, nil) {
+		t.Error("a certificate that is not due is logged")
+	}
+	if changesNothing(r, &pb.Credentials{Certificate: []byte("new")}, nil) || changesNothing(r, nil, errors.New("revoked")) {
+		t.Error("a renewal is not logged")
 	}
 }
