@@ -56,9 +56,16 @@ func Contention(ring []Worker) (why string, shared bool) {
 		threads += w.Threads
 	}
 	waits := fmt.Sprintf("wait for a CPU up to %.0f%% of the time", 100*worst.Cores.Wait)
+	if len(busy) > 1 {
+		waits += " (" + worst.ID + " the longest)"
+	}
 	if len(neighbors) > 1 && threads > worst.Cores.Count {
-		return fmt.Sprintf("shared cores: %s run %d threads on the same %d-core machine, and %s; run fewer workers there, or lower their --threads",
-			suggest.Shortened(slices.Sorted(slices.Values(ids(neighbors)))), threads, worst.Cores.Count, waits), true
+		advice := "run fewer workers there"
+		if threads > len(neighbors) {
+			advice += ", or lower their --threads"
+		}
+		return fmt.Sprintf("shared cores: %s run %d threads on the same %d-core machine, and %s; %s",
+			suggest.Shortened(slices.Sorted(slices.Values(ids(neighbors)))), threads, worst.Cores.Count, waits, advice), true
 	}
 	return fmt.Sprintf("busy cores: the threads of %s %s; check which other programs or workers run there, and any CPU quota",
 		suggest.Shortened(busy), waits), false

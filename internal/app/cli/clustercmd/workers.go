@@ -35,8 +35,10 @@ func NewWorkers() *cobra.Command {
     WAITING    waiting for the gradients of other workers
     UPDATE     optimizer
     OTHER      evaluation and checkpoints
+  CPU WAIT   fraction of the time for which its threads are ready to run but get no CPU
 
-A worker that waits less than the others is a straggler.`,
+A worker with less WAITING than the others is a straggler. If its CPU WAIT is
+high, other programs or workers use its cores.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -66,7 +68,7 @@ func listWorkers(out io.Writer, workers []jobjson.Worker, jobs []*pb.Job) error 
 	for _, j := range jobs {
 		fractions[j.GetId()] = j.GetStepFraction()
 	}
-	rows := [][]string{{"WORKER", "JOB", "LANES", "RECORDS/S", "MEMORY", "RING", "STEP", "DATA", "FORWARD", "BACKWARD", "WAITING", "UPDATE", "OTHER"}}
+	rows := [][]string{{"WORKER", "JOB", "LANES", "RECORDS/S", "MEMORY", "RING", "STEP", "DATA", "FORWARD", "BACKWARD", "WAITING", "UPDATE", "OTHER", "CPU WAIT"}}
 	for _, w := range workers {
 		row := []string{w.ID, display.Dash(w.Job), fmt.Sprint(len(w.Lanes))}
 		if w.Stopped {
@@ -87,7 +89,7 @@ func listWorkers(out io.Writer, workers []jobjson.Worker, jobs []*pb.Job) error 
 
 // loadCells returns a worker's cells in the table of workers, from the column RECORDS/S to the last column.
 func loadCells(w jobjson.Worker) []string {
-	cells := []string{"-", "-", "-", "-", "-", "-", "-", "-", "-", "-"}
+	cells := []string{"-", "-", "-", "-", "-", "-", "-", "-", "-", "-", "-"}
 	l := w.Load
 	if l == nil {
 		return cells
@@ -98,6 +100,9 @@ func loadCells(w jobjson.Worker) []string {
 	}
 	if left := l.AvailableMemoryBytes; left > 0 && left < w.MemoryLimit/2 {
 		cells[1] += ", only " + roughSize(float64(left)) + " available"
+	}
+	if l.CPUWait > 0 { // Workers that cannot measure the wait report 0.
+		cells[10] = fmt.Sprintf("%.0f%%", 100*l.CPUWait)
 	}
 	step := 0.0
 	for part, seconds := range l.StepSeconds {

@@ -11,7 +11,7 @@ import (
 func TestListWorkers(t *testing.T) {
 	nodes := jobjson.NodesOf(&pb.NodesResponse{Workers: []*pb.Worker{
 		{Id: "w1", Alive: true, JobId: "digits-1", Lanes: []int32{0, 3}, MemoryLimitBytes: 16e9, Load: &pb.Load{
-			RecordsPerSecond: 12345.6, MemoryBytes: 123_400_000, RingBytesPerSecond: 1.25e9,
+			RecordsPerSecond: 12345.6, MemoryBytes: 123_400_000, RingBytesPerSecond: 1.25e9, CpuWait: 0.42,
 			StepSeconds: map[string]float64{"data": 0.001, "forward": 0.002, "backward": 0.004, "waiting": 0.002, "update": 0.0005, "checkpoint": 0.0005, "ring": 0.003},
 		}},
 		{Id: "w2", Alive: true, Load: &pb.Load{MemoryBytes: 5e7}},
@@ -22,10 +22,10 @@ func TestListWorkers(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-WORKER  JOB       LANES  RECORDS/S  MEMORY           RING       STEP   DATA  FORWARD  BACKWARD  WAITING  UPDATE  OTHER
-w1      digits-1  2      12,345     123 MB of 16 GB  1.25 GB/s  10 ms  10%   20%      40%       20%      5%      5%
-w2      -         0      -          50 MB            -          -      -     -        -         -        -       -
-w3      (lost)    0      -          -                -          -      -     -        -         -        -       -
+WORKER  JOB       LANES  RECORDS/S  MEMORY           RING       STEP   DATA  FORWARD  BACKWARD  WAITING  UPDATE  OTHER  CPU WAIT
+w1      digits-1  2      12,345     123 MB of 16 GB  1.25 GB/s  10 ms  10%   20%      40%       20%      5%      5%     42%
+w2      -         0      -          50 MB            -          -      -     -        -         -        -       -      -
+w3      (lost)    0      -          -                -          -      -     -        -         -        -       -      -
 `
 	if out.String() != want[1:] {
 		t.Errorf("got\n%s\nwant%s", out.String(), want)
