@@ -69,11 +69,10 @@ type Config struct {
 	// leader election, which takes about two seconds.
 	Patience time.Duration
 	// ReconnectTimeout is how long SendFiles, Submit, SubmitSearch, Watch, WatchSearch, downloads and Logs with follow
-	// wait for the cluster during an outage. It applies instead of Patience once the cluster has responded to any call
-	// from this client.
+	// wait for the cluster during an outage. A negative value means no limit.
 	//
-	// A negative value means no limit. Zero means that Patience applies if Patience is set, and otherwise that there is
-	// no limit.
+	// Zero means that Patience applies until the cluster has first responded to this client, so that a wrong address
+	// fails quickly. After that, Patience still applies if it is set, and otherwise there is no limit.
 	ReconnectTimeout time.Duration
 	// OnOutage, if not nil, is called with the error when calls have been failing for a few seconds, and with nil when
 	// the cluster responds again. It must not block, and it must not call the Client.
@@ -125,6 +124,7 @@ func New(conf Config) (*Client, error) {
 	if conf.ReconnectTimeout < 0 || c.reconnectTimeout == 0 {
 		c.reconnectTimeout = math.MaxInt64
 	}
+	c.contact.reached.Store(conf.ReconnectTimeout != 0)
 
 	options = append(options, grpc.WithStatsHandler(&c.contact))
 	for _, a := range conf.Coordinators {

@@ -20,7 +20,9 @@ const outageAfter = 3 * time.Second
 // contact tracks whether the cluster is responding. It implements gRPC's stats.Handler, so that it sees the responses
 // to all calls.
 type contact struct {
-	reached  atomic.Bool // reached is true if the cluster has ever responded.
+	// reached is true if silence counts as an outage and not as a wrong address. That is so once the cluster has
+	// responded, and from the start if Config.ReconnectTimeout is set.
+	reached  atomic.Bool
 	onOutage func(error) // may be nil
 
 	mu   sync.Mutex // mu guards lost and serializes the calls to onOutage.
@@ -68,7 +70,7 @@ func (c *Client) reach(ctx context.Context) error {
 		return nil
 	}
 	if _, err := c.Nodes(ctx); errors.Is(err, ErrUnreachable) {
-		return err
+		return fmt.Errorf("%w; set Config.ReconnectTimeout to wait for a cluster that is down", err)
 	}
 	return nil // The call that follows reports any other error better.
 }

@@ -21,7 +21,6 @@ func TestARefusedCertificateIsRetriedForThePatience(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			c.contact.reached.Store(true)
 
 			began := time.Now()
 			err = c.follow(t.Context(), "a-1", func(context.Context, *grpc.ClientConn) (bool, error) {
@@ -29,6 +28,26 @@ func TestARefusedCertificateIsRetriedForThePatience(t *testing.T) {
 			})
 			if took := time.Since(began).Round(time.Second); !errors.Is(err, ErrUnreachable) || took != cmp.Or(patience, defaultPatience) {
 				t.Errorf("with the patience %s, after %s: %v", patience, took, err)
+			}
+		})
+	}
+}
+
+func TestOnlyAnExplicitTimeoutWaitsForAClusterThatNeverAnswered(t *testing.T) {
+	for limit, want := range map[time.Duration]time.Duration{0: defaultPatience, time.Minute: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := New(Config{Coordinators: []string{"never-dialed:1"}, ReconnectTimeout: limit})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+
+			began := time.Now()
+			err = c.follow(t.Context(), "a-1", func(context.Context, *grpc.ClientConn) (bool, error) {
+				return false, status.Error(codes.Unavailable, "connection refused")
+			})
+			if took := time.Since(began).Round(time.Second); !errors.Is(err, ErrUnreachable) || took != want {
+				t.Errorf("with the limit %s, after %s: %v", limit, took, err)
 			}
 		})
 	}

@@ -100,6 +100,24 @@ def test_submit_outlasts_the_patience(idle: Cluster) -> None:
         assert len(client.jobs()) == 1
 
 
+def test_submit_that_begins_during_an_outage(idle: Cluster) -> None:
+    idle.kill("c1")
+    with lockstep.Client(patience=0) as hasty, pytest.raises(lockstep.Unreachable, match="set reconnect_timeout"):
+        hasty.submit("job.yaml")
+    command = [program(), "submit", "job.yaml"]
+    assert "set --reconnect-timeout" in subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False).stderr
+
+    with lockstep.Client(patience=0, reconnect_timeout=TIMEOUT) as client, ThreadPoolExecutor() as threads:
+        waiting = threads.submit(client.submit, "job.yaml")
+        with subprocess.Popen([*command, f"--reconnect-timeout={TIMEOUT}s"], stderr=subprocess.PIPE, text=True) as process:
+            assert process.stderr
+            assert "waiting for the cluster" in process.stderr.readline()
+            idle.start("c1")
+            assert process.wait(TIMEOUT) == 0
+        waiting.result(TIMEOUT)
+        assert len(client.jobs()) == 2
+
+
 def test_repeated_call_finds_its_job_after_the_dataset_is_removed(idle: Cluster) -> None:
     run("data", "add", "points", "table.csv")
     with following("--set=data.name=points"):

@@ -42,10 +42,29 @@ func (s *Session) awaitCluster(ctx context.Context, c *client.Client) error {
 	began, limit := time.Now(), cmp.Or(s.ReconnectTimeout, s.Patience)
 	for {
 		_, err := c.Nodes(ctx)
-		if !isOutage(err) || limit > 0 && time.Since(began) >= limit {
+		if !isOutage(err) {
 			return err
 		}
+		if waited := time.Since(began); limit > 0 && waited >= limit {
+			return fmt.Errorf("stopped waiting after %s: %w", waited.Round(time.Second), err)
+		}
 	}
+}
+
+// Await waits for a cluster that is down, but only if ReconnectTimeout is set.
+func (s *Session) Await(ctx context.Context) error {
+	if s.ReconnectTimeout == 0 {
+		return nil
+	}
+	return s.Reconnect(ctx, func(context.Context, *client.Client) error { return nil })
+}
+
+// OfferToWait adds a hint about --reconnect-timeout to the error of a command that found the cluster down at its start.
+func (s *Session) OfferToWait(err error) error {
+	if s.ReconnectTimeout != 0 || !isOutage(err) {
+		return err
+	}
+	return usererr.Hint(err, "if the cluster is only down for a while, set "+pipe.Phrase(s.log(), "--reconnect-timeout", "reconnect_timeout")+" to wait for it")
 }
 
 // followedError is the error that the client returns when it gives up watching a job or a hyperparameter search.

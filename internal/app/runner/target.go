@@ -60,12 +60,15 @@ type Target struct {
 // cluster, Read asks whether it would accept the job before the data is fetched, hashed or prepared.
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
+		if err := t.Session.Await(ctx); err != nil {
+			return nil, nil, err
+		}
 		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
 			t.identifyCall(r)
 			err := t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 			t.answered = t.answered || err == nil
-			return err
+			return t.Session.OfferToWait(err)
 		}
 	}
 	// Show reading progress, because loading an automatic job reads its table.

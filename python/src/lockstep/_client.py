@@ -32,6 +32,7 @@ class Client:
         patience: seconds for which a call is retried while no coordinator answers, before it raises Unreachable; by default 15.
         reconnect_timeout: replaces patience in submit, tune, wait, watch and download, and limits the wait of lockstep.train for this cluster.
             By default there is no limit, unless patience is given, which then applies to those calls.
+            A submission waits for a cluster that has never answered this client only if reconnect_timeout is given.
     """
 
     def __init__(
@@ -48,6 +49,7 @@ class Client:
         addresses, files = resolve(coordinators, (tls_ca, tls_cert, tls_key))
         self._connection = Connection(addresses, credentials(*files), timeout, _PATIENCE if patience is None else patience, remedy(addresses, files))
         self._connection.reconnect_timeout = next(limit for limit in (reconnect_timeout, patience, math.inf) if limit is not None)
+        self._connection.waits_at_start = reconnect_timeout is not None
         self._reconnect_timeout = reconnect_timeout
         self._connection.certificates = files
         self._flags = dict(zip(("coordinators", "tls_ca", "tls_cert", "tls_key"), (addresses, *files), strict=True))  # for the program

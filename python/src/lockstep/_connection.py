@@ -109,6 +109,7 @@ class Connection:
         self.timeout = timeout
         self.certificates: Sequence[StrPath | None] = ()  # the files that tls was read from
         self.reconnect_timeout = patience  # replaces it in calls that submit or follow a job or a search
+        self.waits_at_start = False  # whether a submission also waits for a cluster that has never answered
         self._reached = False  # whether the cluster has ever answered
         self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
@@ -126,8 +127,14 @@ class Connection:
 
     def reach(self, deadline: Deadline) -> None:
         """Raise Unreachable if the cluster has never answered and does not answer now. Later failures are then outages, not wrong addresses."""
-        if not self._reached:
-            self.call("Jobs/Nodes", jobs_pb2.NodesRequest(), jobs_pb2.NodesResponse, deadline)
+        if self._reached:
+            return
+        try:
+            self.call("Jobs/Nodes", jobs_pb2.NodesRequest(), jobs_pb2.NodesResponse, deadline, submits=self.waits_at_start)
+        except Unreachable as error:
+            if self.waits_at_start:
+                raise
+            raise Unreachable(f"{error}\nif the cluster is only down for a while, set reconnect_timeout to wait for it") from None
 
     def call(
         self, method: str, request: Message, response: type[M], deadline: Deadline | None = None, follows: str = "", *, submits: bool = False
