@@ -22,6 +22,34 @@ func (s *State) position(c Cursor) string {
 	return fmt.Sprintf("epoch %d step %d", c.Epoch, c.Step)
 }
 
+// checkpointPosition is like position, for a checkpoint. A job that stops early moves its cursor past the last epoch,
+// so the number of that epoch would mislead.
+func (j *Job) checkpointPosition(s *State, c Cursor) string {
+	if s.Writes(userEventsVersion) && c == (Cursor{Epoch: int32(j.Epochs)}) {
+		return "the end of training"
+	}
+	return s.position(c)
+}
+
+// cancelEvent returns the message for a job that has just been cancelled. The job's reason says who cancelled it.
+func (j *Job) cancelEvent(s *State) string {
+	if !s.Writes(userEventsVersion) {
+		return "cancelled at " + s.position(j.Cursor)
+	}
+	return j.Reason + ", at " + s.position(j.Cursor)
+}
+
+// resumeEvent returns the message for a cancelled or failed job that is queued again.
+func (j *Job) resumeEvent(s *State) string {
+	switch {
+	case !s.Writes(userEventsVersion):
+		return "resumed"
+	case len(j.Checkpoints) == 0:
+		return "queued again; it has no checkpoint, so it starts from the beginning"
+	}
+	return "queued again; it continues from " + j.checkpointPosition(s, j.Checkpoints[len(j.Checkpoints)-1].Cursor)
+}
+
 // startEvent returns the event for a new generation. It must be called while the job still has its previous members.
 func (j *Job) startEvent(s *State, c Command, o *Start) Event {
 	var names, left []string

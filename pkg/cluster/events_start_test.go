@@ -32,3 +32,14 @@ func TestOldLogsCountEpochsFromZero(t *testing.T) {
 		}
 	}
 }
+
+// A job that stops early saves its last checkpoint with the cursor past all of its epochs.
+func TestLastCheckpointNamesNoEpoch(t *testing.T) {
+	j := &Job{}
+	j.Epochs = 60
+	for at, want := range map[Cursor]string{{Epoch: 2}: "the end of epoch 2", {Epoch: 60}: "the end of training"} {
+		if got := j.checkpointPosition(&State{logVersion: userEventsVersion}, at); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

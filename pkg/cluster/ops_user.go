@@ -181,11 +181,18 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		s.mark = cmp.Or(s.mark, o.Token)
 		j.Key += "." + s.mark + o.Token
 	}
-	if c.submission != nil {
-		j.dateFrom(c.submission, c)
+	event := "submitted"
+	if s.Writes(userEventsVersion) && j.Owner != "" {
+		event += " by " + j.Owner
 	}
-	j.log(c.At, c.Node, "submitted: %d records, %d steps per epoch, %d epochs, %d parameters",
-		j.Records, j.StepsPerEpoch, j.Epochs, j.Parameters)
+	if c.submission != nil {
+		j.dateFrom(c.submission, c, event)
+	}
+	if s.Writes(userEventsVersion) && len(j.Events) > 0 { // dateFrom has already logged the submission.
+		event = "queued"
+	}
+	j.log(c.At, c.Node, "%s: %d records, %d steps per epoch, %d epochs, %d parameters",
+		event, j.Records, j.StepsPerEpoch, j.Epochs, j.Parameters)
 	for _, note := range o.Notes {
 		j.log(c.At, c.Node, "%s", note)
 	}
@@ -243,7 +250,7 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: it has already %s", ErrPhase, j.Phase)
 		}
 		j.end(c, Cancelled, cmp.Or(o.Reason, "cancelled by the user"))
-		j.log(c.At, c.Node, "cancelled at %s", s.position(j.Cursor))
+		j.log(c.At, c.Node, "%s", j.cancelEvent(s))
 		return nil
 	})
 }
@@ -304,7 +311,7 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 		if !j.Fed { // A job that gets its batches from a client needs a client again, so it keeps these settings.
 			j.Supervised, j.WithOptimizer = false, false
 		}
-		j.log(c.At, c.Node, "resumed")
+		j.log(c.At, c.Node, "%s", j.resumeEvent(s))
 	}
 	j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil
 	j.Excluded, j.ExcludedFor = nil, Blame{}

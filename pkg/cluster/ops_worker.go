@@ -165,7 +165,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) {
 			k.Complete = true
 			j.append(Event{At: c.At, Node: c.Node, Routine: true,
-				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", s.position(k.Cursor), k.SHA256, k.Bytes)})
+				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", j.checkpointPosition(s, k.Cursor), k.SHA256, k.Bytes)})
 		}
 		if o.Copied {
 			copied(points, i)

@@ -149,18 +149,19 @@ func (u *Submission) notQueued(kind error) error {
 }
 
 // dateFrom sets a new job's SubmittedAt to the time at which its submission began, before its data were uploaded and
-// prepared. It also adds those two phases to the job's event log, unless they took less than a second.
-func (j *Job) dateFrom(u *Submission, c Command) {
+// prepared. It also adds those two phases to the job's event log, unless they took less than a second. The first
+// event begins with the given words, such as "submitted by ada".
+func (j *Job) dateFrom(u *Submission, c Command, submitted string) {
 	j.SubmittedAt, j.QueuedAt = u.SubmittedAt, c.At
 	if c.At.Sub(u.SubmittedAt) < time.Second {
 		return
 	}
 
 	if u.Since.After(u.SubmittedAt) {
-		j.log(u.SubmittedAt, c.Node, "submitted, and uploading")
+		j.log(u.SubmittedAt, c.Node, "%s, and uploading", submitted)
 		j.log(u.Since, c.Node, "preparing")
 	} else {
-		j.log(u.SubmittedAt, c.Node, "submitted, and preparing")
+		j.log(u.SubmittedAt, c.Node, "%s, and preparing", submitted)
 	}
 }
 

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -25,6 +26,18 @@ func testReasonNamesWhoCancelled(t *testing.T) {
 	cancelled, err := pb.NewJobsClient(ada).Cancel(g.ctx(), &pb.CancelRequest{JobId: job.JobId})
 	if got := cancelled.GetJob().GetReason(); got != "cancelled by ada" {
 		t.Errorf("the job has the reason %q, %v", got, err)
+	}
+	if _, err := pb.NewJobsClient(sue).Resume(g.ctx(), &pb.ResumeRequest{JobId: job.JobId}); err != nil {
+		t.Fatal(err)
+	}
+	var log string
+	for _, e := range leader.fsm.Jobs()[0].Events {
+		log += e.Message + "\n"
+	}
+	for _, text := range []string{"submitted", "submitted by sue", "cancelled", "cancelled by ada", "resumed", "starts from the beginning"} {
+		if strings.Count(log, text) != 1 {
+			t.Errorf("%q is not once in the log:\n%s", text, log)
+		}
 	}
 
 	leader.checker.Prepare = leader.checker.Receive

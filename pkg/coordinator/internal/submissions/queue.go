@@ -116,13 +116,7 @@ func (c *candidate) commit(ctx context.Context) (*pb.SubmitResponse, error) {
 	}
 	defer release()
 
-	// Build the response first, so that the "submitted by" note appears only in the job's log and is not echoed to the
-	// submitter.
 	answer := c.answer()
-	if op.Owner != "" {
-		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
-	}
-
 	id, err := c.Files.Propose(ctx, op)
 	if err != nil {
 		return nil, c.Status(err)
