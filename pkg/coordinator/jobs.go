@@ -182,6 +182,10 @@ func (s *jobs) get(ctx context.Context, id string) (*pb.Job, error) {
 	return job, err
 }
 
+// lastCheckpointWait is how long Cancel waits for the workers to save their last step. A large model takes longer, and
+// is saved after the response.
+const lastCheckpointWait = 3 * time.Second
+
 // Cancel cancels a job, including one that is still being uploaded or prepared.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
 	if u, err := s.c.submissions.End(ctx, r.JobId, cluster.Cancelled); err != nil {
@@ -198,10 +202,14 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	if err != nil {
 		return nil, err
 	}
-	if r.Cause != pb.CancelRequest_CAUSE_CLIENT_FAILED {
-		s.noteUser(ctx, r.JobId, "cancelled")
-	}
 	s.wake()
+
+	// Let the response list the checkpoint of the last step. A client that stops its own job is exiting, and does not wait.
+	if j, err := s.c.fsm.Job(r.JobId); err == nil && r.Cause == pb.CancelRequest_CAUSE_UNSPECIFIED {
+		saving, stop := context.WithTimeout(ctx, lastCheckpointWait)
+		defer stop()
+		l.sessions.AwaitLastCheckpoint(saving, j)
+	}
 	job, err := s.get(ctx, r.JobId)
 	return &pb.CancelResponse{Job: job}, err
 }

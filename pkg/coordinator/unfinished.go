@@ -33,14 +33,23 @@ const (
 // downloadUnfinished sends the model of a job's last checkpoint. A worker converts the checkpoint, because that needs
 // the job's frozen weights and a trainer's memory. If no worker can read the last checkpoint, earlier ones are tried.
 func (l *leader) downloadUnfinished(j *cluster.Job, stream pb.Jobs_DownloadServer) error {
+	// The workers of a job that was just cancelled may still be saving its last step.
+	saving, stop := context.WithTimeout(stream.Context(), convertTimeout)
+	defer stop()
+	filestore.KeepAlive(stream, func() { l.sessions.AwaitLastCheckpoint(saving, j) })
+	j, err := l.c.fsm.Job(j.ID)
+	if err != nil {
+		return l.c.toStatus(err)
+	}
+
 	if len(j.Checkpoints) == 0 {
-		advice := "wait until `lockstep jobs " + j.ID + "` lists one, because cancelling the job does not save one"
+		advice := "wait until `lockstep jobs " + j.ID + "` lists one, or cancel the job while it trains, which saves one"
 		if j.Phase.Ended() {
 			advice = "resume it, or submit it again with a small checkpoint.every, which is the number of steps between checkpoints"
 		}
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s and has no checkpoint, so there is no unfinished model; %s", j.ID, j.Phase, advice)
 	}
-	j, err := l.c.files.LoadJob(stream.Context(), j)
+	j, err = l.c.files.LoadJob(stream.Context(), j)
 	if err != nil {
 		return l.c.toStatus(err)
 	}

@@ -83,7 +83,7 @@ func (a *agent) obey(ctx context.Context, o session.Order) {
 		return
 	case a.job != nil && a.job.endedBy(o):
 		if o.Release.Save {
-			a.suspend(ctx, a.job)
+			a.suspend(ctx, a.job, o.Release.Ended)
 		}
 		a.log.Info("released", zap.String("job", a.job.id), zap.String("reason", o.Release.Reason))
 		a.release()

@@ -14,23 +14,28 @@ import (
 )
 
 // When a job is suspended, each of its workers saves a checkpoint before it becomes free. The leader then asks one of
-// the workers to upload that checkpoint, which the worker does while it trains its next job.
+// the workers to upload that checkpoint, which the worker does while it trains its next job. The workers of a
+// cancelled job save a checkpoint too, but rank 0 uploads it without being asked.
 
 // suspend stops training and saves a checkpoint. If rank 0 cannot write the checkpoint to disk, it uploads the state to
-// the coordinators directly from memory.
-func (a *agent) suspend(ctx context.Context, j *assigned) {
+// the coordinators directly from memory. The argument ended is true if the job was cancelled.
+func (a *agent) suspend(ctx context.Context, j *assigned, ended bool) {
 	j.stop()
 	// The coordinator drops a suspended job's warnings. Forget the upload warning here too, so that the next failure
 	// raises it again.
 	a.stores.Forget(j.id)
-	if !j.unsaved() {
+	// A job that is cancelled before its first step has no training to keep.
+	if !j.unsaved() || ended && j.replica.at == (position{}) {
 		return
 	}
 	ctx = a.reporter.work.watching(ctx)
 	// Extend the watchdog's timeout for two checkpoints, because the previous one may still be syncing.
 	defer a.reporter.work.allow(2 * blobstore.ReadTime(j.replica.bytes))()
-	// Disable the automatic upload on rank 0. The leader will choose which worker uploads this checkpoint.
-	first := j.first.Swap(false)
+	first := j.first.Load()
+	if !ended {
+		// Disable the automatic upload on rank 0. The leader will choose which worker uploads this checkpoint.
+		j.first.Store(false)
+	}
 	err := j.saveLast(ctx)
 	if err == nil && j.saveFailed && first && a.stores != nil {
 		var state *checkpoint.State
@@ -39,7 +44,7 @@ func (a *agent) suspend(ctx context.Context, j *assigned) {
 		}
 	}
 	if err != nil {
-		a.log.Warn("could not save the state of a suspended job", zap.String("job", j.id), zap.Error(err))
+		a.log.Warn("could not save the state of a suspended or cancelled job", zap.String("job", j.id), zap.Error(err))
 		a.outbox.Note(session.Note(j.id, "could not save the state, so the steps since the last checkpoint will be repeated: "+err.Error()))
 	}
 }

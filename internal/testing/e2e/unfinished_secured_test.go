@@ -60,10 +60,17 @@ func TestUnfinishedModelsOnASecuredCluster(t *testing.T) {
 	}
 
 	id = h.run("anna", "", "submit", path("job.yaml"), "--set", "checkpoint.every=1000000000")
-	await(id, "generation 1")
-	download("anna", "cancelling the job does not save one", id)
-	if out := h.says("anna", "cancel", id); !strings.Contains(out, "no weights to download") {
-		t.Errorf("cancel does not say that the job has no checkpoint:\n%s", out)
+	h.until(id+" has trained", func() bool { return strings.Contains(h.run("anna", "", "jobs", id), "loss") })
+	download("anna", "cancel the job while it trains", id)
+
+	// Cancelling saves the last step, and the coordinators get a copy.
+	if out := h.says("anna", "cancel", id); !strings.Contains(out, "download its weights") {
+		t.Errorf("cancel does not offer the weights:\n%s", out)
 	}
-	download("anna", "submit it again with a small checkpoint.every", id)
+	download("anna", "", id)
+	await(id, "is durable")
+	if out := h.says("anna", "resume", id); strings.Contains(out, "from the beginning") {
+		t.Errorf("the job starts over:\n%s", out)
+	}
+	await(id, "queued again; it continues from epoch")
 }

@@ -2188,7 +2188,7 @@ type Release struct {
 	Deleted bool `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// True if the ring is still intact. The worker then finishes the current step before it leaves.
 	Orderly bool `protobuf:"varint,5,opt,name=orderly,proto3" json:"orderly,omitempty"`
-	// True if the job is being suspended. The worker must first save a checkpoint, and then respond with Vacated.
+	// True if the job is suspended or cancelled. The worker must first save a checkpoint, and then respond with Vacated.
 	Save bool `protobuf:"varint,6,opt,name=save,proto3" json:"save,omitempty"`
 	// If true, the message does not release the worker. Instead it asks the worker to upload its newest checkpoint for a
 	// job that is waiting. A worker that has no checkpoint responds with RingBroken.

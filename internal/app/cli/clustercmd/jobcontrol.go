@@ -29,9 +29,11 @@ import (
 // NewCancel returns the `lockstep cancel` command.
 func NewCancel() *cobra.Command {
 	cmd := jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
-	cmd.Long = `Cancel jobs or searches. A job keeps its last checkpoint, for ` + "`lockstep resume`" + `
-and ` + "`lockstep download --unfinished`" + `. Cancelling saves no new checkpoint, so
-the steps since then are lost; ` + "`lockstep jobs JOB`" + ` shows where it was taken.`
+	cmd.Long = `Cancel jobs or searches. The workers of a running job save a checkpoint of its
+last step, for ` + "`lockstep resume` and `lockstep download --unfinished`" + `.
+
+The trials of a search, and jobs with callbacks or a data loader in a running
+program, keep only their last regular checkpoint.`
 	return cmd
 }
 
@@ -58,6 +60,9 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 				if keepsCallback(j) {
 					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %s still waits for its client; to finish it without its callback, cancel it and then resume it\n", j.GetId())
 				}
+				if startsOver(j) {
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %s has no checkpoint, so it starts again from the beginning\n", j.GetId())
+				}
 				if asJSON {
 					return display.JSONLine(cmd.OutOrStdout(), jobjson.JobOf(j))
 				}
@@ -72,6 +77,11 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 	cliflag.Session(&s, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
+}
+
+// startsOver reports whether a job that has just been resumed repeats all of its training.
+func startsOver(j *pb.Job) bool {
+	return j.GetState() == pb.JobState_JOB_STATE_QUEUED && j.GetStartedAt() != nil && len(j.GetCheckpoints()) == 0
 }
 
 // keepsCallback reports whether a job is waiting for a callback in the client that submitted it, and whether it will
@@ -136,6 +146,9 @@ begins with its last lines before the crash, and with its crash report.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("node") {
 				return nil
+			}
+			if len(args) == 0 {
+				return errors.New("name a job, or a worker or coordinator with --node NAME")
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		},

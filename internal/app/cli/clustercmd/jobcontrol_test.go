@@ -3,6 +3,8 @@ package clustercmd
 import (
 	"testing"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,6 +30,20 @@ func TestJobsThatResumeLeavesWaiting(t *testing.T) {
 	} {
 		if got := keepsCallback(&pb.Job{Reason: reason}); got != want {
 			t.Errorf("%s: %t", reason, got)
+		}
+	}
+}
+
+func TestJobsThatStartOver(t *testing.T) {
+	const queued = pb.JobState_JOB_STATE_QUEUED
+	for j, want := range map[*pb.Job]bool{
+		{State: queued, StartedAt: timestamppb.Now()}:                                    true,
+		{State: queued, StartedAt: timestamppb.Now(), Checkpoints: []*pb.Checkpoint{{}}}: false,
+		{State: queued}: false,
+		{State: pb.JobState_JOB_STATE_CANCELLED, StartedAt: timestamppb.Now()}: false,
+	} {
+		if startsOver(j) != want {
+			t.Errorf("%v: want %t", j, want)
 		}
 	}
 }

@@ -62,8 +62,7 @@ func adviseAfterCancel(cmd *cobra.Command, j *pb.Job) {
 		arguments += fmt.Sprintf(" --%s=%s", f.Name, remedy.ShellWord(value))
 	})
 	if len(j.GetCheckpoints()) == 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "it had not saved a checkpoint yet, so it has no weights to download\n"+
-			"`lockstep resume %s` starts it again, and a job with `--set checkpoint.every=STEPS` saves its first checkpoint earlier\n", arguments)
+		fmt.Fprintf(cmd.ErrOrStderr(), "it has no checkpoint so far; if its workers are still saving one, `lockstep download %s --unfinished` waits for it\n", arguments)
 		return
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), `to continue it unchanged:

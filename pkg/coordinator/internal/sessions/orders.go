@@ -231,6 +231,9 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 		if j.Phase == cluster.Running {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
 		}
+		if savesOnCancel(j) && j.Member(s.hello.WorkerId) != nil {
+			release.Save, s.saving = true, saveOrder{generationOf: generationOf{key, j.Generation}}
+		}
 		if s.wantsReceipt(j) {
 			release.Receipt = s.sealer.receipt(j)
 		}

@@ -1,15 +1,18 @@
 package sessions
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // This file sends the orders that suspend a job, which means that its workers save a checkpoint and become free for
-// other jobs. pkg/cluster/suspend.go describes the whole sequence.
+// other jobs. pkg/cluster/suspend.go describes the whole sequence. The workers of a cancelled job save a checkpoint in
+// the same way.
 
 // handOverAgain is how long the leader waits for a requested checkpoint upload before it asks the worker again.
 const handOverAgain = 10 * time.Minute
@@ -48,6 +51,39 @@ func (s *session) vacatedLocked(g generationOf) {
 	}
 	s.vacated = g
 	s.dropMemoryLocked(g.key)
+}
+
+// savesOnCancel reports whether a job has been cancelled and its workers should save their last step. Trials do not,
+// because their search cancels them routinely. Nor do jobs that a client program steers or feeds, because that program
+// may have failed in the middle of a step or callback.
+func savesOnCancel(j *cluster.Job) bool {
+	return j.Phase == cluster.Cancelled && j.Search == "" && !j.Supervised && !j.Fed
+}
+
+// savePoll is how often AwaitLastCheckpoint checks on the workers.
+const savePoll = 20 * time.Millisecond
+
+// AwaitLastCheckpoint waits until the connected workers of a cancelled job have reported the checkpoint of their last
+// step, or until ctx ends. It returns at once for any other job.
+func (t *Table) AwaitLastCheckpoint(ctx context.Context, j *cluster.Job) {
+	for savesOnCancel(j) && t.stillSaving(j) {
+		if ctxtime.Sleep(ctx, savePoll) != nil {
+			return
+		}
+	}
+}
+
+func (t *Table) stillSaving(j *cluster.Job) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(j.Members, func(m cluster.Member) bool {
+		s := t.sessions[m.Worker]
+		if s == nil || !s.connected || s.leaving {
+			return false
+		}
+		generation, assigned := s.assigned[j.Key]
+		return assigned && generation <= j.Generation || s.saving.key == j.Key && s.vacated != s.saving.generationOf
+	})
 }
 
 // dropMemoryLocked records that the worker no longer has a job's training state in memory. Only the checkpoints that it
