@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 
 	"google.golang.org/grpc/codes"
@@ -87,11 +88,17 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 		return l.downloadUnfinished(j, stream)
 	}
 	if j.Phase != cluster.Succeeded {
-		advice := ""
-		if len(j.Checkpoints) > 0 {
-			advice = "; `lockstep download --unfinished` writes the model of its last checkpoint"
+		problem := fmt.Sprintf("job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
+		switch j.Phase {
+		case cluster.Cancelled:
+			problem = fmt.Sprintf("job %s is cancelled, so it has no final model", j.ID)
+		case cluster.Failed:
+			problem = fmt.Sprintf("job %s has failed, so it has no final model", j.ID)
 		}
-		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded%s", j.ID, j.Phase, advice)
+		if len(j.Checkpoints) > 0 {
+			problem += "; `lockstep download --unfinished` (unfinished=True in Python) writes the model of its last checkpoint"
+		}
+		return status.Error(codes.FailedPrecondition, problem)
 	}
 	if r.BaseSha256 != "" && auth.UserOf(stream.Context()).Role < secure.Admin {
 		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")

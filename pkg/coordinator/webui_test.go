@@ -57,7 +57,7 @@ func testPageOfAnyNode(t *testing.T) {
 	if code, text := ask("POST", "/api/jobs/none/resume", ""); code != http.StatusConflict || !strings.Contains(text, "none") {
 		t.Errorf("resume of no job: %d %s", code, text)
 	}
-	if code, text := ask("GET", "/api/jobs/"+made.ID+"/model", ""); code != http.StatusNotFound || !strings.Contains(text, "once it has succeeded") {
+	if code, text := ask("GET", "/api/jobs/"+made.ID+"/model", ""); code != http.StatusNotFound || !strings.Contains(text, "has no final model") {
 		t.Errorf("the model of a cancelled job: %d %s", code, text)
 	}
 	if code, text := ask("GET", "/api/nodes", ""); code != http.StatusOK || !strings.Contains(text, `"leader":true`) {

@@ -49,6 +49,12 @@ func TestUsageErrors(t *testing.T) {
 		{"jobs --jsn", "unknown flag: --jsn"},
 		{"train a.csv --steps 3", "--set steps=VALUE"},
 		{"submit a.csv --global-batch=8", "--set global_batch=VALUE"},
+		{"submit a.csv --learning-rate 1", "did you mean --lr?"},
+		{"train a.csv --batch_size 8", "did you mean --batch-size?"},
+		{"train a.csv --lr abc", `"--lr" flag: expected a number`},
+		{"validate " + bad + " --set learning_rate=0.1", "--set lr=0.1"},
+		{"logs", "name a job"},
+		{"runs export --mlflow a --tensorboard b", "cannot be combined"},
 		{"jobs --epochs 3", "`lockstep jobs --help`"},
 		{"train absent.yaml", "absent.yaml"},
 		{"train " + bad, `did you mean "name"?`},
@@ -69,6 +75,21 @@ func TestUsageErrors(t *testing.T) {
 		} else if !usererr.IsUsage(err) {
 			t.Errorf("lockstep %s: error %v has not exit code 2", c.args, err)
 		}
+	}
+}
+
+func TestFlagThatReplacesAnOverrideWarns(t *testing.T) {
+	for set, warns := range map[string]bool{"lr=0.2": true, "optimizer.sgd.lr=0.2": true, "epochs=2": false} {
+		out, _ := typed(t, "validate", "absent.yaml", "--lr", "0.1", "--set", set)
+		if strings.Contains(out, "--lr 0.1 replaces the setting "+set) != warns {
+			t.Errorf("--set %s: %q", set, out)
+		}
+	}
+}
+
+func TestUnknownRunPointsToTheCluster(t *testing.T) {
+	if _, err := typed(t, "runs", "show", "air-2", "--runs", t.TempDir()); err == nil || !strings.Contains(err.Error(), "-c joined") {
+		t.Errorf("got %v", err)
 	}
 }
 

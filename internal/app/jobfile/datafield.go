@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // explainDataFields improves the error for an override of a data field that lacks the "data." prefix, by suggesting the
-// full path.
+// full path. It also suggests a short name, such as lr for learning_rate.
 func explainDataFields(err error) error {
 	problems, _ := errors.AsType[job.Problems](err)
 	for i, p := range problems {
@@ -21,6 +22,8 @@ func explainDataFields(err error) error {
 		name, _, _ := strings.Cut(path, ".")
 		if isDataField(name) && !hasField(job.Schema(), name) {
 			problems[i].Message = fmt.Sprintf("unknown field %q; it belongs to data, so write %s", name, remedy.Set("data."+path, remedy.Verbatim(value)))
+		} else if meant := shortname.Guess(path); meant != "" && meant != path {
+			problems[i].Message = fmt.Sprintf("unknown field %q; write %s", name, remedy.Set(meant, remedy.Verbatim(value)))
 		}
 	}
 	return err

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -125,7 +126,7 @@ func Outcome(j *pb.Job) error {
 	case pb.JobState_JOB_STATE_FAILED:
 		return fmt.Errorf("job %s failed: %s", j.GetId(), j.GetError())
 	}
-	return fmt.Errorf("job %s is %s: %s", j.GetId(), jobjson.State(j.GetState()), j.GetReason())
+	return fmt.Errorf("job %s did not finish: %s", j.GetId(), cmp.Or(j.GetReason(), jobjson.State(j.GetState())))
 }
 
 // ClusterOutcome is like [Outcome], but adds a hint on how to inspect or resume the job. Use it for a cluster that

@@ -48,7 +48,7 @@ func TestUnfinishedModelOfAClusterJob(t *testing.T) {
 	if err != nil || words == nil {
 		t.Fatalf("cancel: %v\n%s", err, advice)
 	}
-	d.fails("download tiny-1"+c.flag(), "is cancelled", "--unfinished")
+	d.fails("download tiny-1"+c.flag(), "is cancelled, so it has no final model", "--unfinished")
 	d.run(words[1])
 	d.run("submit job.yaml --watch " + strings.ReplaceAll(words[2], "'", "") + c.flag())
 

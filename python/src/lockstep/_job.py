@@ -57,7 +57,7 @@ class Job:
         return [Event(e.at.ToDatetime(timezone.utc), e.node, e.message) for m in messages for e in m.events]
 
     def cancel(self) -> Status:
-        """End the job. Its last checkpoint is kept, for resume() and download(path, unfinished=True)."""
+        """End the job. Its workers save a checkpoint of the last step, for resume() and download(path, unfinished=True)."""
         request = jobs_pb2.CancelRequest(job_id=self._reference)
         return status_of(self._connection.call("Jobs/Cancel", request, jobs_pb2.CancelResponse).job)
 
@@ -120,7 +120,7 @@ class Job:
                 if status.state in ("queued", "waiting"):  # no update may follow for a long time
                     shown.refresh()
         if status.state == "cancelled":
-            raise JobCancelled(f"{self.id} was cancelled; resume() continues it")
+            raise JobCancelled(f"{self.id} was cancelled (reason: {status.reason}); resume() continues it")
         if status.state != "succeeded":
             raise JobFailed(f"{self.id} failed: {status.error or status.reason}")
         return status

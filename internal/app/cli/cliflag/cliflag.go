@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -136,7 +137,7 @@ func Session(s *connect.Session, f *pflag.FlagSet) {
 // job or download its model.
 func FollowingSession(s *connect.Session, f *pflag.FlagSet) {
 	Session(s, f)
-	f.DurationVar(&s.ReconnectTimeout, "reconnect-timeout", 0, "how long to wait for a cluster that has stopped answering, such as 30m (default: no limit)")
+	f.DurationVar(&s.ReconnectTimeout, "reconnect-timeout", 0, "how long to wait for a cluster that is down, such as 30m (default: no limit, but fail if it is down at the start)")
 }
 
 // Upload adds the flag --upload, which controls whether a job's data is sent to the cluster.
@@ -164,11 +165,21 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 // Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
 // gave an unknown flag that has the name of a job field, the hint suggests --set instead.
 func Usage(cmd *cobra.Command, err error) error {
+	if bad, ok := errors.AsType[*strconv.NumError](err); ok && errors.Is(bad, strconv.ErrSyntax) {
+		expected := map[string]string{"ParseFloat": "expected a number", "ParseInt": "expected a whole number"}[bad.Func]
+		if expected != "" {
+			err = errors.New(strings.Replace(err.Error(), bad.Error(), expected, 1))
+		}
+	}
+
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AutoJob(new(jobfile.File), oneLine)
 		if cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
 			return usererr.Usage(usererr.Hint(err, "tune needs a job file, which `lockstep init` writes from the data and flags of train"))
+		}
+		if meant := cmd.Flags().Lookup(strings.ReplaceAll(shortname.Guess(name), "_", "-")); meant != nil && meant.Value.Type() != "bool" {
+			return usererr.Usage(usererr.Hint(err, "did you mean --"+meant.Name+"?"))
 		}
 		for _, field := range job.Schema() {
 			if field.Name == strings.ReplaceAll(name, "-", "_") {

@@ -1,6 +1,7 @@
 package cliflag
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 )
 
 // Training adds the flags --lr, --batch-size and --epochs. Each is an override of the same name, so --lr 0.01 means
@@ -33,10 +35,25 @@ func Training(f *jobfile.File, cmd *cobra.Command) {
 			// to a --set on the command line.
 			switch {
 			case config.OnCommandLine(flags, name):
+				if i := slices.IndexFunc(f.Overrides, func(other string) bool { return sameSetting(other, override) }); i >= 0 && config.OnCommandLine(flags, "set") {
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: --%s %s replaces the setting %s\n", name, flag.Value, f.Overrides[i])
+				}
 				f.Overrides = append(f.Overrides, override)
 			case flag.Changed:
 				f.Overrides = slices.Insert(f.Overrides, 0, override)
 			}
 		}
 	}
+}
+
+// sameSetting reports whether two overrides of the form PATH=VALUE set the same field, however they spell it.
+func sameSetting(a, b string) bool {
+	field := func(override string) string {
+		path, _, _ := strings.Cut(override, "=")
+		if parts := strings.Split(path, "."); len(parts) == 3 && parts[0] == "optimizer" && parts[2] == "lr" {
+			return shortname.RatePath
+		}
+		return shortname.Expand(path)
+	}
+	return field(a) == field(b)
 }

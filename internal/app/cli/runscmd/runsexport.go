@@ -27,7 +27,10 @@ experiment. A run that is exported again replaces its old copy.`,
 	cmd.Flags().StringVar(&tensorboard, "tensorboard", "", "folder to write to for TensorBoard")
 
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if (mlflow == "") == (tensorboard == "") {
+		if mlflow != "" && tensorboard != "" {
+			return usererr.Usage(errors.New("--mlflow and --tensorboard cannot be combined: run the command once for each"))
+		}
+		if mlflow == "" && tensorboard == "" {
 			return usererr.Usage(errors.New("name the folder to write to, with either --mlflow or --tensorboard"))
 		}
 		return nil

@@ -52,7 +52,11 @@ func (k *runsFlags) reading(cmd *cobra.Command, want func(args []string) *pb.Run
 			if err != nil {
 				return err
 			}
-			return run(cmd, source{Store: s}, args)
+			err = run(cmd, source{Store: s}, args)
+			if err != nil && len(args) > 0 && !k.hasLocal(args) {
+				return usererr.Hint(err, "for the runs of a cluster, add -c HOST:PORT, or -c joined for the cluster that you have joined")
+			}
+			return err
 		}
 
 		dir, err := os.MkdirTemp("", "lockstep-runs-")
