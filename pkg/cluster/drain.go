@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // This file determines which workers are eligible for a job. A worker is eligible if it has the job's labels, supports
@@ -162,6 +163,10 @@ func (p *planner) unsuitable(j *Job) string {
 	return ""
 }
 
+// prefixEdition is the edition of a job with a shared prefix. Most jobs that fine-tune a language model get one by
+// default, so their users do not know why older workers are unsuitable.
+const prefixEdition = 13
+
 // outdatedNote returns a suffix for the status message of a waiting job. It lists the workers that j could use if they
 // ran a newer release, and is "" if there are none.
 func (p *planner) outdatedNote(j *Job) string {
@@ -178,5 +183,10 @@ func (p *planner) outdatedNote(j *Job) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return "; too old for this job until upgraded: " + firstNames(ids)
+
+	note := "; too old for this job until upgraded: " + firstNames(ids)
+	if j.MinEdition == prefixEdition {
+		note += "; workers of release 0.10 cannot compute a shared prompt, so if the job has one, submit it again with " + remedy.Set("shared_prefix", false)
+	}
+	return note
 }
