@@ -100,7 +100,9 @@ func TestGGUFKeepsTheTemplateAfterTexts(t *testing.T) {
 func TestAModelOfFormattedChatsNamesItsReader(t *testing.T) {
 	for prompt, reader := range map[string]string{`<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n`: "0.7", "a": ""} {
 		m, _ := startOf(t, family("gemma3"), `{"prompt": "`+prompt+`", "completion": "b"}`, "")
-		metadata := valueOf((&Provenance{Edition: 9}).Metadata(m.Job(), m.Data()))(t)
+		// A shared prefix would need a later release than the chats do.
+		spec := valueOf(m.Job().With(job.Setting{Path: "shared_prefix"}, job.Setting{Path: "edition"}))(t)
+		metadata := valueOf((&Provenance{Edition: 9}).Metadata(spec, m.Data()))(t)
 		if got := metadata[startmodel.MetaReader]; got != reader || strings.Contains(metadata[metaJob], "rules: 5") != (reader != "") {
 			t.Errorf("%s: the reader is %q, want %q; the job is\n%s", prompt, got, reader, metadata[metaJob])
 		}

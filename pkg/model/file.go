@@ -154,6 +154,7 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	// that introduced the version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
+	// Release 0.10 would predict correctly, but would silently ignore the record of how the model was trained.
 	case spec.Edition > 12:
 		return "0.11"
 	case spec.Edition > 11:
@@ -188,10 +189,6 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 // provenance). The provenance is still a parameter, because it affects the oldest release that can read the file and
 // the stored value of data.rules.
 func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string]string, error) {
-	spec, err := withoutPrefix(spec)
-	if err != nil {
-		return nil, fmt.Errorf("model metadata: %w", err)
-	}
 	input, err := json.Marshal(data.Input)
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -17,6 +18,9 @@ func TestOneHashWithASharedPrefix(t *testing.T) {
 	for _, name := range []string{"prefix-lora", "prefix-full"} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(dir, name+".yaml")
+			if !strings.Contains(readFile(t, file), "\nshared_prefix: {") {
+				t.Fatal("the job has no prefix")
+			}
 			c.in(t).oneHash(file, "epochs=null")
 
 			var want string
