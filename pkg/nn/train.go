@@ -182,7 +182,7 @@ func (t *Trainer) Stats() []int32 { return t.stats.Exchanged() }
 // Finite reports whether all losses and gradients that this rank computed in the last Gradient are finite. If they are
 // not, the contents of Buckets and Stats depend on the CPU's instruction set.
 func (t *Trainer) Finite() bool {
-	return graph.AllFinite(t.stats.LaneTotals) && graph.AllFinite(t.grad.Maxima)
+	return graph.AllFinite(t.stats.LaneTotals) && graph.AllFinite(t.grad.Maxima) && t.grad.Prefix.Finite()
 }
 
 // ShareWith sets the all-reduce that the trainer calls when it needs data from other ranks in the middle of a

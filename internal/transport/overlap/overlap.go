@@ -278,7 +278,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	if i == exchange {
 		p.interrupted = p.interrupted || p.summedParts > 0
 		if err := p.ring.SumInt32(ctx, p.words); err != nil {
-			return p.failed(fmt.Errorf("sum statistics: %w", err))
+			return p.failed(fmt.Errorf("all-reduce in the middle of the step: %w", err))
 		}
 		return nil
 	}

@@ -119,9 +119,12 @@ func (s *PrefixSums) measure(i int) (largest float32, fits bool) {
 	return largest, math.Ldexp(bound*float64(s.plan.LaneRecords()), s.shift-int(s.Exponents[i])) <= capacity
 }
 
+// Finite reports whether the gradients of all records are finite.
+func (s *PrefixSums) Finite() bool { return s == nil || graph.AllFinite(s.maxima) }
+
 // CheckFinite returns an error that wraps ErrNotFinite if the gradient of some record is NaN or infinite.
 func (s *PrefixSums) CheckFinite(of *Stats) error {
-	if s == nil || graph.AllFinite(s.maxima) {
+	if s.Finite() {
 		return nil
 	}
 	return fmt.Errorf("epoch %d step %d: shared prefix: %w", of.Epoch, of.Step, ErrNotFinite)
