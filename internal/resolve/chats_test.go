@@ -27,8 +27,8 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 	noError(t, os.WriteFile(filepath.Join(root, "pandas.csv"),
 		[]byte("messages\n"+strings.Repeat(`"[{'role': 'user', 'content': 'a'}, {'role': 'assistant', 'content': 'b'}]"`+"\n", 40)), 0o600))
 
-	// From version 0.11 on, these jobs would get the edition of a shared prefix, which hides that of their rules.
-	const text = "version: \"0.10\"\ndata: {train: short.jsonl, template: chatml}\nmodel: {pretrained: .}\n"
+	// The edition of a shared prefix would hide that of their rules.
+	const text = "shared_prefix: false\ndata: {train: short.jsonl, template: chatml}\nmodel: {pretrained: .}\n"
 	for _, c := range []struct {
 		sets                   string
 		rules, edition, length int

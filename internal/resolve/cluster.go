@@ -112,7 +112,10 @@ func (r *Result) Resolution() Resolution { return Resolution{r.Fitted, r.Scaling
 // Resolved is implemented by types that embed a [Resolution], such as prepare.Job.
 type Resolved interface {
 	clusterNotes(given *job.Spec, c survey.Cluster) []string
+	resolvedJob() *Fitted
 }
+
+func (r Resolution) resolvedJob() *Fitted { return r.job }
 
 // ClusterNotes returns notes for the user on how well a fully configured job suits the workers that may run it,
 // including estimated training times. The second argument is the job as the user wrote it. There are no notes if the

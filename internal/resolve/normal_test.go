@@ -184,7 +184,7 @@ func TestNormalFormKeepsTheMeaning(t *testing.T) {
 			old := resolved(t, root, text, "version=0.8")
 			now := resolved(t, root, string(resolve.File(resolved(t, root, text, newest).Spec)))
 			if now.Spec.Has("shared_prefix") { // That default of version 0.11 is meant to change the computation.
-				now = resolved(t, root, string(resolve.File(resolved(t, root, text, "version=0.10").Spec)))
+				now = resolved(t, root, string(resolve.File(now.Spec)), "shared_prefix=false")
 			}
 			meaning := func(j *prepare.Job) any {
 				s, _ := j.Spec.With(job.Setting{Path: "edition"}, job.Setting{Path: "data.tokenizers"})

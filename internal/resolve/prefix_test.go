@@ -3,13 +3,20 @@ package resolve_test
 import (
 	"bytes"
 	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -41,23 +48,25 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
 	for sets, fraction := range map[string]float64{
-		"":                           1,
-		"model.mode=full":            1,
-		"precision=mixed":            1,
-		"shared_prefix=true":         1,
-		"data.train=most.jsonl":      0.75,
-		"data.train=short.jsonl":     0, // It would save too little.
-		"data.train=documents.jsonl": 0, // Every token has a loss.
-		"global_batch=1":             0,
-		"model.lora_dropout=0.1":     0,
-		"local_steps=4":              0,
-		"shared_prefix=false":        0,
-		"version=0.10":               0,
-		"edition=9":                  0,
+		"":                   1,
+		"model.mode=full":    1,
+		"precision=mixed":    1,
+		"shared_prefix=true": 1,
+		"shared_prefix=true data.train=short.jsonl": 1,
+		"shared_prefix=true version=0.10":           1,
+		"data.train=most.jsonl":                     0.75,
+		"data.train=short.jsonl":                    0, // It would save too little.
+		"data.train=documents.jsonl":                0, // Every token has a loss.
+		"global_batch=1":                            0,
+		"model.lora_dropout=0.1":                    0,
+		"local_steps=4":                             0,
+		"shared_prefix=false":                       0,
+		"version=0.10":                              0,
+		"edition=9":                                 0,
 	} {
 		j := resolved(t, root, promptJob, strings.Fields(sets)...)
 		spec, want := j.Spec, fraction > 0
-		if shares := len(spec.Net.Prefix) > 100; shares != want || spec.PrefixFraction != fraction || spec.Net.Prefix != nil != want {
+		if spec.Has("shared_prefix") != want || want && cost.PrefixFraction(spec) != fraction || spec.Net.Prefix != nil != want {
 			t.Errorf("%s: want a prefix in a fraction of %v, got\n%s", sets, fraction, spec.Canonical())
 		}
 		if (spec.Edition == 13) != spec.Has("shared_prefix") {
@@ -67,11 +76,7 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 			t.Errorf("%s: the note is %q", sets, note)
 		}
 
-		texts := [][]byte{resolve.File(spec), spec.Canonical()}
-		if sets == "edition=9" { // The canonical text has no version, and such a job drops this default value.
-			texts = texts[:1]
-		}
-		for _, stored := range texts {
+		for _, stored := range [][]byte{resolve.File(spec), resolve.Text(spec), spec.Canonical()} {
 			if again := resolved(t, root, string(stored)).Spec.Canonical(); !bytes.Equal(again, spec.Canonical()) {
 				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", sets, stored, again)
 			}
@@ -79,12 +84,109 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 	}
 }
 
-func TestAPrefixThatHasBecomeUselessIsReported(t *testing.T) {
+// The job gets no prefix because of its data. Later data, like a later cost model, would decide otherwise.
+func TestAResolvedJobNeverGainsAPrefix(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
-	j := resolved(t, root, string(resolve.File(resolved(t, root, promptJob).Spec)), "local_steps=4")
-	if notes := strings.Join(j.Notes(), "\n"); !strings.Contains(notes, "has no effect, because with local_steps") || j.PrefixNote() != "" {
-		t.Errorf("the notes are\n%s", notes)
+	spec := resolved(t, root, promptJob, "data.train=short.jsonl").Spec
+	for _, stored := range [][]byte{resolve.File(spec), resolve.Text(spec), spec.Canonical()} {
+		if again := resolved(t, root, string(stored), "data.train=long.jsonl").Spec; again.Has("shared_prefix") {
+			t.Errorf("the stored job\n%s\nbecomes\n%s", stored, again.Canonical())
+		}
+	}
+}
+
+func TestDecliningThePrefixGivesTheJobOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	root := promptRoot(t)
+	for _, sets := range []string{"", "precision=mixed", "precision=mixed edition=9", "precision=mixed version=0.7"} {
+		with := func(text, set string) *prepare.Job {
+			return resolved(t, root, text, append([]string{set}, strings.Fields(sets)...)...)
+		}
+		old := with(promptJob, "version=0.10").Spec
+		for _, text := range []string{promptJob, string(resolve.File(with(promptJob, "shared_prefix=null").Spec))} {
+			if got := with(text, "shared_prefix=false").Spec; !bytes.Equal(got.Canonical(), old.Canonical()) || got.Edition != old.Edition {
+				t.Errorf("%s: got\n%s\nwant\n%s", sets, got.Canonical(), old.Canonical())
+			}
+		}
+	}
+}
+
+func TestWarningsAboutThePrefix(t *testing.T) {
+	t.Parallel()
+	root := promptRoot(t)
+	stored := string(resolve.File(resolved(t, root, promptJob).Spec))
+	for _, c := range []struct {
+		job, sets, want string
+		note            bool
+	}{
+		{promptJob, "", "", true},
+		{stored, "workers.min=2", "", true},
+		{stored, "workers.min=8", "on 8 workers a step is estimated to be slower", true},
+		{stored, "local_steps=4", "in full, because with local_steps", false},
+		{stored, "data.train=most.jsonl", "not what the training records begin with", false},
+		{stored, "data.train=most.jsonl shared_prefix=true", "", true},
+		{stored, "shared_prefix=false", "", false},
+		{stored, "shared_prefix.enabled=false", "tokens have no effect", false},
+		{stored + "scale: {machines: 8, cores: 1, network: 100Gbit, latency: 0s}\n", "epochs=50", "faster without it", false},
+		{promptJob, "shared_prefix.tokens=[1,2,3]", "not what the training records begin with", false},
+		{promptJob, "shared_prefix.fraction=0.5", "fraction has no effect", true},
+		{promptJob, "model.lora_dropout=0.1", "as dropout does", false},
+		{promptJob, "model.lora_dropout=0.1 data.train=short.jsonl", "", false},
+		{promptJob, "model.lora_dropout=0.1 data.train=short.jsonl shared_prefix=true", "as dropout does", false},
+		{promptJob, "shared_prefix=true data.train=documents.jsonl", "not chats or prompts", false},
+		{promptJob, "shared_prefix=true edition=9", "needs edition 13", false},
+	} {
+		j, got := resolved(t, root, c.job, strings.Fields(c.sets)...), ""
+		for _, w := range j.Warnings() {
+			if w.Field == "shared_prefix" {
+				got += w.Message
+			}
+		}
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || (j.PrefixNote() != "") != c.note {
+			t.Errorf("%s: the warning is %q, want %q; the note is %q", c.sets, got, c.want, j.PrefixNote())
+		}
+	}
+
+	if j := resolved(t, root, stored); resolve.PrefixSlowdown(j, 2) != "" || !strings.Contains(resolve.PrefixSlowdown(j, 100), "on 8 workers") {
+		t.Errorf("the warning for 2 workers is %q, and for 100 %q", resolve.PrefixSlowdown(j, 2), resolve.PrefixSlowdown(j, 100))
+	}
+	if _, err := job.Decode("job.yaml", []byte(stored), []string{"shared_prefix.tokens=[]"}); err == nil || !strings.Contains(err.Error(), "is empty") {
+		t.Errorf("a prefix without tokens gives the error %v", err)
+	}
+}
+
+func TestARefusedPrefixDoesNotAffectTheEstimates(t *testing.T) {
+	t.Parallel()
+	root := promptRoot(t)
+	stored := string(resolve.File(resolved(t, root, promptJob, "data.train=most.jsonl").Spec))
+	const dropout = "model[0].pretrained.lora_dropout=0.1"
+	if got, want := resolved(t, root, stored, dropout).Cost(), resolved(t, root, stored, dropout, "shared_prefix=false").Cost(); !reflect.DeepEqual(got, want) {
+		t.Errorf("the cost is %+v, want %+v", got, want)
+	}
+}
+
+// Records of this length are computed one at a time, so the prefix saves no activations.
+func TestAPrefixThatNeedsMoreMemoryIsNotADefault(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	noError(t, randommodel.Llama{Vocabulary: 512, Width: 128, Inner: 32, Layers: 64, Heads: 2, KVHeads: 2, Tied: true}.Write(root))
+	config, err := os.ReadFile(filepath.Join(root, "config.json"))
+	noError(t, err)
+	hubtest.Write(t, root, "config.json", strings.Replace(string(config), "{", `{"max_position_embeddings": 8192, `, 1))
+	const chat = `{"messages": [{"role": "system", "content": %q}, {"role": "user", "content": "w4"}, {"role": "assistant", "content": "w5"}]}` + "\n"
+	hubtest.Write(t, root, "long.jsonl", strings.Repeat(fmt.Sprintf(chat, randommodel.Text(6000)), 16))
+
+	whole := resolved(t, root, promptJob, "data.length=8192", "global_batch=8")
+	if notes := strings.Join(whole.Notes(), "\n"); whole.Spec.Net.Prefix != nil || !strings.Contains(notes, "needs more memory") {
+		t.Errorf("a prefix of %d tokens, and the notes\n%s", len(whole.Spec.Net.Prefix), notes)
+	}
+
+	// A worker of a cluster holds the keys and values, their gradient, and a copy for verification.
+	shared := resolved(t, root, promptJob, "data.length=8192", "global_batch=8", "shared_prefix=true")
+	copies := (shared.MinMemory(1) - whole.MinMemory(1)) / shared.Cost().Prefix.Bytes
+	if !(math.Abs(copies-3) < 0.1) || !strings.Contains(shared.MemoryAdvice(), "shared_prefix=false") {
+		t.Errorf("the estimate has %.2f copies of the keys and values, and the advice is %q", copies, shared.MemoryAdvice())
 	}
 }
 
@@ -114,6 +216,19 @@ func TestAPlanSharesAPrefixOnlyIfThatIsFaster(t *testing.T) {
 		}
 		if again := resolved(t, root, string(resolve.File(j.Spec))).Spec; !bytes.Equal(again.Canonical(), j.Spec.Canonical()) {
 			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", sets, j.Spec.Canonical(), again.Canonical())
+		}
+	}
+}
+
+func TestAModelWithAPrefixNeedsThisRelease(t *testing.T) {
+	t.Parallel()
+	root := promptRoot(t)
+	for set, want := range map[string]bool{"shared_prefix=true": true, "shared_prefix=false": false} {
+		j := resolved(t, root, promptJob, set)
+		metadata, err := model.Metadata(j.Spec, j.Train.Manifest)
+		noError(t, err)
+		if reader := metadata[startmodel.MetaReader]; (reader == "0.11") != want {
+			t.Errorf("%s: the oldest reader is %q", set, reader)
 		}
 	}
 }

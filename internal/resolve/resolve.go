@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -81,7 +82,8 @@ type resolver struct {
 	table     *profile.Table    // inferred column types; set by the complete stage
 	start     *startmodel.Model // the model to continue from; set by the inherit stage
 	data      dataset.Manifests // the manifest of each dataset split; set by finish
-	prefix    commonPrefix      // the tokens with which the training records begin; set by finish
+	prefix    finding.Prefix    // the tokens with which the training records begin; set by finish
+	unshared  string            // the warning that the job has no shared prefix; set by the sharedPrefix and plan stages
 	usual     draft.Training    // training defaults; set by the objective stage
 	batch     draft.Size        // batch size and lanes; set by the size stage
 	ungrouped *Fitted           // the job before it got default optimizer parameter groups; nil without pretrained models
@@ -170,6 +172,8 @@ type Result struct {
 	Start *startmodel.Model
 	// Scaling describes how the job's settings were adapted to the cluster in its "scale" section.
 	Scaling Scaling
+	// PrefixNote tells the user what the job's shared prefix saves. It is "" if the job has none.
+	PrefixNote string
 }
 
 // Job resolves a job: it fills in every setting that the job does not specify.
@@ -228,7 +232,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 
 	r.data = read.manifests
-	r.prefix.Tokens, r.prefix.Fraction = read.summary.Train.Prefix()
+	r.prefix = *finding.PrefixOf(read.summary.Train)
 	r.spec = recognizeByGroups(r.spec)
 
 	progress.Report(ctx, "fitting the model to the data", 0, 0)
@@ -242,6 +246,12 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 		return nil, read.explainClasses(r.spec, err)
 	}
 
+	// The mark now records that the job has no shared prefix, and workers of release 0.10 would reject the field.
+	if r.spec.Net.Prefix == nil {
+		if r.spec, err = without(r.spec, prefixField); err != nil {
+			return nil, err
+		}
+	}
 	record := defaults.Of(r.spec)
 	record.Resolved = true
 	r.spec = draft.WithRecord(r.spec, record)
@@ -251,9 +261,10 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 
 	seen := read.summary
+	prefixNote, prefixWarnings := r.describePrefix(j)
 	seen.Warnings = slices.Concat(r.forKeptInputs(withPinnedLength(r.given, seen.Warnings)), differences(r.spec, r.start),
-		unreadColumns(r.spec, r.start, seen.Train), r.stillIgnored(ctx, seen.Train), read.newValues.warnings())
-	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}}, nil
+		unreadColumns(r.spec, r.start, seen.Train), r.stillIgnored(ctx, seen.Train), read.newValues.warnings(), prefixWarnings)
+	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}, PrefixNote: prefixNote}, nil
 }
 
 // NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be

@@ -209,7 +209,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := searchPlan(j)
+	c, err := r.searchPlan(j)
 	if err != nil {
 		return nil, err
 	}

@@ -120,6 +120,9 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	if j.Resolved.Net.Mixed && !trial.Has("precision") && trial.Start.Weights == "" {
 		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; "+remedy.Set("precision", "float32")+" turns that off")
 	}
+	if j.Resolved.Net.Prefix != nil && slices.ContainsFunc(s.Fields, func(f tune.Field) bool { return strings.HasSuffix(f.Path, "dropout") }) {
+		warnings = append(warnings, "trials with dropout cannot share the prompt with which the records begin, so they are slower than trials without it")
+	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
 		slices.ContainsFunc(s.Fields, func(f tune.Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
 		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")

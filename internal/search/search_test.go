@@ -51,3 +51,20 @@ func TestIncomparableTrials(t *testing.T) {
 		}
 	}
 }
+
+func TestASearchOverDropoutWarnsThatTrialsLoseTheSharedPrompt(t *testing.T) {
+	const text = "name: job\ndata: {format: csv, train: a.csv, target: y}\nmodel: [{dense: {lora_rank: 2}}]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n"
+	for set, want := range map[string]bool{"shared_prefix.tokens=[1, 2]": true, "seed=1": false} {
+		j := Job{File: "job.yaml", Text: []byte(text)}
+		s, err := tune.Parse([]byte(`search: {fields: {"model[0].dense.lora_dropout": [0, 0.1]}}`), 0, "")
+		if err == nil {
+			j.Resolved, err = j.Trial([]string{set})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(j.Check(s)); strings.Contains(got, "cannot share the prompt") != want {
+			t.Errorf("%s: %s", set, got)
+		}
+	}
+}

@@ -196,10 +196,6 @@ type Options = core.Options
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Prefix returns the tokens with which many records of format language begin, and the fraction of the records that do.
-//	// None of these tokens has a loss. Like the sample, they are omitted from the JSON form of a Part.
-//	func (p *Part) Prefix() (tokens []int32, fraction float64)
-//
 //	// Sample returns the first record of format language as the model sees it, or nil. The sample is omitted from the JSON
 //	// form of a Part, which is saved with each training run.
 //	func (p *Part) Sample() []Piece

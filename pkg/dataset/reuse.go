@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
@@ -102,10 +103,10 @@ func remember[T any](ctx context.Context, spec Spec, root, kind string, compute 
 
 // prepared is the cache entry that holds the result of Inspect.
 type prepared struct {
-	Manifests Manifests   `json:"manifests"`
-	Summary   *Summary    `json:"summary"`
-	Sample    []Piece     `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
-	Prefix    core.Prefix `json:"prefix,omitzero"`  // Summary.Train.Prefix, likewise
+	Manifests Manifests      `json:"manifests"`
+	Summary   *Summary       `json:"summary"`
+	Sample    []Piece        `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
+	Prefix    finding.Prefix `json:"prefix,omitzero"`  // the prefix of Summary.Train, likewise
 }
 
 // withColumns returns a copy of r in which every manifest has the given fitted columns. The columns are removed before
@@ -148,7 +149,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	}
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
 		if r.Manifests, r.Summary, err = p.run(ctx); err == nil {
-			r.Sample, r.Prefix = r.Summary.Train.Sample(), core.NotesOf(r.Summary.Train).Prefix
+			r.Sample, r.Prefix = r.Summary.Train.Sample(), *finding.PrefixOf(r.Summary.Train)
 		}
 		return r, err
 	})
@@ -200,7 +201,7 @@ func (p *preparation) find(key string) (*prepared, error) {
 	}
 	p.attachTokenizers(all...)
 	core.NotesOf(found.Summary.Train).Sample = found.Sample
-	core.NotesOf(found.Summary.Train).Prefix = found.Prefix
+	*finding.PrefixOf(found.Summary.Train) = found.Prefix
 	return &found, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -82,7 +83,7 @@ func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...
 	if err != nil {
 		t.Error(err)
 	}
-	return prepared{all, seen, seen.Train.Sample(), core.NotesOf(seen.Train).Prefix}
+	return prepared{all, seen, seen.Train.Sample(), *finding.PrefixOf(seen.Train)}
 }
 
 // parsed reports whether the result was made from the files: the cache keeps only what users see.

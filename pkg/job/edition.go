@@ -53,7 +53,8 @@ func (d *decoder) edition() int {
 // fieldOfEdition13 returns the name of a field in the job that release 0.10 does not support, or "" if there is none. A
 // job with such a field needs workers that support edition 13 of the numerics.
 func (d *decoder) fieldOfEdition13() string {
-	if d.root.field("shared_prefix") != nil {
+	// Without tokens the field is only a request, which resolving removes before any worker sees the job.
+	if prefix := d.root.field("shared_prefix"); prefix.field("tokens") != nil && scalarOf(prefix.field("enabled")) != false {
 		return "shared_prefix"
 	}
 	return ""

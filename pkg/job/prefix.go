@@ -5,7 +5,7 @@ import "github.com/lockstep-ml/lockstep/pkg/nn"
 // prefixFields describes the job field "shared_prefix".
 func prefixFields() []nn.Field {
 	return []nn.Field{
-		{Name: "enabled", Type: nn.TypeBoolean, Default: true, Short: true, Summary: "false computes every record in full"},
+		{Name: "enabled", Type: nn.TypeBoolean, Default: true, Short: true, Summary: "false computes every record in full; true shares the prefix even if that saves little time or needs more memory"},
 		{Name: "tokens", Type: nn.TypeIntegers, Min: bound(0), Max: bound(1 << 26),
 			Summary: "the token ids of the prefix; by default they are found in the training records"},
 		{Name: "fraction", Type: nn.TypeNumber, Default: 1.0, Min: bound(0), Max: bound(1),
@@ -23,5 +23,7 @@ func (d *decoder) sharedPrefix(s *Spec) {
 	for _, token := range prefix.Ints("tokens") {
 		s.Net.Prefix = append(s.Net.Prefix, int32(token))
 	}
-	s.PrefixFraction = prefix.Float("fraction")
+	if s.Net.Prefix == nil && d.root.field("shared_prefix").field("tokens") != nil {
+		d.fail("shared_prefix.tokens", "is empty; remove it, so that the tokens are found in the training records")
+	}
 }

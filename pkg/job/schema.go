@@ -67,7 +67,7 @@ func Schema() []nn.Field {
 		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
 		{Name: "shared_prefix", Type: nn.TypeMapping, Fields: prefixFields(),
-			Summary: "for a language model: the tokens with which the records begin, such as a system prompt, which a step computes only once. From version 0.11 on, a job gets it if that saves time"},
+			Summary: "for a language model: the tokens with which the records begin, such as a system prompt, which a step computes only once. From version 0.11 on, a job without this field gets it if that saves time and needs little more memory"},
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "after training, fits the confidence of a classifier by temperature scaling, or the width of `quantile` intervals by conformal calibration"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),

@@ -58,9 +58,6 @@ type Spec struct {
 	FeedSteps int
 	// Exact is true for "arithmetic: exact", which makes the result bit-identical for any number of workers.
 	Exact bool
-	// PrefixFraction is the fraction of the records that begin with the tokens of Net.Prefix. It is used only to
-	// estimate times.
-	PrefixFraction float64
 	// Calibrate enables the calibration of predicted quantiles or class probabilities after training.
 	Calibrate bool
 	// ScoreAnswers is the number of held-out records for which a language model generates answers after training, so

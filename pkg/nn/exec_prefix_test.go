@@ -96,6 +96,9 @@ func chatVariants() map[string]Spec {
 		"mixed":      with(chatSpec(128), func(s *Spec) { s.Mixed = true }),
 		"mixed lora": with(chatSpec(128, "lora_rank", 2), func(s *Spec) { s.Mixed = true }),
 		"int8 sums":  with(chatSpec(16), func(s *Spec) { s.GradientBits = 8 }),
+		"int8":       with(chatSpec(128, "lora_rank", 2), func(s *Spec) { s.Int8 = true }),
+		"muon":       with(chatSpec(16), func(s *Spec) { s.Optimizer = makeNode("muon") }),
+		"clipped":    with(chatSpec(16), func(s *Spec) { s.Optimizer = makeNode("adam", "clip_norm", 0.01) }),
 		"fast":       with(chatSpec(16), func(s *Spec) { s.Exact = false }),
 		"sparse":     with(chatSpec(16), func(s *Spec) { s.Optimizer = makeNode("adam", "lazy", true) }),
 	}
@@ -120,7 +123,7 @@ func TestASharedPrefixKeepsTheGradientAndTheLoss(t *testing.T) {
 
 		// With int8, each of the two gradients has its own quantization errors.
 		tolerance := 1e-5
-		if spec.Mixed || spec.GradientBits == 8 {
+		if spec.Mixed || spec.Int8 || spec.GradientBits == 8 {
 			tolerance = 0.1
 		}
 		differs := false
@@ -222,6 +225,10 @@ func TestASharedPrefixSurvivesOverflowAndRestoring(t *testing.T) {
 	}
 	tr, restored := chatTrainer(t, chatSpec(16), tensor.Config{Threads: 1}, 4), chatTrainer(t, chatSpec(16), tensor.Config{Threads: 1}, 2)
 	train(tr, chats(0, 3)) // No record has the prefix, so its exponents stay unknown.
+	train(tr, allChats(1))
+	for i := range tr.grad.Prefix.Exponents { // Only the sums of the prefix overflow in the next step.
+		tr.grad.Prefix.Exponents[i] -= 12
+	}
 	if repeats := train(tr, allChats(1)); repeats == 0 {
 		t.Error("a step whose sums overflowed was not repeated")
 	}
@@ -234,13 +241,38 @@ func TestASharedPrefixSurvivesOverflowAndRestoring(t *testing.T) {
 	}
 	sameState(t, tr, restored)
 
+	// The check for underflow borrows the trainer's buffers, and must not disturb the next step.
 	if warning, err := tr.Underflow(chats(3, 1, 2)); warning != "" || err != nil {
 		t.Errorf("the check for underflow gives %q and %v", warning, err)
 	}
+	train(tr, allChats(3))
+	train(restored, allChats(3))
+	sameState(t, tr, restored)
+}
 
-	tr.ParamTensors()[1].F32[0] = float32(math.Inf(1))
-	if _, _, err := step([]*Trainer{tr}, []*Batch{allChats(3)}); !errors.Is(err, ErrNotFinite) {
-		t.Errorf("an infinite weight gives the error %v", err)
+func TestAPrefixWithoutAFiniteGradientEndsTheTraining(t *testing.T) {
+	tr := chatTrainer(t, chatSpec(16), tensor.Config{Threads: 1}, 4)
+	if _, _, err := step([]*Trainer{tr}, []*Batch{allChats(0)}); err != nil {
+		t.Fatal(err)
+	}
+	if err := tr.Gradient(allChats(1), nil); err != nil || !tr.Finite() {
+		t.Fatalf("an ordinary step gives the error %v; finite: %t", err, tr.Finite())
+	}
+
+	tr.grad.Prefix.Sums[0].Max[0] = float32(math.NaN()) // The losses and all other gradients stay finite.
+	if tr.Finite() {
+		t.Error("the step counts as finite")
+	}
+	if _, err := tr.Commit(); !errors.Is(err, ErrNotFinite) {
+		t.Errorf("committing the step gives the error %v", err)
+	}
+}
+
+func TestASharedPrefixSavesNothingInTheOutputLayer(t *testing.T) {
+	few := mustPlan(t, chatSpec(16), languageInput(chatLength, chatTokens, true)).Cost(nil)
+	many := mustPlan(t, chatSpec(16), languageInput(chatLength, 8*chatTokens, true)).Cost(nil)
+	if math.Abs(many.Saved.Forward/few.Saved.Forward-1) > 1e-6 || math.Abs(many.Prefix.Forward/few.Prefix.Forward-1) > 1e-6 || many.Masked < 7*few.Masked {
+		t.Errorf("the cost of the prefix depends on the vocabulary: %+v and %+v", few, many)
 	}
 }
 

@@ -68,10 +68,6 @@ func (p *Plan) ThreadMemory() float64 { return p.g.Footprint().ThreadMemory() }
 // the batch) one after the other, and needs memory for only one lane.
 func (p *Plan) WholeBatch() string { return p.g.WholeBatch() }
 
-// PrefixObstacle returns the reason why the network cannot compute a shared prefix only once (see Spec.Prefix), such as
-// a layer with dropout. It returns "" if the network can.
-func (p *Plan) PrefixObstacle() string { return p.g.PrefixObstacle() }
-
 // Ends returns the tensor names of the model's input layers and of its output layers. The input layers are the first
 // layers that have parameters, and the output layers are the last layers that have parameters.
 func (p *Plan) Ends() (input, output []string) { return p.g.Ends() }

@@ -83,7 +83,7 @@ type Spec struct {
 	// and evaluation then compute these tokens once per batch instead of once per record. Records that begin otherwise,
 	// or that have a loss on these tokens, are computed in full. The gradient changes only by rounding.
 	//
-	// If the network cannot share a prefix (see Plan.PrefixObstacle), the plan has a warning instead.
+	// If the network cannot share a prefix, for example because it has dropout, the plan has a warning instead.
 	Prefix []int32
 }
 

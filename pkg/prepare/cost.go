@@ -15,7 +15,7 @@ func (j *Job) Cost() cost.Job {
 	steps, epochs := j.Length()
 	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // records is the mean batch size.
 	cached := float64(records * net.Cached * j.uncachedFraction(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
-	forward, backward := net.Batch(records, j.Spec.PrefixFraction)
+	forward, backward := net.BatchWithPrefix(records, cost.PrefixFraction(j.Spec))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: forward + cached, Cached: cached, Prefix: net.Prefix,
@@ -38,7 +38,7 @@ func (j *Job) Cost() cost.Job {
 		}
 	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
-		c.LongestLane = cost.LongestLane(longestOverMean(m, j.sharedTokens()), m.Records, c.Lanes, records/float64(c.Lanes))
+		c.LongestLane = cost.LongestLane(longestOverMean(m, net.SharedTokens(j.Spec)), m.Records, c.Lanes, records/float64(c.Lanes))
 	}
 	if s := j.Spec.Scale; s != nil {
 		c.Plan = cost.Plan{Machines: s.Planned, BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
@@ -60,7 +60,7 @@ func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	forward := float64(records * net.Forward)
 	if net.Prefix != (cost.Prefix{}) { // Each batch of an evaluation computes the shared prefix once.
 		batches := float64(times * s.Dealer.StepsPerEpoch())
-		perBatch, _ := net.Batch(records/batches, j.Spec.PrefixFraction)
+		perBatch, _ := net.BatchWithPrefix(records/batches, cost.PrefixFraction(j.Spec))
 		forward = float64(batches * perBatch)
 	}
 	c.Evaluation += forward + cached
@@ -76,11 +76,6 @@ func (j *Job) uncachedFraction(cacheable bool, passes float64) float64 {
 	}
 	missing := 1 - float64(j.FeatureCache())/float64(j.featureBytes())
 	return (1 + float64((passes-1)*missing)) / passes
-}
-
-// sharedTokens returns the mean number of tokens that a record need not compute, because they are the shared prefix.
-func (j *Job) sharedTokens() float64 {
-	return float64(float64(len(j.Spec.Net.Prefix)) * j.Spec.PrefixFraction)
 }
 
 // longestOverMean returns the ratio of the longest record's token count to the mean token count. It leaves the given

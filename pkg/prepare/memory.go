@@ -150,7 +150,19 @@ func (j *Job) MemoryFor(rows, lanes int) float64 {
 			bytes += float64(4 * shapes.Size(t.Shape))
 		}
 	}
+	// While a worker verifies a step of another worker, it keeps a copy of the summed gradient of a shared prefix.
+	if j.Spec.Workers.Verify > 0 && lanes < j.Spec.Lanes {
+		bytes += j.prefixBytes()
+	}
 	return bytes
+}
+
+// prefixBytes returns the size of the keys and values of the job's shared prefix, which their gradient has too.
+func (j *Job) prefixBytes() float64 {
+	if j.Spec.Net.Prefix == nil {
+		return 0
+	}
+	return j.Plan.Cost(nil).Prefix.Bytes
 }
 
 // ThreadMemory estimates the bytes that the threads of a worker need in addition to MemoryFor.
@@ -165,6 +177,9 @@ func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lan
 
 // MemoryAdvice returns a suggestion for the user on how to reduce the memory that the job needs on a worker.
 func (j *Job) MemoryAdvice() string {
+	if 3*j.prefixBytes() > 0.05*j.MinMemory(1) {
+		return "use " + remedy.Set("shared_prefix", false) + ", which saves the keys and values of the prompt, or a smaller model"
+	}
 	if j.scaling().RunsStart() && j.Plan.Parameters() > 2*j.Plan.Trained() {
 		return "use " + remedy.Set("calibrate", false) + ", which saves a copy of the frozen weights, or a smaller model"
 	}

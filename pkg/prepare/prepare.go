@@ -85,6 +85,8 @@ type Job struct {
 	// planned records the settings that Resolve chose to suit the cluster that the job's "scale" field describes. It is
 	// zero if Resolve did not plan the job for a cluster.
 	planned resolve.Scaling
+	// prefixNote is the result of [Job.PrefixNote]. It is "" for a job created by Fit.
+	prefixNote string
 	// isolated lists the splits that are free of data leakage from the model in start.weights (see [Job.Isolated]). It
 	// is an array rather than a slice so that Job stays comparable.
 	isolated [3]shard.Split

@@ -70,6 +70,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	j.Root = root
 	j.Data, j.Table = r.Summary, r.Table
 	j.planned, j.resolution = r.Scaling, r.Resolution()
+	j.prefixNote = r.PrefixNote
 
 	j.isolate(r.Start)
 	j.Data.Warnings = append(j.Data.Warnings, j.leaks(r.Start)...)
@@ -108,7 +109,7 @@ func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Pl
 
 // PrefixNote returns a message about the time that the job saves by computing a shared prompt only once per step. It
 // returns "" if the job has no such prompt.
-func (j *Job) PrefixNote() string { return j.fitted().PrefixNote() }
+func (j *Job) PrefixNote() string { return j.prefixNote }
 
 // ScaleNote returns a message about the settings that were chosen to suit the cluster that the job's "scale" field
 // describes. It returns "" if the job has no such field, or if those settings had already been chosen earlier.

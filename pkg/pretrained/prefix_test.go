@@ -2,6 +2,7 @@ package pretrained
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -50,8 +51,8 @@ func gradientError(t *testing.T, name string, mode Mode, share bool) float64 {
 
 	folder := must(Open(os.DirFS(filepath.Join("testdata", name))))
 	network, plan := languagePlan(folder, Options{Mode: mode}, prefix)
-	if obstacle := plan.PrefixObstacle(); obstacle != "" {
-		t.Fatalf("%s: %s", name, obstacle)
+	if share && plan.Cost(nil).Prefix.Bytes == 0 {
+		t.Fatalf("%s: %v", name, plan.Warnings())
 	}
 	weightsOf := func(f *Folder) []nn.Tensor {
 		all, _, err := f.Weights(network, plan.Tensors())
@@ -114,8 +115,8 @@ func TestDropoutAndLinearAttentionShareNoPrefix(t *testing.T) {
 		{"llama3", Options{Mode: LoRA, LoRADropout: 0.1}, "draws random numbers"},
 		{"qwen3.5-text", Options{Mode: LoRA}, "cannot compute a record without its first tokens"},
 	} {
-		_, plan := languagePlan(readGolden(t, c.name).folder, c.options, nil)
-		if got := plan.PrefixObstacle(); !strings.Contains(got, c.want) {
+		_, plan := languagePlan(readGolden(t, c.name).folder, c.options, []int32{1, 2})
+		if got := fmt.Sprint(plan.Warnings()); !strings.Contains(got, c.want) {
 			t.Errorf("%s: the obstacle is %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -70,11 +70,14 @@ func meanTokens(j *prepare.Job) (mean float64) {
 	return mean
 }
 
-// withoutPrefix subtracts the job's shared prefix from the token counts of a step's lanes, in place, and returns them.
+// sharedLaneTokens returns the mean number of tokens in a lane that belong to the job's shared prefix.
+func sharedLaneTokens(j *prepare.Job) float64 {
+	return j.Plan.Cost(nil).SharedTokens(j.Spec) * float64(j.Spec.GlobalBatch) / float64(j.Spec.Lanes)
+}
+
+// ownTokens subtracts the shared tokens from the token count of each of a step's lanes, in place, and returns the counts.
 // Every rank computes the prefix once whichever lanes it has, so only the other tokens make a lane long.
-func withoutPrefix(j *prepare.Job, tokens []float64) []float64 {
-	s := j.Spec
-	shared := s.PrefixFraction * float64(len(s.Net.Prefix)*s.GlobalBatch) / float64(s.Lanes)
+func ownTokens(tokens []float64, shared float64) []float64 {
 	for i, n := range tokens {
 		tokens[i] = max(n-shared, min(n, 1))
 	}

@@ -191,3 +191,9 @@ func TestLanesStayIfTheShardsExceedACache(t *testing.T) {
 		}
 	})
 }
+
+func TestSharedTokensDoNotMakeALaneLong(t *testing.T) {
+	if got, want := ownTokens([]float64{110, 150, 40, 0}, 100), []float64{10, 50, 1, 0}; !slices.Equal(got, want) {
+		t.Errorf("the lanes count %v tokens, want %v", got, want)
+	}
+}

@@ -290,14 +290,15 @@ func (s *split) supply(t *task, j *prepare.Job) {
 	if !balancesLanes(j) {
 		return
 	}
+	shared := sharedLaneTokens(j)
 	t.movable = &movable{
 		spare: spare(j),
 		tokens: func(at position) ([]float64, error) {
 			tokens, err := single.Tokens(at.Epoch, at.Step)
-			return withoutPrefix(j, tokens), err
+			return ownTokens(tokens, shared), err
 		},
 		open: func(ctx context.Context, choose func([]float64) []int, room int, from position) batches {
-			chooseByWork := func(tokens []float64) []int { return choose(withoutPrefix(j, tokens)) }
+			chooseByWork := func(tokens []float64) []int { return choose(ownTokens(tokens, shared)) }
 			return s.set.LoaderFunc(ctx, s.Dealer, chooseByWork, room, from.Epoch, from.Step, prefetch)
 		},
 	}

@@ -64,7 +64,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 // based on their CPU time.
 func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err error) {
 	defer panics.Catch(&err)
-	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m), sharing: j.Spec.PrefixFraction}
+	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m), sharing: cost.PrefixFraction(j.Spec)}
 	if len(t.lanes) == 0 {
 		return factors{}, errTooLarge
 	}
@@ -222,7 +222,7 @@ func (t *timer) step(step int) {
 	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
 	computing, update := t.train(b, rows*count.Cached)
 	t.update.add(update, count.Update+count.Divided)
-	forward, backward := count.Batch(rows, t.sharing)
+	forward, backward := count.BatchWithPrefix(rows, t.sharing)
 	counted := forward + backward + float64(float64(len(t.lanes))*count.PerLane)
 	t.gradient.add(reading+computing, counted)
 	t.trainer.ResetEval()

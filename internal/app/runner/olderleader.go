@@ -11,7 +11,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -46,8 +45,12 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 	reading, end := display.Reading(ctx, c.on.Log)
 	j, err := prepare.Resolve(reading, submitted, request.DataRoot)
-	if err == nil && j.Spec.Has("shared_prefix") {
-		j, err = c.resolveWithoutPrefix(reading, j, submitted, request.DataRoot)
+	if err == nil && j.Spec.Net.Prefix != nil { // A leader of release 0.10 would reject the field.
+		display.Warn(c.on.Log, "lockstep: warning: the leader's release cannot compute a shared prompt only once, so the job is slower and gets another hash; "+
+			"upgrade the cluster to avoid that")
+		if submitted, err = submitted.With(job.Setting{Path: "shared_prefix", Value: false}); err == nil {
+			j, err = prepare.Resolve(reading, submitted, request.DataRoot)
+		}
 	}
 	end()
 	if err != nil {
@@ -57,26 +60,6 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	printChoices(c.on.Log, spec, j)
 	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
-}
-
-// resolveWithoutPrefix resolves the submitted job again without the field shared_prefix, which a leader of release 0.10
-// would reject. j is the job as it was resolved with that field.
-func (c *Conn) resolveWithoutPrefix(ctx context.Context, j *prepare.Job, submitted *job.Spec, root string) (*prepare.Job, error) {
-	if j.Spec.Net.Prefix != nil {
-		display.Warn(c.on.Log, "lockstep: warning: the leader's release cannot compute a shared prompt only once, so the job is slower and gets another hash; "+
-			"upgrade the cluster to avoid that")
-	}
-
-	declined, err := submitted.With(job.Setting{Path: "shared_prefix", Value: false})
-	if err != nil {
-		return nil, err
-	}
-	if j, err = prepare.Resolve(ctx, declined, root); err != nil {
-		return nil, err
-	}
-	// The field has implied the job's edition, so the job must state an edition with the same numerics instead.
-	j.Spec, err = j.Spec.With(job.Setting{Path: "shared_prefix"}, job.Setting{Path: "edition", Value: edition.Numerics(j.Spec.Edition)})
-	return j, err
 }
 
 // checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could

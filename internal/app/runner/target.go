@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -133,6 +134,10 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	if j != nil {
 		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
 			pipe.Notify(t.Log, "%s", advice)
+		}
+		// The job's own warnings cover the workers that it asks for, but not those of --workers.
+		if slower := resolve.PrefixSlowdown(j, t.Local.Workers); slower != "" && t.Local.Workers > max(spec.Workers.Min, spec.Workers.Prefer) {
+			display.Warn(t.Log, "warning: shared_prefix: "+slower)
 		}
 	}
 	return resolved, nil

@@ -32,10 +32,18 @@ func File(stored []byte) []byte {
 			text = append(text, line...)
 		}
 	}
-	return Portable(append(bytes.TrimRight(text, "\n"), '\n'))
+	text = append(bytes.TrimRight(text, "\n"), '\n')
+
+	// Only the mark records that a resolved job was given no shared prefix, so the file must state it.
+	if mark.Resolved && table.SharesPrefix && languageData.Match(text) && !bytes.Contains(text, []byte("\nshared_prefix:")) {
+		text = append(text, "shared_prefix: false\n"...)
+	}
+	return Portable(text)
 }
 
 var (
+	// languageData matches the data section of a resolved job for a language model, the only kind with a shared prefix.
+	languageData = regexp.MustCompile(`(?m)^data: \{format: language[,}]`)
 	// token matches a YAML comment, a quoted string, or a plain scalar together with the colon that makes it a key.
 	token = regexp.MustCompile(`#.*|"(?:[^"\\]|\\.)*"|[\w/.+-]+:?`)
 	// literal matches booleans, null and numbers, as package job writes them.

@@ -15,6 +15,11 @@ type Network struct {
 	// with this prefix then saves. Both are zero if the network has no prefix.
 	Prefix Prefix
 	Saved  struct{ Forward, Backward float64 }
+	// PrefixTokens is the length of that prefix.
+	PrefixTokens int
+	// Masked is the part of Forward and Backward that the output layer would spend on the positions of the prefix. They
+	// have no loss, so that work is skipped with and without a shared prefix, and is not a part of Saved.
+	Masked float64
 	// BF16 is the number of parameters that the model file stores in bfloat16. All of them are frozen.
 	BF16 int64
 

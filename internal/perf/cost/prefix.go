@@ -16,20 +16,41 @@ type Prefix struct {
 
 // PerPrefixWeight is the cost of reading and packing a weight once more, for a pass over a shared prefix. For
 // SmolLM2-135M in mixed precision, that takes as long as computing about 25 further tokens.
-const PerPrefixWeight = 64
+const PerPrefixWeight = 80
 
-// Batch returns the operations in the forward and in the backward pass over a batch, given its number of records and the
+// jobFields is the part of job.Spec that this file needs.
+type jobFields interface{ Value(path string) any }
+
+// PrefixFraction returns the fraction of the records that begin with a job's shared prefix, as the job states it.
+func PrefixFraction(job jobFields) float64 {
+	switch stated := job.Value("shared_prefix.fraction").(type) {
+	case float64:
+		return stated
+	case int64:
+		return float64(stated)
+	}
+	return 1
+}
+
+// SharedTokens returns the mean number of tokens that a record of the network's job need not compute, because they are
+// the shared prefix. It is 0 if the network cannot share the prefix that the job states.
+func (n Network) SharedTokens(job jobFields) float64 {
+	return float64(float64(n.PrefixTokens) * PrefixFraction(job))
+}
+
+// BatchWithPrefix returns the operations in the forward and in the backward pass over a batch, given its number of records and the
 // fraction of them that begin with the network's shared prefix. The result includes the passes over that prefix.
-func (n Network) Batch(records, fraction float64) (forward, backward float64) {
+func (n Network) BatchWithPrefix(records, fraction float64) (forward, backward float64) {
 	sharing := float64(records * fraction)
 	forward = float64(records*n.Forward) - float64(sharing*n.Saved.Forward) + n.Prefix.Forward
 	backward = float64(records*n.Backward) - float64(sharing*n.Saved.Backward) + n.Prefix.Backward
-	// A fraction that does not suit the records must not make the work negative.
+	// A job may state a prefix that is longer than most of its records, which would then save more work than they have.
 	return max(forward, n.Prefix.Forward), max(backward, n.Prefix.Backward)
 }
 
-// Part returns the cost of a job that consists of the given fraction of this job's batch, as a single lane.
-func (j Job) Part(fraction float64) Job {
+// PartWithPrefix returns the cost of one worker's work: the given fraction of the job's batch, and the whole prefix. The
+// result has a single lane, so that Step does not divide that work again.
+func (j Job) PartWithPrefix(fraction float64) Job {
 	j.Lanes = 1
 	j.Forward = float64(fraction*(j.Forward-j.Prefix.Forward)) + j.Prefix.Forward
 	j.Backward = float64(fraction*(j.Backward-j.Prefix.Backward)) + j.Prefix.Backward

@@ -12,7 +12,7 @@ func TestEveryWorkerRepeatsASharedPrefix(t *testing.T) {
 		if got := j.Step(make([]Worker, workers), Link{}).Compute; math.Abs(got-want) > 1e-6 {
 			t.Errorf("%d workers compute for %v s, want %v", workers, got, want)
 		}
-		if got := j.Part(1/float64(workers)).Step(make([]Worker, 1), Link{}).Compute; math.Abs(got-want) > 1e-6 {
+		if got := j.PartWithPrefix(1/float64(workers)).Step(make([]Worker, 1), Link{}).Compute; math.Abs(got-want) > 1e-6 {
 			t.Errorf("the part of one of %d workers takes %v s, want %v", workers, got, want)
 		}
 	}

@@ -72,7 +72,7 @@ func (j *Job) slowed(w cost.Worker, lag float64) cost.Worker {
 // compute returns the seconds that a worker needs for the given number of lanes (batch slices). This is not
 // proportional, because a few lanes cannot keep all threads busy.
 func (j *Job) compute(w Worker, lanes int) float64 {
-	c := j.model().Part(float64(lanes) / float64(j.Lanes))
+	c := j.model().PartWithPrefix(float64(lanes) / float64(j.Lanes))
 	return float64(c.Step([]cost.Worker{j.slowed(w.Worker, 1)}, cost.Link{}).Compute * cmp.Or(w.lag, 1))
 }
 

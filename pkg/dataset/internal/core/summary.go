@@ -42,7 +42,11 @@ type Part struct {
 	OffsetBitDepth int `json:"offset_bit_depth,omitempty"`
 
 	notes partNotes
+	prefixHolder
 }
+
+// prefixHolder is an alias, so that the embedded field is not exported.
+type prefixHolder = finding.PrefixHolder
 
 // partNotes holds the statistics of a split from which warnings and baselines are derived. They are not part of the
 // public API.
@@ -54,7 +58,6 @@ type partNotes struct {
 	Topics   map[Warning]Topic
 	Findings any // format-specific data for warnings that cover all splits together
 	Sample   []Piece
-	Prefix   Prefix
 	Bits     imagefile.BitCounts // the bit depths that the split's 16-bit images use
 	Levels   imagefile.Levels
 	Naive    map[string]float64 // the metrics of the naive baseline, as in shard.Manifest.Naive
@@ -75,18 +78,6 @@ func NotesOf(p *Part) *partNotes { return &p.notes }
 // Sample returns the first record of format language as the model sees it, or nil. The sample is omitted from the JSON
 // form of a Part, which is saved with each training run.
 func (p *Part) Sample() []Piece { return p.notes.Sample }
-
-// Prefix returns the tokens with which many records of format language begin, and the fraction of the records that do.
-// None of these tokens has a loss. Like the sample, they are omitted from the JSON form of a Part.
-func (p *Part) Prefix() (tokens []int32, fraction float64) {
-	return p.notes.Prefix.Tokens, p.notes.Prefix.Fraction
-}
-
-// Prefix holds the results of Part.Prefix.
-type Prefix struct {
-	Tokens   []int32 `json:"tokens"`
-	Fraction float64 `json:"fraction"`
-}
 
 // Piece is a run of consecutive tokens that are either all included in the loss or all excluded from it.
 type Piece struct {

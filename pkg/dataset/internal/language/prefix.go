@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 )
 
 // This file finds the tokens with which the records of a split begin, such as a system prompt. Training can compute
@@ -39,7 +39,7 @@ func (p *prompts) add(number int64, ids []int32, mask []byte) {
 // bestPrefix returns the prefix that saves the most tokens in a step. A step computes the prefix once, and saves it for
 // each record that begins with it, so a longer prefix may be worse if fewer records have it. The result has no tokens
 // if no prefix saves any.
-func (p *prompts) bestPrefix() (best core.Prefix) {
+func (p *prompts) bestPrefix() (best finding.Prefix) {
 	var sorted [][]byte
 	for _, s := range p.drawn {
 		sorted = append(sorted, s.record)

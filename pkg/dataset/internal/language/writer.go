@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -316,7 +317,7 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	s.Seen.Text = &w.text
 	notes := core.NotesOf(s.Seen)
 	notes.Warnings, notes.Findings, notes.Sample = own, w.found, w.sample
-	notes.Prefix = w.prompts.bestPrefix()
+	*finding.PrefixOf(s.Seen) = w.prompts.bestPrefix()
 	skipped := []core.Skipped{w.found.tooLong.skipped("with an answer that does not fit data.length"), w.empty.skipped("with an empty text"), w.unanswered.skipped("without an answer")}
 	s.Seen.Skipped = slices.DeleteFunc(append(core.SkippedRows(w.table), skipped...), func(s core.Skipped) bool { return s.Count == 0 })
 	return nil

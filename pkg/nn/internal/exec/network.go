@@ -63,7 +63,7 @@ func (n *Network) reportProgress(i int) bool {
 	case s.Train:
 		done /= 3
 	}
-	if s.E.prefix != nil && s.E.prefix.view.Itself {
+	if s.E.prefix != nil && s.E.prefix.view.Computing {
 		done = 0 // Only the records count toward the progress.
 	}
 	if s.Err == nil {

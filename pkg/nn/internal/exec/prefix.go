@@ -37,10 +37,12 @@ import (
 type sharedPrefix struct {
 	*graph.Prefix
 	batch record.Batch // batch has the prefix as its only record, without any loss.
-	kv    []float32    // kv holds the keys and values of the prefix in all attention layers.
+	// kv holds the keys and values of the prefix in all attention layers. They and their gradient (training.PrefixSums)
+	// are the memory that a prefix adds: 8 bytes for each of their elements.
+	kv []float32
 
-	// The activations of the prefix must survive until the records have been computed. They take no extra memory,
-	// because the records have become shorter. These are three layouts of the workspace's one arena:
+	// The activations of the prefix must survive until the records have been computed. The activations take no extra
+	// memory, because the records have become shorter. These are three layouts of the workspace's one arena:
 	//
 	//	whole        |- maxRows records of the maximum length ------------------|
 	//	own, rest    |- prefix -|- maxRows records without it -|   (untouched)
@@ -58,10 +60,10 @@ type sharedPrefix struct {
 	skipped         []int
 
 	view layer.Prefix // view is what all layers of the current pass have in common.
-	// lanes lists this rank's lanes during the backward pass of the prefix. The gradients of the layers' parameters are
-	// divided among the lanes below owners.
-	lanes  []int
-	owners int
+	// lanes lists this rank's lanes during the backward pass of the prefix. The parameter gradients of layer i count as
+	// a part of lane i modulo laneCount.
+	lanes     []int
+	laneCount int
 }
 
 // SharePrefix makes Run and Backpropagate compute the plan's prefix only once per batch. It does nothing if the plan
@@ -139,7 +141,7 @@ func (s *sharedPrefix) strip(e *Executor) {
 
 // enter sets up the model for a forward or backward pass of the prefix itself, and returns it.
 func (s *sharedPrefix) enter(e *Executor, train bool) *Network {
-	s.view, e.Mem.buffers = layer.Prefix{Itself: true}, s.own
+	s.view, e.Mem.buffers = layer.Prefix{Computing: true}, s.own
 	e.Part.cut(e.Plan, &s.batch, 0, 1)
 	e.Step.Train, e.Step.Err = train, nil
 
@@ -170,9 +172,9 @@ func (s *sharedPrefix) backward(e *Executor, b *record.Batch) error {
 		return err
 	}
 
-	s.lanes, s.owners = b.Lanes, e.Plan.Spec.Lanes
+	s.lanes, s.laneCount = b.Lanes, e.Plan.Spec.Lanes
 	if k.Grad.NeedsProbe(k.Opt) {
-		s.owners = 1 // A trial run that estimates the scale of the gradients has only lane 0.
+		s.laneCount = 1 // A trial run that estimates the scale of the gradients has only lane 0.
 	}
 
 	defer s.leave(e)
@@ -196,11 +198,11 @@ func (s *sharedPrefix) backward(e *Executor, b *record.Batch) error {
 // That happens only in the backward pass of the prefix. If they are this rank's task, it directs them to their lane. s
 // may be nil.
 func (s *sharedPrefix) skipsParameters(e *Executor, i int) bool {
-	if s == nil || !s.view.Itself || len(e.Plan.Nodes[i].ParamIndices) == 0 {
+	if s == nil || !s.view.Computing || len(e.Plan.Nodes[i].ParamIndices) == 0 {
 		return false
 	}
 
-	own := slices.Index(s.lanes, i%s.owners)
+	own := slices.Index(s.lanes, i%s.laneCount)
 	if own >= 0 {
 		e.Back.Grad.Direct(own, own+1)
 	}
@@ -209,7 +211,7 @@ func (s *sharedPrefix) skipsParameters(e *Executor, i int) bool {
 
 // viewFor returns what node i needs to know about the prefix in the current pass. s may be nil.
 func (s *sharedPrefix) viewFor(e *Executor, i int, back bool) layer.Prefix {
-	if s == nil || !s.view.Itself && s.view.Skipped == nil {
+	if s == nil || !s.view.Computing && s.view.Skipped == nil {
 		return layer.Prefix{}
 	}
 

@@ -30,8 +30,8 @@ func (p *Prefix) Size() int { return p.Bounds[p.Matrices()] }
 // followed by the largest magnitude that each matrix has in each of the given number of lanes.
 func (p *Prefix) Words(lanes int) int { return p.Size() + p.Matrices()*lanes }
 
-// PrefixObstacle implements nn.Plan.PrefixObstacle. It returns the reason why the network cannot share a prefix, or "".
-func (p *Plan) PrefixObstacle() string {
+// prefixObstacle returns the reason why the network cannot share a prefix, or "".
+func (p *Plan) prefixObstacle() string {
 	text, head := p.Features[0], &p.Heads[0]
 	_, crossEntropy := head.Objective.(objective.CrossEntropy)
 	isText := len(p.Features) == 1 && text.Variable && text.Tokens > 0 && len(text.Shape) == 1
@@ -70,12 +70,12 @@ func (p compiler) findPrefix() {
 		return
 	}
 
-	obstacle := p.PrefixObstacle()
+	obstacle := p.prefixObstacle()
 	if _, outside := Outside(tokens, p.Features[0].Tokens); obstacle == "" && (outside || len(tokens) >= p.Features[0].Shape[0]) {
 		obstacle = "no record can begin with these tokens"
 	}
 	if obstacle != "" {
-		p.Warnings.Addf("shared_prefix", "has no effect, because %s; remove it", obstacle)
+		p.Warnings.Addf("shared_prefix", "every record is computed in full, because %s", obstacle)
 		return
 	}
 
@@ -99,11 +99,28 @@ func (p compiler) findPrefix() {
 // addPrefixCost adds to c what the shared prefix costs in each step, and what it saves for each record.
 func (p *Plan) addPrefixCost(c *cost.Network) {
 	// With causal attention, the first tokens of a record cost as much as a record that has only those tokens.
-	alone := costModel{p, map[string]float64{p.Features[0].Name: float64(len(p.Prefix.Tokens))}}.total()
+	model := costModel{p, map[string]float64{p.Features[0].Name: float64(len(p.Prefix.Tokens))}}
+	alone := model.total()
+	c.PrefixTokens = len(p.Prefix.Tokens)
 	c.Saved.Forward, c.Saved.Backward = alone.Forward, alone.Backward
 
-	reading := float64(cost.PerPrefixWeight * float64(p.Size))
-	c.Prefix = cost.Prefix{Forward: alone.Forward + reading, Backward: alone.Backward + reading + alone.PerLane, Bytes: float64(4 * p.Prefix.Words(p.Spec.Lanes))}
+	// An output layer that is computed in chunks skips the positions without a loss, so sharing them saves nothing there.
+	var skipped *Node
+	if p.Chunked != nil {
+		skipped = p.Chunked.Node
+		forward, backward := model.nodeCost(skipped)
+		c.Saved.Forward, c.Saved.Backward, c.Masked = alone.Forward-forward, alone.Backward-backward, forward+backward
+	}
+
+	// Each pass over the prefix reads the weights once more, except for that layer and the embedding tables.
+	weights := 0
+	for j := range p.Params {
+		if n := &p.Nodes[p.Params[j].Node]; n != skipped && n.Kind != "embedding" {
+			weights += p.Params[j].Size()
+		}
+	}
+	reading := float64(cost.PerPrefixWeight * float64(weights))
+	c.Prefix = cost.Prefix{Forward: c.Saved.Forward + reading, Backward: c.Saved.Backward + reading + alone.PerLane, Bytes: float64(4 * p.Prefix.Words(p.Spec.Lanes))}
 }
 
 // prefixValues returns the number of 4-byte values that a trainer allocates for the keys and values of the prefix, and

@@ -10,8 +10,8 @@ import (
 // Prefix gives a layer access to the tokens with which many records begin, and which a step computes only once. The
 // file exec/prefix.go describes the method. The zero value means that nothing is shared.
 type Prefix struct {
-	// Itself is true in the passes that compute the prefix. Their batch has the prefix as its only record.
-	Itself bool
+	// Computing is true in the passes that compute the prefix. Their batch has the prefix as its only record.
+	Computing bool
 	// Skipped holds, for each record, the number of leading positions that were removed from it. That is the length of
 	// the prefix, or 0 if the record lacks the prefix. Skipped is nil in the passes that compute the prefix.
 	Skipped []int
@@ -85,7 +85,7 @@ func (h *sdpaHead) loadPrefix() {
 
 // savePrefix keeps the head's keys and values for the records, if this is the forward pass of the prefix.
 func (h *sdpaHead) savePrefix() {
-	if h.p.v.Prefix.Itself && h.dy == nil {
+	if h.p.v.Prefix.Computing && h.dy == nil {
 		k, v := h.prefixKV()
 		copy(k, h.k)
 		copy(v, h.v)
@@ -97,7 +97,7 @@ func (h *sdpaHead) savePrefix() {
 func (h *sdpaHead) beginKeyGradients(from, to int) {
 	from, to = from*h.columns(), to*h.columns()
 	for i, d := range [][]float32{h.dk, h.dv} {
-		if h.p.v.Prefix.Itself {
+		if h.p.v.Prefix.Computing {
 			sum := &h.p.v.Prefix.Sums[2*h.head+i]
 			h.eng.Dequantise(d[from:to], sum.Int[from:], 1/sum.Scale)
 		} else {
