@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/passes"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -118,7 +119,8 @@ func before011(version string) bool {
 // setupOf returns the setup of a job on workers of the given release.
 func setupOf(j *prepare.Job, workers, cores int, release string) bench.Setup {
 	lanes := (j.Spec.Lanes + workers - 1) / workers
-	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: j.RowsOn(lanes, cores, float64(cores)*memoryPerCore)}
+	worker := passes.Worker{Lanes: lanes, Threads: cores, Memory: float64(cores) * memoryPerCore}
+	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: passes.Rows(j.Spec, j.Plan, j, worker)}
 	if before011(release) {
 		s.Rows = j.Rows(lanes)
 	}

@@ -3,19 +3,15 @@ package prepare
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
+	"github.com/lockstep-ml/lockstep/internal/passes"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // These constants are used to estimate a worker's memory. Sizes are in bytes.
 const (
-	// maxActivations is the default limit on the memory for activations. Using more memory, in order to compute more
-	// records at once, would hardly be faster.
-	maxActivations = 768 << 20
 	// processBytes is the memory that a worker needs in addition to its trainer. It covers the program, the buffers and
 	// shared-memory regions of the all-reduce, and uncollected garbage.
 	processBytes = 128 << 20
@@ -32,67 +28,28 @@ const (
 // number of lanes (slices of the global batch) assigned to the worker.
 //
 // If the job sets workers.records, or if the activations are large, the worker computes its lanes in groups and
-// accumulates their gradients. The size of these groups does not depend on the machine.
+// accumulates their gradients. The result does not depend on the machine, although a worker of a job that is planned for
+// a slow network may choose larger groups.
 func (j *Job) Rows(lanes int) int {
 	lane := j.laneRows()
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
 		return j.Spec.Workers.Rows(lane, lanes)
 	}
-	activationLimit := j.activationLimit()
-	if j.overlapsAllReduce(lanes) {
+	activationLimit := passes.ActivationLimit(j.Plan)
+	if passes.MayEnlarge(j.Spec, lanes) {
 		// On a cluster, the gradient all-reduce can only overlap with the computation of the last group of lanes.
 		// Double the limit so that this group is larger.
 		activationLimit *= 2
 	}
 	fit := min(activationLimit/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
-	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
-}
-
-// activationLimit returns the default limit on the estimated bytes of the activations.
-func (j *Job) activationLimit() float64 {
-	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
-		// Double the limit, because the memory estimate assumes the longest sequence and most sequences are shorter.
-		return 2 * maxActivations
-	}
-	return maxActivations
-}
-
-// overlapsAllReduce reports whether a worker with the given number of lanes is one of several machines that the job was
-// planned for, and may enlarge its groups of lanes without changing the result.
-func (j *Job) overlapsAllReduce(lanes int) bool {
-	s := j.Spec.Scale
-	return s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes
-}
-
-// RowsOn returns the number of records that a worker computes at once, given its number of lanes (slices of the global
-// batch), its threads, and the bytes of memory that it may use. If that memory is unknown, pass 0.
-//
-// On a slow link the result can exceed [Job.RowsWithin]. A gradient is final only in the backward pass of the worker's
-// last group of lanes, so only that pass can hide the all-reduce. The more threads a worker has, and the slower its
-// link is, the more records that pass needs. The worker spends at most half of its memory on this.
-func (j *Job) RowsOn(lanes, threads int, bytes float64) int {
-	if bytes <= 0 {
-		return j.Rows(lanes)
-	}
-	bytes -= j.ThreadMemory(threads)
-	rows := j.RowsWithin(lanes, bytes)
-	if !j.overlapsAllReduce(lanes) || j.Spec.Workers.Records > 0 || j.Plan.LocalSteps() > 0 {
-		return rows
-	}
-
-	// Each thread gets the default limit on a link of up to 1 Gbit/s, and proportionally less on a faster one.
-	const slowLink = 1e9
-	wanted := j.activationLimit() * float64(threads) * slowLink / max(float64(j.Spec.Scale.BitsPerSecond), slowLink)
-	lane, state := j.laneRows(), j.MemoryFor(0, lanes)
-	fit := min(wanted, float64(bytes/2)-state) / (j.MemoryFor(lane, lanes) - state)
-	return max(rows, lane*evenGroup(lanes, int(min(fit, float64(lanes)))))
+	return lane * min(passes.EvenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
 
 // plannedRows implements resolve.Fitted.PlannedRows.
 func (j *Job) plannedRows(cluster job.Scale, lanes int, bytes float64) int {
 	planned, spec := *j, *j.Spec
 	planned.Spec, spec.Scale = &spec, &cluster
-	return planned.RowsOn(lanes, cluster.Cores, bytes)
+	return passes.Rows(&spec, j.Plan, &planned, passes.Worker{Lanes: lanes, Threads: cluster.Cores, Memory: bytes})
 }
 
 // RowsWithin returns the number of records that a worker computes at once if its memory is limited to the given number
@@ -108,15 +65,7 @@ func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	}
 	state := j.MemoryFor(0, lanes)
 	fit := max(float64(0.9*bytes)-state, 0) / (j.MemoryFor(lane, lanes) - state)
-	return min(lane*evenGroup(lanes, int(fit)), rows)
-}
-
-// evenGroup divides a number of lanes (slices of the global batch) as evenly as possible into the fewest groups that do
-// not exceed the given size. It returns the size of the largest group. A size below 1 is treated as 1.
-func evenGroup(lanes, size int) int {
-	size = max(size, 1)
-	groups := max((lanes+size-1)/size, 1)
-	return (lanes + groups - 1) / groups
+	return min(lane*passes.EvenGroup(lanes, int(fit)), rows)
 }
 
 // laneRows returns the largest number of records in a lane (a slice of the global batch), over all steps of training

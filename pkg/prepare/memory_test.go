@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/passes"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -82,7 +83,7 @@ func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		j.Spec.Scale = c.scale
-		if got := j.RowsOn(c.lanes, c.threads, c.bytes); got != c.want {
+		if got := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: c.lanes, Threads: c.threads, Memory: c.bytes}); got != c.want {
 			t.Errorf("%s: %d rows, want %d", c.name, got, c.want)
 		}
 	}

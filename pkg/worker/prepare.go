@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/internal/passes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -129,7 +130,8 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 // newTrainer creates a trainer for the given number of lanes (slices of the global batch). If an old trainer is passed,
 // it resizes that one instead. It checks that the trainer fits into memory before it reads the weights.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	rows, scratch := j.RowsOn(lanes, w.config.Threads, float64(w.memory.limit)), j.ThreadMemory(w.config.Threads)
+	rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: w.config.Threads, Memory: float64(w.memory.limit)})
+	scratch := j.ThreadMemory(w.config.Threads)
 	need := j.MemoryFor(rows, lanes) + scratch
 	if w.memory.exceeds(need) {
 		advice := j.MemoryAdvice()
