@@ -45,13 +45,16 @@ type Worker struct {
 	Lanes, Threads int
 	// Memory is the number of bytes that the worker may use, or 0 if that is unknown.
 	Memory float64
+	// Others is the part of Memory that other workers and programs on the same machine may need. The worker enlarges
+	// its passes only within the rest.
+	Others float64
 }
 
 // Rows returns the number of records that a worker computes at once.
 //
 // On a slow link the result can exceed the job's default. The more threads a worker has, and the slower its link is,
 // the more records the last pass needs in order to last as long as the all-reduce. The worker spends at most half of
-// its memory on this.
+// the memory that others leave to it on this.
 func Rows(spec *job.Spec, plan *nn.Plan, j Estimates, w Worker) int {
 	if w.Memory <= 0 {
 		return j.Rows(w.Lanes)
@@ -66,7 +69,7 @@ func Rows(spec *job.Spec, plan *nn.Plan, j Estimates, w Worker) int {
 	const slowLink = 1e9
 	wanted := ActivationLimit(plan) * float64(w.Threads) * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
 	lane, state := j.Rows(1), j.MemoryFor(0, w.Lanes)
-	fit := min(wanted, float64(bytes/2)-state) / (j.MemoryFor(lane, w.Lanes) - state)
+	fit := min(wanted, float64((bytes-w.Others)/2)-state) / (j.MemoryFor(lane, w.Lanes) - state)
 	return max(rows, lane*EvenGroup(w.Lanes, int(min(fit, float64(w.Lanes)))))
 }
 

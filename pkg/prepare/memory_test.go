@@ -88,3 +88,23 @@ func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
 		}
 	}
 }
+
+// All workers on a machine see the same memory limit. Together they must stay within it, as they do with their default passes.
+func TestEnlargedPassesOfSeveralWorkersFitOneMachine(t *testing.T) {
+	root := t.TempDir()
+	writeTable(t, root, "x,kind\n"+strings.Repeat("1,a\n2,b\n", 3200))
+	j, err := Outline(t.Context(), continuedJob(t, "x: number", "[{dense: 300000}, relu, {dense: 2}]", "global_batch=6400", "lanes=64"), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.Spec.Scale = &job.Scale{Planned: 4, BitsPerSecond: 1e9}
+
+	const workers, lanes, memory = 4, 16, 10e9
+	need := func(others float64) float64 {
+		rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: 16, Memory: memory, Others: others})
+		return workers * j.MemoryFor(rows, lanes)
+	}
+	if selfish, fair := need(0), need(memory-memory/workers); selfish <= memory || fair > memory {
+		t.Errorf("the workers need %g bytes of %g, and %g if each ignores the others", fair, memory, selfish)
+	}
+}

@@ -268,6 +268,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	if want.Invited {
 		return a.standBy(softStop, j, log)
 	}
+	j.task.members = want.Members
 	if j.task.begin != nil {
 		j.task.begin(hardStop, want.Members)
 	}

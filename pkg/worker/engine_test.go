@@ -42,7 +42,7 @@ func TestThreadsBeyondTheCPUsNeedNoMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.memory.limit = int64(j.Memory(1)) + 1
-	if _, err := w.newTrainer(a.JobId, j, 1, nil); err != nil {
+	if _, err := w.newTrainer(a.JobId, j, 1, nil, nil); err != nil {
 		t.Error(err)
 	}
 }

@@ -79,7 +79,9 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
 	}
-	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
+	t.newLearner = func(lanes []int, old learner) (learner, error) {
+		return w.newTrainer(a.JobId, j, len(lanes), t.members, old)
+	}
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
 	// The training batches come either from the client, by way of the leader, or from the dataset.
@@ -128,9 +130,11 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 }
 
 // newTrainer creates a trainer for the given number of lanes (slices of the global batch). If an old trainer is passed,
-// it resizes that one instead. It checks that the trainer fits into memory before it reads the weights.
-func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: w.config.Threads, Memory: float64(w.memory.limit)})
+// it resizes that one instead. It checks that the trainer fits into memory before it reads the weights. members
+// lists the workers of the ring, some of which may share this machine's memory.
+func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, members []*pb.Member, old learner) (learner, error) {
+	others := w.memoryOfOthers(members, machine.Threads())
+	rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: w.config.Threads, Memory: float64(w.memory.limit), Others: others})
 	scratch := j.ThreadMemory(w.config.Threads)
 	need := j.MemoryFor(rows, lanes) + scratch
 	if w.memory.exceeds(need) {

@@ -120,6 +120,8 @@ type task struct {
 	// digestEvery is the number of steps between checks that all ranks have the same state.
 	digestEvery int
 
+	// members lists the workers of the current ring. The agent updates it before it calls newLearner.
+	members []*pb.Member
 	// newLearner returns a trainer that can compute the given lanes (slices of the global batch).
 	//
 	// If an old trainer is passed, the new one takes over its memory and its training state. The old trainer must not
