@@ -220,7 +220,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
-		all.seconds = newPlanner(j, s).seconds(all.job.Cost(), all.machines)
+		all.seconds = newPlanner(j, s).variantSeconds(all.job, all.machines)
 		if all.seconds > hardlySooner*now.seconds {
 			note += "; a plan would save little time"
 			break
@@ -247,9 +247,9 @@ func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
 		least = max(least, planned.Planned)
 	}
 
-	p, cost := newPlanner(j, s), j.Cost()
+	p := newPlanner(j, s)
 	for n := min(least, most); n <= most; n++ {
-		seconds := p.seconds(cost, n)
+		seconds := p.variantSeconds(j, n)
 		if best.job == nil || placement.Score(seconds, n) < placement.Score(best.seconds, best.machines) {
 			best = choice{variant: variant{machines: n}, job: j, seconds: seconds}
 		}

@@ -41,3 +41,9 @@ func (p *planner) BestGrowth(lanes int) int {
 func (p *planner) WithMuon() (*planner, bool) { return p.withMuon() }
 
 func (p *planner) StepsPerEpoch(batch int) int { return p.stepsPerEpoch(batch) }
+
+func (p *planner) UnchangedSeconds() float64 { return p.base.estimateUnchanged(p.scale).seconds }
+
+func (p *planner) VariantSeconds(j *Fitted, machines int) float64 {
+	return p.variantSeconds(j, machines)
+}

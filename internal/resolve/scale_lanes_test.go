@@ -61,3 +61,32 @@ epochs: 1000
 		}
 	}
 }
+
+// A worker of this job computes its four lanes in four passes, and only the last of them overlaps with the all-reduce.
+// The planner compares its plans with the unchanged job, so it must account for that in both.
+func TestTheUnchangedJobIsEstimatedLikeAPlan(t *testing.T) {
+	t.Parallel()
+	const wide = `name: wide
+data: {format: csv, train: numbers.csv, target: y, columns: {y: number}}
+model: [{dense: 3000000}, relu, {dense: 1}]
+loss: mse
+optimizer: {adam: 0.001}
+global_batch: 256
+lanes: 8
+epochs: 10
+workers: {min: 2}
+`
+	root, cluster := scaleRoot(t), job.Scale{Machines: 2, Cores: 1, BitsPerSecond: 1e9}
+	seconds := map[string]float64{}
+	for _, version := range []string{"0.10", "0.11"} {
+		j := fitted(resolved(t, root, wide, "version="+version))
+		p := resolve.NewPlanner(j, cluster)
+		seconds[version] = p.UnchangedSeconds()
+		if asPlan := p.VariantSeconds(j, 2); seconds[version] != asPlan {
+			t.Errorf("version %s: the job takes %g s unchanged, but %g s as a plan", version, seconds[version], asPlan)
+		}
+	}
+	if seconds["0.11"] <= seconds["0.10"] {
+		t.Errorf("the estimates are %v, but version 0.11 should expect less overlap", seconds)
+	}
+}

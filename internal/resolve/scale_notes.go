@@ -180,8 +180,8 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	}
 
 	p, now := newPlanner(j, s), math.Inf(1)
-	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
-		now = min(now, p.seconds(c, n))
+	for n := 1; n <= min(s.Machines, j.Spec.Workers.Max); n++ {
+		now = min(now, p.variantSeconds(j, n))
 	}
 	if now < minSuggestedSeconds {
 		return nil

@@ -85,7 +85,9 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
 }
 
-// variantSeconds is like seconds, but for a variant of the job that is planned for those machines.
+// variantSeconds returns the estimated training time of the job, or of a variant of it, on the given number of machines.
+// Unlike seconds, it accounts for the size of a worker's last pass, and for the cheap quantization of LoRA's gradients.
+// Use it on both sides of a comparison, because an estimate without these terms would be too favorable.
 func (p *planner) variantSeconds(j *Fitted, machines int) float64 {
 	c, table := j.Cost(), markOf(p.base.Spec).Version.Table()
 	c.FewGradients = table.PlansQuantizedAdapters && p.trainsOnlyAdapters()
