@@ -76,7 +76,8 @@ func (p *planner) withMuonForTuning() (*planner, bool) {
 // factor by which the plan raises the job's learning rate.
 //
 // New layers are in parameter groups whose lr_factor multiplies the job's rate, often by 100. capHeadRate lowers those
-// factors, so that a group's rate rises at most to maxHeadRate. A rate that is already higher stays as it is.
+// factors, so that a group's rate rises at most to maxHeadRate. A rate that is already higher stays as it is. The cap
+// also applies to groups that the user has written, and the plan's note lists each factor that has changed.
 func (p *planner) capHeadRate(d *draft.Draft, raise float64) {
 	base := p.base.Spec
 	if !d.Defaults().CapsHeadRate || !p.fineTunes() || !hasAdamsRates(base.Net.Optimizer.Kind) {

@@ -13,12 +13,13 @@ const (
 	maxLanesEach = 4
 	// minUnequalLane is the smallest lane size, in records, at which lanes may differ in size by one record.
 	minUnequalLane = 4
-	// maxSplitLanes is the largest number of lanes into which a plan splits a batch to save memory.
+	// maxSplitLanes is the largest number of lanes into which a plan splits a batch to save memory. It exceeds
+	// draft.MaxLanes, which only limits the default, and costs one more bit of precision in the sum of the gradients.
 	maxSplitLanes = 512
 )
 
-// fitWithSmallerLanes is like fit, but doubles the number of lanes for as long as the job needs too much memory. It
-// also returns that number.
+// fitWithSmallerLanes applies a variant's settings to the job and builds its network, as fit does. If the result needs
+// too much memory, it doubles the number of lanes and tries again. It also returns the final number of lanes.
 //
 // A worker holds the activations of at least one lane. With long records, a fixed number of lanes would therefore keep
 // the batch far below the size that the quality allows, and the workers would all-reduce more often than necessary.

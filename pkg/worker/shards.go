@@ -63,7 +63,9 @@ type jobShards struct {
 
 // shardsOf returns the source of the job's shards, which the caller must close. Downloads report their progress to the
 // given activity, so that the watchdog does not mistake them for a hang.
-// firstLanes is the result of the function with that name, or nil.
+//
+// firstLanes maps the name of a shard to a lane that reads it in the first epoch, which tells the source whom to ask for
+// that shard. It may be nil.
 func (w *worker) shardsOf(a *pb.Assignment, firstLanes map[string]int32, work *activity) *jobShards {
 	s := &jobShards{work: work}
 	s.generation.Store(new(context.Background()))
