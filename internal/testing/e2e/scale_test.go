@@ -51,6 +51,29 @@ func TestOneHashWithAPlanForFineTuning(t *testing.T) {
 	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512, lanes (16|24|32), .* gradients int4`, "--base", filepath.Join(dir, "bert"))
 }
 
+// A plan splits the batch of a large model into as many as 512 lanes. A job of that size would be too slow for a test,
+// so this small one asks for the lanes itself.
+func TestOneHashWithTheMostLanesOfAPlan(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Parallel()
+	const manyLanes = `name: scaled
+data: {format: csv, train: train.csv, test: test.csv, target: label, columns: {label: category}}
+model: [{dense: 128}, relu, {dense: 128}, relu, {dense: {name: head}}]
+loss: cross_entropy
+optimizer: {muon: 0.01}
+gradients: int4
+epochs: 20
+global_batch: 2048
+lanes: 512
+scale: {machines: 8, network: 10Gbit, latency: 0s, cores: 1}
+`
+	dir := t.TempDir()
+	for name, content := range map[string][]byte{"job.yaml": []byte(manyLanes), "train.csv": labelled(0, 6000, -1), "test.csv": labelled(6000, 6100, -1)} {
+		noError(t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
+	}
+	checkOneHashOfPlan(t, dir, `lanes 512, .* gradients int4`)
+}
+
 // checkOneHashOfPlan trains the job in a folder on one worker, and on three and eight of which one is killed and
 // replaced. Then it verifies the model. The plan must be for eight machines, and its note must match a pattern.
 func checkOneHashOfPlan(t *testing.T, dir, pattern string, verifyFlags ...string) {
