@@ -17,7 +17,7 @@ func everyCommand(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// Most examples need files or machines that do not exist, so this test stops after checking their flags and arguments.
+// This quick test checks only the flags and arguments of the examples. TestExamplesOfTheHelp in package e2e runs them.
 func TestExamplesOfTheHelpAreValidCommands(t *testing.T) {
 	word := regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
 	redirection := regexp.MustCompile(` [<>|#] .*`)
