@@ -21,7 +21,14 @@ func (a *agent) run(ctx context.Context) error {
 			if stepEnded != nil {
 				break
 			}
+
+			if !queue[0].Release.GetSave() {
+				a.obey(ctx, queue[0])
+				continue
+			}
+			stop := a.receiveWhileSaving(queue)
 			a.obey(ctx, queue[0])
+			queue = stop()
 		}
 		select {
 		case <-ctx.Done():
@@ -31,6 +38,36 @@ func (a *agent) run(ctx context.Context) error {
 			queue = append(queue, o)
 		case <-stepEnded:
 		}
+	}
+}
+
+// receiveWhileSaving appends the leader's orders to the queue in the background. The returned function stops that, and
+// returns the longer queue.
+//
+// The workers of a cancelled job count as free while they still save its checkpoint, which can take minutes. If one of
+// them is assigned to another job meanwhile, it must report that it is on its way. Otherwise the leader would conclude
+// that the other job has stalled, and restart its ring.
+func (a *agent) receiveWhileSaving(queue []session.Order) (stop func() []session.Order) {
+	saved, result := make(chan struct{}), make(chan []session.Order)
+	go func() {
+		for {
+			for _, o := range queue {
+				if o.Assignment != nil {
+					a.reporter.expect(o.Assignment.JobId)
+				}
+			}
+			select {
+			case o := <-a.orders:
+				queue = append(queue, o)
+			case <-saved:
+				result <- queue
+				return
+			}
+		}
+	}()
+	return func() []session.Order {
+		close(saved)
+		return <-result
 	}
 }
 

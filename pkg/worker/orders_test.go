@@ -98,3 +98,52 @@ func TestStuckOrderIsWatched(t *testing.T) {
 		t.Errorf("busy is %d during the order, and %d after it", during, after)
 	}
 }
+
+// A worker that takes long to save the last step of a cancelled job keeps its next job from looking stalled.
+func TestSlowSaveReportsOnTheNextJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ctx := newSimulation(t, 1).workers[0].newProcess()
+		a := w.agent()
+		var steps atomic.Int32
+		trained, saved := make(chan struct{}), make(chan struct{})
+		var cancelled atomic.Bool
+		w.after = func(point string) {
+			switch {
+			case point == "backward":
+				if steps.Add(1) == 2 {
+					a.job.replica.bytes = 15 << 30 // The size determines how long the save may take.
+					close(trained)
+				}
+				time.Sleep(time.Second)
+			case point == "before save" && cancelled.Load():
+				<-saved
+			}
+		}
+		w.run(ctx, a)
+		w.orders <- solo(simID, 1)
+		<-trained
+
+		cancelled.Store(true)
+		w.orders <- session.Order{Release: &pb.Release{JobId: simID, Generation: 1, Save: true, Ended: true}}
+		time.Sleep(time.Minute)
+		w.orders <- solo("next-2", 1)
+		time.Sleep(time.Minute)
+		reports := 0
+		for range 5 {
+			if a.reporter.take(false).GetJobId() == "next-2" {
+				reports++
+			}
+		}
+		if reports == 0 || a.reporter.assignedJob() != simID {
+			t.Errorf("%d reports on the next job, while assigned to %q", reports, a.reporter.assignedJob())
+		}
+
+		close(saved)
+		time.Sleep(time.Second)
+		if got := a.reporter.assignedJob(); got != "next-2" {
+			t.Errorf("after the save, the worker is assigned to %q", got)
+		}
+		w.kill()
+		<-w.stopped
+	})
+}

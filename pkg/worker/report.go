@@ -148,7 +148,8 @@ func (p *reporter) assignedJob() string {
 	return p.current
 }
 
-// expect records that a new assignment for the given job is waiting for this worker to finish its current step.
+// expect records that a new assignment for the given job is waiting for this worker to finish its current step, or
+// the last checkpoint of its previous job.
 func (p *reporter) expect(job string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
