@@ -61,3 +61,34 @@ func testReasonNamesWhoCancelled(t *testing.T) {
 		t.Errorf("the trial is %s with the reason %q", trial.Phase, trial.Reason)
 	}
 }
+
+func TestOnlyJobsThatMayContinueSaveOnCancel(t *testing.T) {
+	for _, c := range []struct {
+		name, attachKey string
+		cause           pb.CancelRequest_Cause
+		saves           bool
+	}{
+		{"a user cancels", "", pb.CancelRequest_CAUSE_UNSPECIFIED, true},
+		{"the client can come back", "ada@laptop", pb.CancelRequest_CAUSE_INTERRUPTED, true},
+		{"the client cannot come back", "", pb.CancelRequest_CAUSE_INTERRUPTED, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, 1)
+			leader := g.leader()
+			g.eventually("upgrade of the log", func() bool { return g.nodes[leader].c.fsm.Clone().Writes(buildinfo.LogVersion) })
+			job, err := g.jobs(leader).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a"), AttachKey: c.attachKey})
+			if err != nil {
+				t.Fatal(err)
+			}
+			w := g.connect(&pb.Hello{WorkerId: "w1"})
+			w.progress(w.assignment(), 0, 3)
+
+			if _, err := g.jobs(leader).Cancel(g.ctx(), &pb.CancelRequest{JobId: job.JobId, Cause: c.cause, Lease: job.Lease}); err != nil {
+				t.Fatal(err)
+			}
+			if r := w.release(); r.Save != c.saves {
+				t.Errorf("%s: the worker got %v", c.name, r)
+			}
+		})
+	}
+}

@@ -195,11 +195,17 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	}
 
 	// Check that the id belongs to a job, because the Cancel operation would also accept the id of a search.
-	l, _, err := s.owned(ctx, r.JobId)
-	if err == nil {
-		err = l.clients.Cancel(r, auth.CancelledBy(ctx))
-	}
+	l, j, err := s.owned(ctx, r.JobId)
 	if err != nil {
+		return nil, err
+	}
+
+	// A client that stops its own job comes back for it only if the job has an attach key. The jobs of a temporary
+	// cluster have none, and so a local search does not pay for a checkpoint of each trial that it prunes.
+	if r.Cause != pb.CancelRequest_CAUSE_UNSPECIFIED && j.AttachKey == "" {
+		l.sessions.SkipLastCheckpoint(j)
+	}
+	if err := l.clients.Cancel(r, auth.CancelledBy(ctx)); err != nil {
 		return nil, err
 	}
 	s.wake()

@@ -117,6 +117,12 @@ func (d *Dispatcher) cleanLocked(deleted []string) {
 // deleteLocked orders a worker to delete its files of deleted jobs. For an archived job, it only stops tracking the
 // files, because the worker evicts them on its own.
 func (d *Dispatcher) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted []string) {
+	// A cancelled job can be deleted while the worker still saves its first checkpoint. The leader drops the report of
+	// that checkpoint, so assume that the worker has the file.
+	if key := s.saving.key; key != "" && jobs[key] == nil && slices.Contains(deleted, key) {
+		s.held[key], s.saving = cluster.Cursor{}, saveOrder{}
+	}
+
 	for key := range s.held {
 		if jobs[key] != nil {
 			continue
@@ -231,8 +237,8 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 		if j.Phase == cluster.Running {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
 		}
-		if savesOnCancel(j) && j.Member(s.hello.WorkerId) != nil {
-			release.Save, s.saving = true, saveOrder{generationOf: generationOf{key, j.Generation}}
+		if last := (generationOf{key, j.Generation}); savesOnCancel(j) && j.Member(s.hello.WorkerId) != nil && s.discards != last {
+			release.Save, s.saving = true, saveOrder{generationOf: last}
 		}
 		if s.wantsReceipt(j) {
 			release.Receipt = s.sealer.receipt(j)

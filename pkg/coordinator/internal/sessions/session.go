@@ -85,6 +85,8 @@ type session struct {
 	// The field vacated is the last such order that the worker has confirmed.
 	saving  saveOrder
 	vacated generationOf
+	// discards is the generation whose last step the worker need not save if the job is cancelled.
+	discards generationOf
 
 	sealer    *memoSealer // nil unless the worker is trusted to store recovery data
 	recalling bool        // true while the leader waits for the worker to return its records of finished jobs (receipts)

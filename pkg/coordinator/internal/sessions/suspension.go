@@ -60,6 +60,17 @@ func savesOnCancel(j *cluster.Job) bool {
 	return j.Phase == cluster.Cancelled && j.Search == "" && !j.Supervised && !j.Fed
 }
 
+// SkipLastCheckpoint keeps the current workers of a job from saving its last step. Call it before the job is cancelled.
+func (t *Table) SkipLastCheckpoint(j *cluster.Job) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range j.Members {
+		if s := t.sessions[m.Worker]; s != nil {
+			s.discards = generationOf{j.Key, j.Generation}
+		}
+	}
+}
+
 // savePoll is how often AwaitLastCheckpoint checks on the workers.
 const savePoll = 20 * time.Millisecond
 
