@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -51,9 +52,15 @@ func (s *Session) awaitCluster(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// Await waits for a cluster that is down, but only if ReconnectTimeout is set.
+// waitsAtStart reports whether the user has asked to wait for a cluster that is down when the command starts. The
+// timeout that `lockstep run` sets does not count, because the cluster of a launch that has died never returns.
+func (s *Session) waitsAtStart() bool {
+	return s.ReconnectTimeout != 0 && !launchenv.IsDefaultTimeout(s.ReconnectTimeout)
+}
+
+// Await waits for a cluster that is down, but only if the user has set ReconnectTimeout.
 func (s *Session) Await(ctx context.Context) error {
-	if s.ReconnectTimeout == 0 {
+	if !s.waitsAtStart() {
 		return nil
 	}
 	return s.Reconnect(ctx, func(context.Context, *client.Client) error { return nil })

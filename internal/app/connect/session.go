@@ -66,9 +66,9 @@ func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *clien
 
 // Follow connects to the cluster and calls the given function, which may run for as long as a job does. It fails
 // quickly if no coordinator responds at the start. After that, RPCs that submit or watch a job wait for the cluster to
-// come back from an outage. If ReconnectTimeout is set, Follow waits at the start too.
+// come back from an outage. If the user has set ReconnectTimeout, Follow waits at the start too.
 func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	if s.ReconnectTimeout != 0 {
+	if s.waitsAtStart() {
 		return s.Reconnect(ctx, do)
 	}
 

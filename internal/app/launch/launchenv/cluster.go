@@ -20,6 +20,11 @@ const variable = "LOCKSTEP_RUN"
 // killed.
 const ReconnectTimeout = 2 * time.Minute
 
+// IsDefaultTimeout reports whether a reconnect timeout comes from an enclosing `lockstep run`, and not from the user.
+func IsDefaultTimeout(timeout time.Duration) bool {
+	return timeout == ReconnectTimeout && os.Getenv(variable) != ""
+}
+
 const clusterFile = "cluster.json"
 
 // Cluster describes the temporary cluster of `lockstep run` to the user's command, which runs inside it.
