@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -116,6 +117,18 @@ def test_submit_that_begins_during_an_outage(idle: Cluster) -> None:
             assert process.wait(TIMEOUT) == 0
         waiting.result(TIMEOUT)
         assert len(client.jobs()) == 2
+
+
+def test_train_without_a_limit_waits_at_the_start(idle: Cluster) -> None:
+    idle.kill("c1")
+    script = f"import lockstep; lockstep.train('job.yaml', cluster={idle.addresses['c1']!r}, reconnect_timeout=float('inf'))"
+    with subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        assert process.stdout
+        assert any("waiting for the cluster" in line for line in process.stdout)
+        idle.start("c1")
+        idle.start("w1")
+        output = process.stdout.read()
+        assert process.wait(TIMEOUT) == 0, output
 
 
 def test_repeated_call_finds_its_job_after_the_dataset_is_removed(idle: Cluster) -> None:

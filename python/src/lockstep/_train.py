@@ -172,7 +172,8 @@ def _cluster_flags(cluster: Client | str, flags: Mapping[str, Any], temporary: b
     if limit is None and isinstance(cluster, Client):
         limit = cluster._reconnect_timeout
     if isinstance(limit, int | float):
-        flags["reconnect_timeout"] = "0" if limit == math.inf else f"{max(limit, 0.001):f}s"
+        # For the program, a negative timeout has no limit. Zero would mean that the user has set none.
+        flags["reconnect_timeout"] = "-1s" if limit == math.inf else f"{max(limit, 0.001):f}s"
     return flags
 
 
