@@ -59,6 +59,15 @@ def test_frames_give_the_model_of_train(client: lockstep.Client, capsys: pytest.
     assert client.jobs()[-1] == client.job(job.id).status() == status
 
 
+def test_short_names_give_the_hash_of_the_long_spelling(client: lockstep.Client) -> None:
+    job = job_for(houses(50))
+    spelled_out = client.submit(job, overrides={"optimizer.adam.lr": 0.05, "global_batch": 8, "epochs": 1})
+    short = client.submit(job, lr=0.05, batch_size=8, epochs=1, overrides={"lr": 0.1, "global_batch": 32})
+    assert short.wait(timeout=TIMEOUT).weights_sha256 == spelled_out.wait(timeout=TIMEOUT).weights_sha256
+    with pytest.raises(lockstep.InvalidJob, match="epochs"):
+        client.validate(job, epochs=-1)
+
+
 def test_job_file_with_folders_patterns_and_overrides(client: lockstep.Client) -> None:
     for folder in ("jobs", "parts"):
         Path(folder).mkdir()

@@ -20,6 +20,12 @@ from lockstep.v1 import jobs_pb2, searches_pb2
 _PATIENCE = 15  # seconds
 
 
+def _with_short_names(overrides: Mapping[str, Any] | None, **settings: float | None) -> dict[str, Any]:
+    """Return the overrides, followed by the settings that are not None. The last override of a field wins."""
+    given = {name: value for name, value in settings.items() if value is not None}
+    return {path: value for path, value in (overrides or {}).items() if path not in given} | given
+
+
 class Client:
     """A connection to a cluster. Threads may share it.
 
@@ -89,6 +95,9 @@ class Client:
         job: StrPath | Mapping[str, Any],
         *,
         overrides: Mapping[str, Any] | None = None,
+        lr: float | None = None,
+        batch_size: int | None = None,
+        epochs: int | None = None,
         files: Mapping[str, Source] | None = None,
         data_root: StrPath | None = None,
         upload: bool = True,
@@ -100,7 +109,8 @@ class Client:
 
         Args:
             job: the path of a job file, or its fields. data.train, data.validation and data.test may be DataFrames.
-            overrides: replaces fields by their paths, as --set does: {"lr": 0.01, "batch_size": 64}. None removes one.
+            overrides: replaces fields by their paths, as --set does: {"data.missing": "drop"}. None removes one.
+            lr, batch_size, epochs: the learning rate of any optimizer, the global batch size and the number of epochs. They win over overrides.
             files: further files, folders or DataFrames, by the paths at which the job reads them.
             data_root: where relative paths start; by default the job file's directory, or the working directory.
             upload: if False, the job reads the files below data_root on the cluster's machines.
@@ -108,6 +118,7 @@ class Client:
             timeout: seconds for uploading and checking, after which DeadlineExceeded is raised.
             progress: shows a progress bar during a long upload; by default in a terminal or a notebook.
         """
+        overrides = _with_short_names(overrides, lr=lr, batch_size=batch_size, epochs=epochs)
         submission = Submission(job, overrides, files, data_root, upload, request_id, Deadline(timeout), progress)
         answer = self._submit(submission, validate_only=False)
         for note in answer.notes:
@@ -120,6 +131,9 @@ class Client:
         job: StrPath | Mapping[str, Any],
         *,
         overrides: Mapping[str, Any] | None = None,
+        lr: float | None = None,
+        batch_size: int | None = None,
+        epochs: int | None = None,
         files: Mapping[str, Source] | None = None,
         data_root: StrPath | None = None,
         upload: bool = True,
@@ -127,6 +141,7 @@ class Client:
         progress: bool | None = None,
     ) -> list[str]:
         """Check a job and its data as submit does, and queue nothing. Return the notes and warnings, or raise InvalidJob."""
+        overrides = _with_short_names(overrides, lr=lr, batch_size=batch_size, epochs=epochs)
         submission = Submission(job, overrides, files, data_root, upload, None, Deadline(timeout), progress)
         return [spell(note) for note in self._submit(submission, validate_only=True).notes]
 
@@ -143,6 +158,9 @@ class Client:
         search: Mapping[str, Any] | None = None,
         parallel: int = 0,
         overrides: Mapping[str, Any] | None = None,
+        lr: float | None = None,
+        batch_size: int | None = None,
+        epochs: int | None = None,
         files: Mapping[str, Source] | None = None,
         data_root: StrPath | None = None,
         upload: bool = True,
@@ -156,6 +174,7 @@ class Client:
             search: the search section, instead of the job's: {"trials": 8, "fields": {"epochs": [10, 20]}}.
             parallel: the maximum number of trials at a time; by default 4 for Bayesian search, and else one per worker.
         """
+        overrides = _with_short_names(overrides, lr=lr, batch_size=batch_size, epochs=epochs)
         submission = Submission(job, overrides, files, data_root, upload, request_id, Deadline(timeout), progress)
         section = b"" if search is None else Encoder().job({"search": search})
 
