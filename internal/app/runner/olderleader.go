@@ -21,11 +21,16 @@ import (
 // know the job's version. It puts the resolved job into the request. The leader runs a resolved job unchanged, so the
 // model has the same hash as on any other cluster.
 func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
-	if defaults.Of(spec).Version != defaults.Newest || request.ValidateOnly {
+	needsResolving := defaults.Of(spec).Version == defaults.Newest && !request.ValidateOnly
+	if !needsResolving && !declinesPrefix(spec) {
 		return nil
 	}
 	leader := connect.OlderLeader(ctx, c.Nodes)
 	if leader == nil {
+		return nil
+	}
+	if !needsResolving {
+		omitDeclinedPrefix(spec, request)
 		return nil
 	}
 	if err := checkConsecutive(leader); err != nil {
@@ -36,6 +41,7 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
 		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
 			"for version %s, upgrade all coordinators", leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
+		omitDeclinedPrefix(spec, request)
 		return nil
 	}
 
@@ -60,6 +66,20 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	printChoices(c.on.Log, spec, j)
 	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
+}
+
+// declinesPrefix reports whether the job switches the shared prefix off. The resolved file of a language model does so
+// unless it has a prefix.
+func declinesPrefix(spec *job.Spec) bool {
+	return spec.Value("shared_prefix") == false || spec.Value("shared_prefix.enabled") == false
+}
+
+// omitDeclinedPrefix removes "shared_prefix: false" from a request that an older leader will resolve. That leader would
+// reject the field, and never shares a prefix anyway.
+func omitDeclinedPrefix(spec *job.Spec, request *pb.SubmitRequest) {
+	if declinesPrefix(spec) {
+		request.Overrides = append(slices.Clip(request.Overrides), "shared_prefix=null")
+	}
 }
 
 // checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could
