@@ -202,3 +202,13 @@ func TestMaskedAnswersAreCountedAndHaveNoLoss(t *testing.T) {
 		t.Errorf("version 0.8:\n%s", out)
 	}
 }
+
+func TestValidateShowsWhetherAJobSharesItsPrompt(t *testing.T) {
+	enterFamily(t, "qwen3")
+	write(t, "train.jsonl", conversation("a", "b")+conversation("b", "a"))
+	for _, shares := range []string{"true", "false"} {
+		if out := typedLine(t, "validate job.yaml --set shared_prefix="+shares); !strings.Contains(out, "\n  shared_prefix: "+shares+"\n") {
+			t.Errorf("want shared_prefix: %s in\n%s", shares, out)
+		}
+	}
+}

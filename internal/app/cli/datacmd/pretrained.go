@@ -53,7 +53,8 @@ func printResolved(out io.Writer, spec *job.Spec) error {
 		omit = append(omit, job.Setting{Path: fmt.Sprintf("data.tokenizers[%d].sha256", i)})
 	}
 	if spec.Net.Prefix != nil {
-		omit = append(omit, job.Setting{Path: "shared_prefix.tokens"})
+		// Without its tokens the field could be an empty mapping, which looks as if the job had no prefix.
+		omit = append(omit, job.Setting{Path: "shared_prefix", Value: true})
 	}
 	short, err := spec.With(omit...)
 	if err != nil {
