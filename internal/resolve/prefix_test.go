@@ -69,6 +69,9 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 		if spec.Has("shared_prefix") != want || want && cost.PrefixFraction(spec) != fraction || spec.Net.Prefix != nil != want {
 			t.Errorf("%s: want a prefix in a fraction of %v, got\n%s", sets, fraction, spec.Canonical())
 		}
+		if want && !strings.Contains(sets, "short.jsonl") && len(spec.Net.Prefix) <= 100 {
+			t.Errorf("%s: the prefix has only %d tokens, which is not the whole prompt", sets, len(spec.Net.Prefix))
+		}
 		if (spec.Edition == 13) != spec.Has("shared_prefix") {
 			t.Errorf("%s: edition %d for\n%s", sets, spec.Edition, spec.Canonical())
 		}
