@@ -24,11 +24,15 @@
 //     the ranks (pkg/worker/balance.go).
 //  2. Run the forward pass and the loss, with all local lanes merged into one batch. Some losses, such as the
 //     contrastive loss, compare each record with the whole global batch. For these the ranks first all-gather the
-//     loss's inputs for every record.
+//     loss's inputs for every record. If the records of a language model begin with the same tokens (a shared prefix),
+//     each rank first computes those tokens once, and keeps their keys and values for the records.
 //  3. Run the backward pass, starting with the last layer. The gradient of a parameter is computed per lane, converted
-//     to integers with the shared exponent, and added to the gradients of the other local lanes.
+//     to integers with the shared exponent, and added to the gradients of the other local lanes. With a shared prefix,
+//     the ranks then all-reduce the gradient of its keys and values, and wait for that sum. Each rank needs it for the
+//     backward pass of the prefix, which comes last.
 //  4. All-reduce each bucket as soon as its last gradient is final, while the backward pass continues. An all-reduce is
-//     a reduce-scatter followed by an all-gather.
+//     a reduce-scatter followed by an all-gather. With a shared prefix, gradients become final only in the backward
+//     pass of the prefix, so the all-reduce overlaps only with that pass.
 //  5. All-reduce the statistics. Row counts, losses, metrics and gradient maxima form one small integer vector with
 //     separate slots for every lane. It travels with the last buckets if that is faster. Afterwards all ranks have the
 //     same numbers, and combine them in lane order.
