@@ -94,9 +94,32 @@ func (r *resolver) sharedPrefix(context.Context) (*job.Spec, error) {
 	// A user who has not asked for a prefix is told only if the job misses a large gain that a setting would give it.
 	saved := float64(float64(len(tokens)) * (r.prefix.Fraction - 1/float64(r.spec.GlobalBatch)))
 	if asked || avoidable && 2*saved > whole.meanTokens() {
-		r.unshared = fmt.Sprintf("records begin with the same %d tokens, of %.0f on average, but %s", len(tokens), whole.meanTokens(), obstacle)
+		r.unshared = whole.commonTokens(shared.Spec) + ", but " + obstacle
+		if i := slices.IndexFunc(r.spec.Pretrained, func(p job.Pretrained) bool { return p.LoRADropout > 0 }); i >= 0 {
+			r.unshared += fmt.Sprintf("; to share the tokens, remove lora_dropout, which is %g", r.spec.Pretrained[i].LoRADropout)
+		}
 	}
 	return r.spec, nil
+}
+
+// commonTokens returns a phrase that says how many of the job's records begin with the prefix of the job shared.
+func (j *Fitted) commonTokens(shared *job.Spec) string {
+	records := "all records"
+	if fraction := cost.PrefixFraction(shared); fraction < 1 {
+		records = fmt.Sprintf("%.0f %% of the records", 100*fraction)
+	}
+	return fmt.Sprintf("%s begin with the same %d tokens (the mean length of all records is %.0f)", records, len(shared.Net.Prefix), j.meanTokens())
+}
+
+// withRefusedPrefix returns the settings of a resolved job, corrected for the case that the user has asked for a shared
+// prefix and the job has not got one.
+func (r *resolver) withRefusedPrefix(settings []defaults.Setting) []defaults.Setting {
+	i := slices.IndexFunc(settings, func(s defaults.Setting) bool { return s.Path == prefixField && s.Value == "true" })
+	if i < 0 || r.unshared == "" {
+		return settings
+	}
+	refused := defaults.Setting{Path: prefixField, Value: "false", Origin: defaults.Default, Reason: "instead of true; " + r.unshared}
+	return slices.Replace(slices.Clone(settings), i, i+1, refused)
 }
 
 // prefixObstacle returns the network's warning that it cannot share the job's prefix, or "" if it has none.
@@ -174,7 +197,8 @@ func (r *resolver) searchPlan(j *Fitted) (choice, error) {
 		r.unshared = "is left out, because the plan for the machines of scale is faster without it"
 	}
 	// The one-machine job, to which the speed-up refers, does share the prefix.
-	c.speedup = shared.speedup * shared.seconds / c.seconds
+	speedup := shared.speedup * shared.seconds / c.seconds
+	c.speedup, c.droppedPrefixGain = speedup, c.speedup/speedup
 	return c, nil
 }
 
@@ -193,6 +217,12 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	case given.Net.Prefix == nil && given.Has(prefixField+".fraction") && cost.PrefixFraction(given) != fraction:
 		warn("its fraction has no effect without tokens, because it is then measured in the training records; remove it")
 	}
+	for _, token := range spec.Net.Prefix {
+		if vocabulary := j.Plan.Input().Features[0].Tokens; vocabulary > 0 && int(token) >= vocabulary {
+			warn("token %d is outside the model's vocabulary of %d tokens; %s finds the right tokens", token, vocabulary, remedy.Set(prefixField, true))
+			break
+		}
+	}
 	if spec.Net.Prefix == nil || j.prefixObstacle() != "" {
 		return "", warnings
 	}
@@ -201,8 +231,8 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	stated, found := spec.Net.Prefix, r.prefix.Tokens
 	begins := len(stated) <= len(found) && slices.Equal(stated, found[:len(stated)])
 	if !begins || len(stated) == len(found) && math.Abs(fraction-r.prefix.Fraction) > 0.1 {
-		warn("it is not what the training records begin with, so steps may be slower than estimated; %s finds the prefix again, which changes the hash",
-			remedy.Set(prefixField, true))
+		warn("the tokens that the job lists are not what the training records begin with. Records that begin otherwise share nothing, "+
+			"so steps may be slower than estimated; %s finds the prefix again, which changes the hash", remedy.Set(prefixField, true))
 		return "", warnings
 	}
 
@@ -214,13 +244,9 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 		warn("%s", slower)
 	}
 
-	records := "all records"
-	if fraction < 1 {
-		records = fmt.Sprintf("%.0f %% of the records", 100*fraction)
-	}
-	return fmt.Sprintf("shared_prefix: %s begin with the same %d tokens, of %.0f on average. A step computes them once, "+
+	return fmt.Sprintf("shared_prefix: %s. A step computes these tokens once, "+
 		"which makes it an estimated %.2f times as fast on one worker; %s turns that off",
-		records, len(stated), j.meanTokens(), prefixSpeedup(whole, j, 1), remedy.Set(prefixField, false)), warnings
+		j.commonTokens(spec), prefixSpeedup(whole, j, 1), remedy.Set(prefixField, false)), warnings
 }
 
 // PrefixSlowdown returns a warning if the job's shared prefix is estimated to slow it down on the given number of workers,

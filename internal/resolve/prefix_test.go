@@ -134,7 +134,9 @@ func TestWarningsAboutThePrefix(t *testing.T) {
 		{stored + "scale: {machines: 8, cores: 1, network: 100Gbit, latency: 0s}\n", "epochs=50", "faster without it", false},
 		{promptJob, "shared_prefix.tokens=[1,2,3]", "not what the training records begin with", false},
 		{promptJob, "shared_prefix.fraction=0.5", "fraction has no effect", true},
-		{promptJob, "model.lora_dropout=0.1", "as dropout does", false},
+		{promptJob, "shared_prefix.tokens=[1,99999]", "token 99999 is outside the model's vocabulary of 512 tokens", false},
+		{promptJob, "model.lora_dropout=0.1", "as dropout does; to share the tokens, remove lora_dropout, which is 0.1", false},
+		{promptJob, "model.lora_dropout=0.1 data.train=most.jsonl shared_prefix=true", "75 % of the records begin with", false},
 		{promptJob, "model.lora_dropout=0.1 data.train=short.jsonl", "", false},
 		{promptJob, "model.lora_dropout=0.1 data.train=short.jsonl shared_prefix=true", "as dropout does", false},
 		{promptJob, "shared_prefix=true data.train=documents.jsonl", "not chats or prompts", false},
@@ -157,6 +159,17 @@ func TestWarningsAboutThePrefix(t *testing.T) {
 	if _, err := job.Decode("job.yaml", []byte(stored), []string{"shared_prefix.tokens=[]"}); err == nil || !strings.Contains(err.Error(), "is empty") {
 		t.Errorf("a prefix without tokens gives the error %v", err)
 	}
+}
+
+func TestTheSettingsShowThatAPrefixWasRefused(t *testing.T) {
+	t.Parallel()
+	settings := resolve.Settings(resolved(t, promptRoot(t), promptJob, "model.lora_dropout=0.1", "shared_prefix=true").Spec)
+	for _, s := range settings {
+		if s.Path == "shared_prefix" && s.Value == "false" && strings.Contains(s.Reason, "lora_dropout") {
+			return
+		}
+	}
+	t.Errorf("the settings are %v", settings)
 }
 
 func TestARefusedPrefixDoesNotAffectTheEstimates(t *testing.T) {
@@ -216,6 +229,9 @@ func TestAPlanSharesAPrefixOnlyIfThatIsFaster(t *testing.T) {
 		old := resolved(t, root, planned, append(strings.Fields(sets), "version=0.10")...)
 		if shares := j.Spec.Net.Prefix != nil; shares != want || seconds(j) > seconds(old) {
 			t.Errorf("%s: an estimated %.2f s, and %.2f s in version 0.10, for\n%s", sets, seconds(j), seconds(old), j.Spec.Canonical())
+		}
+		if note := j.ScaleNote(); strings.Contains(note, "shared_prefix false (the plan is faster without it") == want {
+			t.Errorf("%s: the note is %q", sets, note)
 		}
 		if again := resolved(t, root, string(resolve.File(j.Spec))).Spec; !bytes.Equal(again.Canonical(), j.Spec.Canonical()) {
 			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", sets, j.Spec.Canonical(), again.Canonical())

@@ -254,6 +254,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 	record := defaults.Of(r.spec)
 	record.Resolved = true
+	record.Settings = r.withRefusedPrefix(record.Settings)
 	r.spec = draft.WithRecord(r.spec, record)
 	j, err := r.fitted()
 	if err != nil {

@@ -220,8 +220,13 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 		d.Replace("workers.max", d.Lanes)
 	}
 	if open := d.Scale.Adjust; slices.ContainsFunc(open, isPrimarySetting) && len(c.named) > 0 {
-		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; %s lets it change all",
-			strings.Join(c.named, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
+		// In scale.adjust, "epochs" also stands for a length that the job gives in steps.
+		kept := slices.Clone(c.named)
+		if i := slices.Index(kept, "epochs"); i >= 0 && r.given.Has("steps") {
+			kept[i] = "steps"
+		}
+		d.Note(fmt.Sprintf("scale keeps your %s, which limits its choice of %s; --adjust or %s lets it change all of them",
+			strings.Join(kept, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}
 	d.Replace("scale.adjust", nil)
 	d.Replace("scale.speeds", nil)

@@ -35,16 +35,23 @@ func (p Scaling) Warnings() []dataset.Warning {
 // describes no cluster, was adapted earlier, or is left unchanged on one machine.
 func (p Scaling) Note() string {
 	c, j := p.choice, p.job
-	if c == nil || c.job == c.base && c.machines == 1 {
+	if c == nil || c.job == c.base && c.machines == 1 && c.droppedPrefixGain == 0 {
 		return ""
 	}
 	s := j.Spec
-	steps, _ := j.Length()
+	steps, lastEpoch := j.Length()
 	epochs := float64(steps) / float64(j.StepsPerEpoch())
 	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // With fewer digits, %g would print an exponent.
+	length := fmt.Sprintf("%.*g epochs", digits, epochs)
+	if strings.Contains(length, ".") { // Other messages count the incomplete epoch as a whole one.
+		length += fmt.Sprint(", ending within epoch ", lastEpoch)
+	}
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
-		fmt.Sprintf("%d steps (%.*g epochs)", steps, digits, epochs), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
+		fmt.Sprintf("%d steps (%s)", steps, length), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	if old := c.base.Spec.GlobalBatch; old != s.GlobalBatch {
+		chosen[0] += fmt.Sprintf(" (was %d)", old)
+	}
 	if kind := s.Net.Optimizer.Kind; kind != c.base.Spec.Net.Optimizer.Kind {
 		chosen = slices.Insert(chosen, 0, "optimizer "+kind)
 	}
@@ -54,10 +61,12 @@ func (p Scaling) Note() string {
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema", "lr_decay")...)
 	for i, old := range c.base.Spec.Net.Groups {
 		if factor := s.Net.Groups[i].LRFactor; factor != old.LRFactor {
-			chosen = append(chosen, fmt.Sprintf("%s.lr_factor %g", old.Path, factor))
+			chosen = append(chosen, fmt.Sprintf("%s.lr_factor %g (was %g)", old.Path, factor, old.LRFactor))
 		}
 	}
-	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience")...)
+	for _, field := range changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience") {
+		chosen = append(chosen, "schedule."+s.Net.Schedule.Kind+"."+field)
+	}
 	if s.Net.EarlyStop != nil {
 		for _, field := range changedFields(*c.base.Spec.Net.EarlyStop, *s.Net.EarlyStop, "patience") {
 			if _, all := j.Length(); nn.Args(s.Net.EarlyStop.Fields).Int("patience") >= all {
@@ -68,6 +77,10 @@ func (p Scaling) Note() string {
 	}
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
+	}
+	if c.droppedPrefixGain > 0 {
+		chosen = append(chosen, fmt.Sprintf("shared_prefix false (the plan is faster without it, but on one machine the shared prompt "+
+			"makes the job %.1f times as fast)", c.droppedPrefixGain))
 	}
 	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
 		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
@@ -146,10 +159,12 @@ func (c *choice) batchLimit() string {
 	base, batch := c.base.Spec, c.job.Spec.GlobalBatch
 	steps, _ := c.job.Length()
 	if c.tunesWithMuon && !slices.Contains(c.named, "global_batch") {
-		return fmt.Sprintf("at a batch of %d; fine-tuning with Muon keeps %d steps, and at most %d times the batch", batch, minMuonTuningSteps, maxTuningGrowth)
+		return fmt.Sprintf("at a batch of %d; fine-tuning with Muon needs at least %d steps, and allows at most %d times the original batch of %d",
+			batch, minMuonTuningSteps, maxTuningGrowth, base.GlobalBatch)
 	}
 	if fewest := fewestSteps(base, 2*batch); markOf(base).Version.Table().PlansCounters && steps < 2*fewest {
-		return fmt.Sprintf("at a batch of %d, and a larger one would leave fewer than the %d steps that keep the quality of such a model", batch, fewest)
+		return fmt.Sprintf("at a batch of %d; a plan enlarges the batch further only if at least %d steps remain, to keep the model's quality, "+
+			"and doubling it would halve this plan's %d steps", batch, fewest, steps)
 	}
 	if slices.Contains(c.named, "global_batch") {
 		return fmt.Sprintf("at the batch of %d that the job names, and adjusting that would gain little", batch)

@@ -55,6 +55,9 @@ type choice struct {
 	muonSpeedup float64
 	// tunesWithMuon is true if the plan switches a fine-tuning job to Muon.
 	tunesWithMuon bool
+	// droppedPrefixGain is the speed-up that the job's shared prefix gives on one machine, if the plan leaves that prefix
+	// out. Otherwise it is 0.
+	droppedPrefixGain float64
 	// adjusted is a much faster plan that would also change settings which the user has specified. It is nil if there
 	// is none.
 	adjusted *choice

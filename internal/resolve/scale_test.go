@@ -193,7 +193,7 @@ func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 	root := scaleRoot(t)
 	for want, set := range map[string][]string{
 		"the data are too few":              {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2", "version=0.8"},
-		"fewer than the 4000 steps":         {eight, adjustAll, "epochs=2", "version=0.9"},
+		"only if at least 4000 steps":       {eight, adjustAll, "epochs=2", "version=0.9"},
 		"that the job names, and adjusting": {eight, "scale.network=1Mbit", "scale.latency=1s"},
 		"with `--set 'scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]'`, 8 machines": {eight},
 	} {
@@ -266,7 +266,7 @@ func TestScaleCountsTheScheduleInEpochs(t *testing.T) {
 
 func TestScaleNoteNamesAllChanges(t *testing.T) {
 	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll, "epochs=200", "optimizer={adamw: {beta2: 0.9, ema: 0.999}}"))
-	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.993\d+, hold 0.6`).MatchString(note) {
+	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.993\d+, schedule\.cosine\.hold 0.6`).MatchString(note) {
 		t.Error(note)
 	}
 }

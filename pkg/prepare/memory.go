@@ -163,7 +163,8 @@ func (j *Job) featureBytes() int64 {
 func (j *Job) FeatureCache() int64 { return min(j.featureBytes(), int64(j.Spec.Workers.Features)<<20) }
 
 // MemoryNote returns a message that states the memory needed per worker, for the minimum and the maximum number of
-// workers. It returns "" for a job that needs less than a gigabyte and has no pretrained model.
+// workers. For a job that is planned for several machines, their number replaces the maximum. It returns "" for a job
+// that needs less than a gigabyte and has no pretrained model.
 func (j *Job) MemoryNote() string {
 	s := j.Spec
 	with := func(workers int) float64 {
@@ -174,8 +175,12 @@ func (j *Job) MemoryNote() string {
 		return ""
 	}
 	note := fmt.Sprintf("memory per worker: about %.1f GB", max(with(s.Workers.Min)/1e9, 0.1))
-	if s.Workers.Max > s.Workers.Min {
-		note += fmt.Sprintf(" with %d, %.1f GB with %d workers", s.Workers.Min, max(with(s.Workers.Max)/1e9, 0.1), s.Workers.Max)
+	most := s.Workers.Max
+	if s.Scale != nil && s.Scale.Planned > s.Workers.Min {
+		most = min(most, s.Scale.Planned)
+	}
+	if most > s.Workers.Min {
+		note += fmt.Sprintf(" with %d, %.1f GB with %d workers", s.Workers.Min, max(with(most)/1e9, 0.1), most)
 	}
 	return note
 }

@@ -169,6 +169,9 @@ func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Lin
 		e.StepSeconds = c.Step(all[:e.Workers], link).Seconds()
 		e.Limit, e.Advice = limit(spec, c, machines, all, link)
 	}
+	if e.Workers == 1 && prefixDominates(c, len(all)) {
+		e.Limit, e.Advice = "shared_prefix", prefixAdvice
+	}
 	return e
 }
 

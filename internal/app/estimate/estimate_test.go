@@ -26,6 +26,7 @@ func TestLimit(t *testing.T) {
 		{"", 32, func(*job.Spec, *cost.Job) {}},
 		{"lanes", 8, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max = 8, 8 }},
 		{"lanes", 20, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max = 40, 40 }},
+		{"shared_prefix", 1, func(_ *job.Spec, c *cost.Job) { c.Prefix = cost.Prefix{Forward: 7e12, Backward: 14e12, Bytes: 20e9} }},
 		{"workers.max", 4, func(s *job.Spec, _ *cost.Job) { s.Workers.Max = 4 }},
 		{"global_batch", 8, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max, s.GlobalBatch = 8, 8, 8 }},
 		{"global_batch", 32, func(_ *job.Spec, c *cost.Job) { c.Update = 2e12 }},
@@ -55,7 +56,7 @@ func TestLimit(t *testing.T) {
 func TestPlannedJobsAreAdvisedToPlanAnew(t *testing.T) {
 	spec := &job.Spec{Exact: true, GlobalBatch: 256, Workers: job.Workers{Min: 1, Max: 8}, Scale: &job.Scale{Machines: 8, BitsPerSecond: 1e9}}
 	e := sixteenCores.cluster(spec, cost.Job{Lanes: 8, Steps: 10, Forward: 8e12, Backward: 16e12, Bytes: 1e6}, 32, Links()[0])
-	if e.Limit != "lanes" || !strings.Contains(e.Advice, "--machines") {
+	if e.Limit != "lanes" || !strings.Contains(e.Advice, "--machines") || !strings.Contains(e.Advice, "value of lanes") {
 		t.Errorf("%+v", e)
 	}
 }

@@ -22,9 +22,20 @@ const tolerable = 1.3
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	setting, advice = unplannedLimit(spec, c, machines, workers, link)
 	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
-		advice = fmt.Sprintf("the job is planned for scale.machines: %d at %s; --machines, --network and --adjust plan it anew", s.Machines, bitrate.Rate(s.BitsPerSecond))
+		advice = fmt.Sprintf("the plan's value of %s is meant for scale.machines: %d at %s; to plan for another cluster, use --machines and --network, "+
+			"and add --adjust if you have set the value yourself", setting, s.Machines, bitrate.Rate(s.BitsPerSecond))
 	}
 	return setting, advice
+}
+
+// prefixAdvice explains why a job with a shared prefix stays on one worker.
+const prefixAdvice = "every worker would repeat the shared prompt, so more workers save little; " +
+	"--machines plans the job both with and without sharing, and keeps the faster plan"
+
+// prefixDominates reports whether each of several workers would spend longer on the shared prefix than on its records.
+func prefixDominates(c cost.Job, workers int) bool {
+	prefix := c.Prefix.Forward + c.Prefix.Backward
+	return workers > 1 && prefix > (c.Forward+c.Backward-prefix)/float64(workers)
 }
 
 // unplannedLimit is like limit, but always advises changing the setting directly. It ignores whether the job's scale
@@ -87,7 +98,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	case len(spec.Pretrained) > 0 && c.LocalSteps == 0:
 		// Do not suggest local steps for fine-tuning: their effect on quality has only been measured when training from
 		// scratch.
-		return "global_batch", size + "; a larger global_batch needs fewer of them, and --machines with --adjust chooses one"
+		return "global_batch", size + "; a larger global_batch needs fewer of them, and --machines chooses one (add --adjust if you have set it yourself)"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"
 	}

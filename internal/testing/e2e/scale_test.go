@@ -48,7 +48,7 @@ func TestOneHashWithAPlanForFineTuning(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", tunedJob)
 	hubtest.Write(t, dir, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" w9", 8)+" "))
 	noError(t, os.CopyFS(filepath.Join(dir, "bert"), os.DirFS(hubtest.Folder(t, "bert"))))
-	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512, lanes (16|24|32), .* gradients int4`, "--base", filepath.Join(dir, "bert"))
+	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512 \(was \d+\), lanes (16|24|32), .* gradients int4`, "--base", filepath.Join(dir, "bert"))
 }
 
 // A plan splits the batch of a large model into as many as 512 lanes. A job of that size would be too slow for a test,

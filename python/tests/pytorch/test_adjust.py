@@ -70,7 +70,7 @@ class Loop:
     """Trains with the batch, rate, length and warm-up that a model's notes name, and checks that this gives the weights of a module."""
 
     def __init__(self, got: nn.Module, notes: str, data: Fixed, curve: Callable[[int], float]) -> None:
-        plan = re.search(r"global_batch (\d+), lanes \d+, lr (\S+), (\d+) steps .* warmup (\d+)", notes)
+        plan = re.search(r"global_batch (\d+)(?: \(was \d+\))?, lanes \d+, lr (\S+), (\d+) steps .* warmup (\d+)", notes)
         assert plan and int(plan[1]) > 32 and float(plan[2]) > RATE, notes
         size, rate, self.steps, self.warmup = int(plan[1]), float(plan[2]), int(plan[3]), int(plan[4])
 

@@ -17,7 +17,7 @@ from torch.utils import data as D
 
 import lockstep
 
-pytestmark = pytest.mark.filterwarnings("ignore:scale. plans for", "ignore:scale keeps the named optimizer")
+pytestmark = pytest.mark.filterwarnings("ignore:scale. plans for", "ignore:scale keeps your optimizer")
 
 
 def test_joined_steps_end_with_their_epoch_also_after_a_restart() -> None:
@@ -147,7 +147,7 @@ def test_a_plan_speaks_to_a_script() -> None:
         _, model = fit(D.DataLoader(Growing(), 8), wide, loss=lambda scores, y: F.cross_entropy(scores[:, 0], y), epochs=2000, **options, **LOCAL)
     texts = [str(w.message) for w in said]
     assert any(text.endswith("add `adjust=True` to the call") for text in texts), texts
-    assert not re.search("keeps the named|--attached|--machines", "".join([*texts, model.notes]))
+    assert not re.search("scale keeps your|--attached|--machines", "".join([*texts, model.notes]))
 
 
 def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
