@@ -192,7 +192,7 @@ func TestHintsNameCommandsThatWork(t *testing.T) {
 	}
 	hint("tune score-label.csv --model bert", "`(lockstep init)`")
 	for _, field := range job.Schema() {
-		if field.Name == "model" { // it is a flag
+		if field.Name == "model" || field.Name == "epochs" { // These fields have flags of their own.
 			continue
 		}
 		set := " score-label.csv --target label " + hint("data score-label.csv --"+field.Name+" 2", `(--set \S+)VALUE`) + "2"

@@ -84,8 +84,9 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		serial = quantizedSerialFraction
 	}
 
-	// A shared prefix is not divided among the workers, so it is added below.
-	work = max(work-j.Prefix.Forward-j.Prefix.Backward, 1)
+	// A shared prefix is not divided among the workers, so it is added below. A tiny part of the work always remains,
+	// because a lane must not take zero time.
+	work = max(work-j.Prefix.Forward-j.Prefix.Backward, work*1e-9)
 
 	// Estimate each worker's time for one lane. The optimizer update takes as long as on the slowest worker.
 	perLane, threads := make([]float64, n), workers[0].Threads
