@@ -217,8 +217,12 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	case given.Net.Prefix == nil && given.Has(prefixField+".fraction") && cost.PrefixFraction(given) != fraction:
 		warn("its fraction has no effect without tokens, because it is then measured in the training records; remove it")
 	}
+	vocabulary := 0 // It stays 0 for a network that reads no tokens.
+	if inputs := j.Plan.Input().Features; len(inputs) > 0 {
+		vocabulary = inputs[0].Tokens
+	}
 	for _, token := range spec.Net.Prefix {
-		if vocabulary := j.Plan.Input().Features[0].Tokens; vocabulary > 0 && int(token) >= vocabulary {
+		if vocabulary > 0 && int(token) >= vocabulary {
 			warn("token %d is outside the model's vocabulary of %d tokens; %s finds the right tokens", token, vocabulary, remedy.Set(prefixField, true))
 			break
 		}

@@ -251,3 +251,13 @@ func TestAModelWithAPrefixNeedsThisRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestAPrefixOnANetworkWithoutTokensGivesAWarning(t *testing.T) {
+	t.Parallel()
+	const table = "data: {format: csv, train: numbers.csv, target: y}\nloss: mse\nmodel: [{dense: 1}]\n" +
+		"optimizer: {sgd: 0.1}\nglobal_batch: 8\nepochs: 1\nshared_prefix: {tokens: [1, 2]}\n"
+	warnings := resolved(t, scaleRoot(t), table).Warnings()
+	if !strings.Contains(fmt.Sprint(warnings), "shared_prefix") {
+		t.Errorf("no warning names shared_prefix: %v", warnings)
+	}
+}
