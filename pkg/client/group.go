@@ -121,7 +121,7 @@ func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
 // of release 0.10 or older return the code Unimplemented.
 func (c *Client) NodeLog(ctx context.Context, node string) (text string, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		answer, err := pb.NewMaintenanceClient(conn).NodeLog(ctx, &pb.NodeLogRequest{NodeId: node})
+		answer, err := pb.NewNodeLogsClient(conn).NodeLog(ctx, &pb.NodeLogRequest{NodeId: node})
 		text = answer.GetText()
 		return false, err
 	})

@@ -17,7 +17,7 @@ func (c *Client) Runs(ctx context.Context, r *pb.RunsRequest, begin func() (rece
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := pb.NewHistoryClient(conn).Runs(ctx, r)
+		stream, err := pb.NewRunFilesClient(conn).Runs(ctx, r)
 		if err != nil {
 			return false, err
 		}

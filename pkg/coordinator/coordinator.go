@@ -58,7 +58,7 @@ const (
 type Coordinator struct {
 	conf Config
 	log  *zap.Logger
-	// recentLog is the end of the log, for Maintenance.NodeLog. logCore is the core of the caller's logger, which counts
+	// recentLog is the end of the log, for NodeLogs.NodeLog. logCore is the core of the caller's logger, which counts
 	// the lines that it has dropped.
 	recentLog *logtail.Buffer
 	logCore   zapcore.Core
@@ -263,13 +263,16 @@ func (c *Coordinator) openServer() {
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
+	pb.RegisterRunFilesServer(c.server, jobs)
 	calls.Register(c.server, callGate{jobs}, c.log)
 	c.submissions.Register(c.server)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessionService{c: c})
-	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
+	maintenance := &maintenance{jobs: jobs}
+	pb.RegisterMaintenanceServer(c.server, maintenance)
+	pb.RegisterNodeLogsServer(c.server, maintenance)
 	pb.RegisterPlanningServer(c.server, &planningService{jobs: jobs})
 	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})
 	c.files.Register(c.server)

@@ -68,10 +68,10 @@ func (c *Coordinator) handlesAsLeader(method string) bool {
 func onlyReads(method string) bool {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Logs_FullMethodName, pb.Jobs_Nodes_FullMethodName,
-		pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName,
+		pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.RunFiles_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName,
 		pb.DataSets_List_FullMethodName, pb.Group_Backup_FullMethodName, pb.Tokens_List_FullMethodName, pb.Submissions_Progress_FullMethodName,
 		pb.Certificates_ListRevocations_FullMethodName, pb.Identities_ListIdentities_FullMethodName, pb.Recovery_Report_FullMethodName,
-		pb.Jobs_Watch_FullMethodName, pb.Searches_Watch_FullMethodName, pb.Pending_List_FullMethodName, pb.Maintenance_NodeLog_FullMethodName:
+		pb.Jobs_Watch_FullMethodName, pb.Searches_Watch_FullMethodName, pb.Pending_List_FullMethodName, pb.NodeLogs_NodeLog_FullMethodName:
 		return true
 	}
 	return false

@@ -17,6 +17,7 @@ import (
 // Drain runs only on the leader.
 type maintenance struct {
 	pb.UnimplementedMaintenanceServer
+	pb.UnimplementedNodeLogsServer
 	jobs *jobs
 }
 

@@ -100,7 +100,7 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Uploads_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Pending_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Feed_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
+		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") || method == pb.RunFiles_Runs_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||

@@ -26,6 +26,7 @@ const pageSize = maxMessage / 4
 type jobs struct {
 	pb.UnimplementedJobsServer
 	pb.UnimplementedHistoryServer
+	pb.UnimplementedRunFilesServer
 	c    *Coordinator
 	page int // page is the size in bytes at which List ends a page of jobs.
 }

@@ -28,7 +28,7 @@ func (m *maintenance) NodeLog(ctx context.Context, r *pb.NodeLogRequest) (*pb.No
 		return c.logOfCoordinator(ctx, r, address)
 	}
 
-	answer, err := c.forward.answer(ctx, r, pb.Maintenance_NodeLog_FullMethodName, m.logOfWorker, time.Now().Add(leaderTimeout))
+	answer, err := c.forward.answer(ctx, r, pb.NodeLogs_NodeLog_FullMethodName, m.logOfWorker, time.Now().Add(leaderTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (c *Coordinator) logOfCoordinator(ctx context.Context, r *pb.NodeLogRequest
 	var answer *pb.NodeLogResponse
 	conn, err := c.conns.get(address)
 	if err == nil {
-		answer, err = pb.NewMaintenanceClient(conn).NodeLog(outgoing(ctx), r)
+		answer, err = pb.NewNodeLogsClient(conn).NodeLog(outgoing(ctx), r)
 	}
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s does not send its log, so read it on its machine: %s", r.NodeId, status.Convert(err).Message())

@@ -18,7 +18,7 @@ func testNodeLog(t *testing.T) {
 	g := newGroup(t, 3)
 	leader := g.leader()
 	read := func(at, node string) (string, error) {
-		r, err := pb.NewMaintenanceClient(g.dial(at)).NodeLog(g.ctx(), &pb.NodeLogRequest{NodeId: node})
+		r, err := pb.NewNodeLogsClient(g.dial(at)).NodeLog(g.ctx(), &pb.NodeLogRequest{NodeId: node})
 		return r.GetText(), err
 	}
 

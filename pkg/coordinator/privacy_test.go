@@ -131,7 +131,7 @@ func testRecordsAreForTheirOwner(t *testing.T) {
 
 			// Every user gets the run's settings and metrics, but its files never include the evaluation.
 			var files string
-			stream, err := pb.NewHistoryClient(g.as(dir, user, node)).Runs(g.ctx(), &pb.RunsRequest{Ids: []string{id}, Details: true, Tensorboard: true})
+			stream, err := pb.NewRunFilesClient(g.as(dir, user, node)).Runs(g.ctx(), &pb.RunsRequest{Ids: []string{id}, Details: true, Tensorboard: true})
 			for err == nil {
 				var m *pb.RunsResponse
 				m, err = stream.Recv()

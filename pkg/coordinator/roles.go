@@ -30,7 +30,7 @@ func requiredRole(method string) secure.Role {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
-		pb.History_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
+		pb.RunFiles_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
 		// The Limit handler itself rejects changes by users who are not administrators.
 		pb.Pending_List_FullMethodName, pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName:
 		return secure.View
@@ -51,7 +51,7 @@ func requiredRole(method string) secure.Role {
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
 	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName,
-		service == pb.Maintenance_ServiceDesc.ServiceName, service == pb.Identities_ServiceDesc.ServiceName:
+		service == pb.Maintenance_ServiceDesc.ServiceName, service == pb.NodeLogs_ServiceDesc.ServiceName, service == pb.Identities_ServiceDesc.ServiceName:
 		return secure.Admin
 	}
 	return secure.Machine

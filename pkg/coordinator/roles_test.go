@@ -69,7 +69,7 @@ func TestRoles(t *testing.T) {
 			if err == nil {
 				_, err = stream.Recv()
 			}
-			if _, also := pb.NewMaintenanceClient(c).NodeLog(ctx, &pb.NodeLogRequest{NodeId: "c1"}); status.Code(also) != status.Code(err) {
+			if _, also := pb.NewNodeLogsClient(c).NodeLog(ctx, &pb.NodeLogRequest{NodeId: "c1"}); status.Code(also) != status.Code(err) {
 				return also
 			}
 			return err

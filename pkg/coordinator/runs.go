@@ -18,7 +18,7 @@ const recorderTimeout = 3 * time.Second
 
 // Runs streams the files of recorded runs. Like the web UI, it shows the settings and metrics of every job to every
 // user. It never sends a model's evaluation, which may quote training records.
-func (s *jobs) Runs(r *pb.RunsRequest, stream pb.History_RunsServer) error {
+func (s *jobs) Runs(r *pb.RunsRequest, stream pb.RunFiles_RunsServer) error {
 	if _, err := s.leader(); err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func (l *leader) relayUnfinished(worker string, a *pb.Assignment, timeout time.D
 	defer cancel()
 	idle := time.AfterFunc(timeout, cancel)
 	defer idle.Stop()
-	download, err := pb.NewInspectionClient(conn).Unfinished(ctx, a)
+	download, err := pb.NewConversionClient(conn).Unfinished(ctx, a)
 	if err != nil {
 		return false, err
 	}

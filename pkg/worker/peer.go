@@ -32,6 +32,7 @@ const chunkBytes = 1 << 20
 type peerServer struct {
 	pb.UnimplementedPeerServer
 	pb.UnimplementedInspectionServer
+	pb.UnimplementedConversionServer
 	hub     *allreduce.Hub
 	exports *exports
 	// timeout is how long FetchState waits for the requested state to be published.
@@ -54,6 +55,7 @@ func newServer(hub *allreduce.Hub, creds credentials.TransportCredentials) *grpc
 func (p *peerServer) register(server *grpc.Server) {
 	pb.RegisterPeerServer(server, p)
 	pb.RegisterInspectionServer(server, p)
+	pb.RegisterConversionServer(server, p)
 	pb.RegisterLinksServer(server, linksServer{})
 }
 

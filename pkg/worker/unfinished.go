@@ -21,7 +21,7 @@ import (
 )
 
 // Unfinished streams the model of a job's checkpoint to the leader, which relays it to a user.
-func (p *peerServer) Unfinished(a *pb.Assignment, stream pb.Inspection_UnfinishedServer) error {
+func (p *peerServer) Unfinished(a *pb.Assignment, stream pb.Conversion_UnfinishedServer) error {
 	if err := requireMachine(stream.Context()); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ const unfinishedPart = 63 << 10
 
 // sendUnfinished streams a model. It encodes the model twice, because the first message carries the file's hash, and a
 // temporary file would need as much disk space as the model.
-func sendUnfinished(m *unfinished.Model, stream pb.Inspection_UnfinishedServer) error {
+func sendUnfinished(m *unfinished.Model, stream pb.Conversion_UnfinishedServer) error {
 	var size byteCounter
 	sum, err := m.Write(&size)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 
 // callerStream is a stream that has nothing but the context of its caller.
 type callerStream struct {
-	pb.Inspection_UnfinishedServer
+	pb.Conversion_UnfinishedServer
 	ctx context.Context
 }
 

@@ -60,6 +60,7 @@ func TestPretrainedModelIsSent(t *testing.T) {
 		for _, data := range []string{"data.name=null", "data.name=texts"} {
 			out, err := c.lockstep("submit", job, "--watch", "--set", model, "--set", data)
 			_, hash, found := strings.Cut(out, "weights sha256:")
+			hash, _, _ = strings.Cut(hash, "\n")
 			if hashes = append(hashes, hash); err != nil || !found {
 				t.Fatalf("%s, %s: %v:\n%s", model, data, err, out)
 			}

@@ -43,7 +43,13 @@ func TestKillWhileUpdatesAreGathered(t *testing.T) {
 	j.lane = latency
 	j.run(t, site{workers: 3, latency: latency}, func(r *trial) {
 		r.poll = latency
-		for delay := time.Duration(0); !strings.Contains(r.events(), "gather the updates"); delay = (delay + 170*time.Millisecond) % sweep {
+		// Only the workers' own logs name the stage of the step at which the ring broke.
+		gatherBroke := func() bool {
+			w1, _ := r.client.NodeLog(r.t.Context(), "w1")
+			w3, _ := r.client.NodeLog(r.t.Context(), "w3")
+			return strings.Contains(w1+w3, "gather the updates")
+		}
+		for delay := time.Duration(0); !gatherBroke(); delay = (delay + 170*time.Millisecond) % sweep {
 			if r.reaches(r.step()+1, time.Minute); r.over() {
 				r.t.Fatal("no kill has met an all-gather")
 			}

@@ -1111,9 +1111,10 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x1b.lockstep.v1.BackupResponse0\x01\x12F\n" +
 	"\aRestore\x12\x1b.lockstep.v1.RestoreRequest\x1a\x1c.lockstep.v1.RestoreResponse(\x01\x12>\n" +
 	"\x05Limit\x12\x19.lockstep.v1.LimitRequest\x1a\x1a.lockstep.v1.LimitResponse\x12>\n" +
-	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponse2\x93\x01\n" +
+	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponse2M\n" +
 	"\vMaintenance\x12>\n" +
-	"\x05Drain\x12\x19.lockstep.v1.DrainRequest\x1a\x1a.lockstep.v1.DrainResponse\x12D\n" +
+	"\x05Drain\x12\x19.lockstep.v1.DrainRequest\x1a\x1a.lockstep.v1.DrainResponse2P\n" +
+	"\bNodeLogs\x12D\n" +
 	"\aNodeLog\x12\x1b.lockstep.v1.NodeLogRequest\x1a\x1c.lockstep.v1.NodeLogResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -1165,7 +1166,7 @@ var file_lockstep_v1_group_proto_depIdxs = []int32{
 	12, // 9: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
 	15, // 10: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
 	2,  // 11: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
-	0,  // 12: lockstep.v1.Maintenance.NodeLog:input_type -> lockstep.v1.NodeLogRequest
+	0,  // 12: lockstep.v1.NodeLogs.NodeLog:input_type -> lockstep.v1.NodeLogRequest
 	5,  // 13: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
 	7,  // 14: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
 	9,  // 15: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
@@ -1173,7 +1174,7 @@ var file_lockstep_v1_group_proto_depIdxs = []int32{
 	13, // 17: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
 	16, // 18: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
 	3,  // 19: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
-	1,  // 20: lockstep.v1.Maintenance.NodeLog:output_type -> lockstep.v1.NodeLogResponse
+	1,  // 20: lockstep.v1.NodeLogs.NodeLog:output_type -> lockstep.v1.NodeLogResponse
 	13, // [13:21] is the sub-list for method output_type
 	5,  // [5:13] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
@@ -1197,7 +1198,7 @@ func file_lockstep_v1_group_proto_init() {
 			NumEnums:      0,
 			NumMessages:   18,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_lockstep_v1_group_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_group_proto_depIdxs,

@@ -344,24 +344,20 @@ var Group_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Maintenance_Drain_FullMethodName   = "/lockstep.v1.Maintenance/Drain"
-	Maintenance_NodeLog_FullMethodName = "/lockstep.v1.Maintenance/NodeLog"
+	Maintenance_Drain_FullMethodName = "/lockstep.v1.Maintenance/Drain"
 )
 
 // MaintenanceClient is the client API for Maintenance service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Maintenance takes workers out of service, and reads the logs of nodes. Any coordinator can be called.
+// Maintenance takes workers out of service. Any coordinator can be called.
 //
 // Audience: users.
 type MaintenanceClient interface {
 	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
 	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
-	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
-	NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error)
 }
 
 type maintenanceClient struct {
@@ -382,30 +378,17 @@ func (c *maintenanceClient) Drain(ctx context.Context, in *DrainRequest, opts ..
 	return out, nil
 }
 
-func (c *maintenanceClient) NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(NodeLogResponse)
-	err := c.cc.Invoke(ctx, Maintenance_NodeLog_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // MaintenanceServer is the server API for Maintenance service.
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
 //
-// Maintenance takes workers out of service, and reads the logs of nodes. Any coordinator can be called.
+// Maintenance takes workers out of service. Any coordinator can be called.
 //
 // Audience: users.
 type MaintenanceServer interface {
 	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
 	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
-	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
-	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
-	NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }
 
@@ -418,9 +401,6 @@ type UnimplementedMaintenanceServer struct{}
 
 func (UnimplementedMaintenanceServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
-}
-func (UnimplementedMaintenanceServer) NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method NodeLog not implemented")
 }
 func (UnimplementedMaintenanceServer) mustEmbedUnimplementedMaintenanceServer() {}
 func (UnimplementedMaintenanceServer) testEmbeddedByValue()                     {}
@@ -461,24 +441,6 @@ func _Maintenance_Drain_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Maintenance_NodeLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(NodeLogRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(MaintenanceServer).NodeLog(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Maintenance_NodeLog_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MaintenanceServer).NodeLog(ctx, req.(*NodeLogRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Maintenance_ServiceDesc is the grpc.ServiceDesc for Maintenance service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -490,9 +452,119 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "Drain",
 			Handler:    _Maintenance_Drain_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/group.proto",
+}
+
+const (
+	NodeLogs_NodeLog_FullMethodName = "/lockstep.v1.NodeLogs/NodeLog"
+)
+
+// NodeLogsClient is the client API for NodeLogs service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// NodeLogs lets administrators read the logs of nodes. Any coordinator can be called.
+//
+// Audience: users.
+type NodeLogsClient interface {
+	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
+	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
+	NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error)
+}
+
+type nodeLogsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewNodeLogsClient(cc grpc.ClientConnInterface) NodeLogsClient {
+	return &nodeLogsClient{cc}
+}
+
+func (c *nodeLogsClient) NodeLog(ctx context.Context, in *NodeLogRequest, opts ...grpc.CallOption) (*NodeLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NodeLogResponse)
+	err := c.cc.Invoke(ctx, NodeLogs_NodeLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// NodeLogsServer is the server API for NodeLogs service.
+// All implementations must embed UnimplementedNodeLogsServer
+// for forward compatibility.
+//
+// NodeLogs lets administrators read the logs of nodes. Any coordinator can be called.
+//
+// Audience: users.
+type NodeLogsServer interface {
+	// NodeLog returns the most recent lines of a coordinator's or a worker's log. The leader keeps the log of a lost
+	// worker for an hour. A coordinator's log can be read even while the cluster has no leader.
+	NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error)
+	mustEmbedUnimplementedNodeLogsServer()
+}
+
+// UnimplementedNodeLogsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedNodeLogsServer struct{}
+
+func (UnimplementedNodeLogsServer) NodeLog(context.Context, *NodeLogRequest) (*NodeLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NodeLog not implemented")
+}
+func (UnimplementedNodeLogsServer) mustEmbedUnimplementedNodeLogsServer() {}
+func (UnimplementedNodeLogsServer) testEmbeddedByValue()                  {}
+
+// UnsafeNodeLogsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to NodeLogsServer will
+// result in compilation errors.
+type UnsafeNodeLogsServer interface {
+	mustEmbedUnimplementedNodeLogsServer()
+}
+
+func RegisterNodeLogsServer(s grpc.ServiceRegistrar, srv NodeLogsServer) {
+	// If the following call panics, it indicates UnimplementedNodeLogsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&NodeLogs_ServiceDesc, srv)
+}
+
+func _NodeLogs_NodeLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeLogsServer).NodeLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeLogs_NodeLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeLogsServer).NodeLog(ctx, req.(*NodeLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// NodeLogs_ServiceDesc is the grpc.ServiceDesc for NodeLogs service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var NodeLogs_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.NodeLogs",
+	HandlerType: (*NodeLogsServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "NodeLog",
-			Handler:    _Maintenance_NodeLog_Handler,
+			Handler:    _NodeLogs_NodeLog_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -3836,12 +3836,13 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05Watch\x12\x19.lockstep.v1.WatchRequest\x1a\x1a.lockstep.v1.WatchResponse0\x01\x12=\n" +
 	"\x04Logs\x12\x18.lockstep.v1.LogsRequest\x1a\x19.lockstep.v1.LogsResponse0\x01\x12>\n" +
 	"\x05Nodes\x12\x19.lockstep.v1.NodesRequest\x1a\x1a.lockstep.v1.NodesResponse\x12I\n" +
-	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012\x94\x02\n" +
+	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012\xd5\x01\n" +
 	"\aHistory\x12G\n" +
 	"\bDescribe\x12\x1c.lockstep.v1.DescribeRequest\x1a\x1d.lockstep.v1.DescribeResponse\x12>\n" +
-	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12=\n" +
-	"\x04Runs\x12\x18.lockstep.v1.RunsRequest\x1a\x19.lockstep.v1.RunsResponse0\x01\x12A\n" +
-	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponse2j\n" +
+	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12A\n" +
+	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponse2I\n" +
+	"\bRunFiles\x12=\n" +
+	"\x04Runs\x12\x18.lockstep.v1.RunsRequest\x1a\x19.lockstep.v1.RunsResponse0\x012j\n" +
 	"\vSubmissions\x12[\n" +
 	"\bProgress\x12&.lockstep.v1.SubmissionProgressRequest\x1a'.lockstep.v1.SubmissionProgressResponse2\xe6\x01\n" +
 	"\aPending\x12I\n" +
@@ -3982,8 +3983,8 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	35, // 48: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
 	39, // 49: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
 	61, // 50: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	37, // 51: lockstep.v1.History.Runs:input_type -> lockstep.v1.RunsRequest
-	27, // 52: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	27, // 51: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	37, // 52: lockstep.v1.RunFiles.Runs:input_type -> lockstep.v1.RunsRequest
 	12, // 53: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
 	2,  // 54: lockstep.v1.Pending.List:input_type -> lockstep.v1.ListPendingRequest
 	5,  // 55: lockstep.v1.Pending.Announce:input_type -> lockstep.v1.AnnounceRequest
@@ -4000,8 +4001,8 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	36, // 66: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
 	40, // 67: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
 	62, // 68: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	38, // 69: lockstep.v1.History.Runs:output_type -> lockstep.v1.RunsResponse
-	28, // 70: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	28, // 69: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	38, // 70: lockstep.v1.RunFiles.Runs:output_type -> lockstep.v1.RunsResponse
 	13, // 71: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
 	3,  // 72: lockstep.v1.Pending.List:output_type -> lockstep.v1.ListPendingResponse
 	6,  // 73: lockstep.v1.Pending.Announce:output_type -> lockstep.v1.AnnounceResponse
@@ -4029,7 +4030,7 @@ func file_lockstep_v1_jobs_proto_init() {
 			NumEnums:      2,
 			NumMessages:   46,
 			NumExtensions: 0,
-			NumServices:   5,
+			NumServices:   6,
 		},
 		GoTypes:           file_lockstep_v1_jobs_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_jobs_proto_depIdxs,

@@ -468,7 +468,6 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 const (
 	History_Describe_FullMethodName = "/lockstep.v1.History/Describe"
 	History_Trace_FullMethodName    = "/lockstep.v1.History/Trace"
-	History_Runs_FullMethodName     = "/lockstep.v1.History/Runs"
 	History_Delete_FullMethodName   = "/lockstep.v1.History/Delete"
 )
 
@@ -487,8 +486,6 @@ type HistoryClient interface {
 	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
 	// has ended, as long as the worker has not trained another job since.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
-	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
-	Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error)
 	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 }
@@ -521,25 +518,6 @@ func (c *historyClient) Trace(ctx context.Context, in *TraceRequest, opts ...grp
 	return out, nil
 }
 
-func (c *historyClient) Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &History_ServiceDesc.Streams[0], History_Runs_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[RunsRequest, RunsResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type History_RunsClient = grpc.ServerStreamingClient[RunsResponse]
-
 func (c *historyClient) Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteResponse)
@@ -565,8 +543,6 @@ type HistoryServer interface {
 	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
 	// has ended, as long as the worker has not trained another job since.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
-	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
-	Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error
 	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	mustEmbedUnimplementedHistoryServer()
@@ -584,9 +560,6 @@ func (UnimplementedHistoryServer) Describe(context.Context, *DescribeRequest) (*
 }
 func (UnimplementedHistoryServer) Trace(context.Context, *TraceRequest) (*TraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Trace not implemented")
-}
-func (UnimplementedHistoryServer) Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error {
-	return status.Error(codes.Unimplemented, "method Runs not implemented")
 }
 func (UnimplementedHistoryServer) Delete(context.Context, *DeleteRequest) (*DeleteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
@@ -648,17 +621,6 @@ func _History_Trace_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
-func _History_Runs_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(RunsRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(HistoryServer).Runs(m, &grpc.GenericServerStream[RunsRequest, RunsResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type History_RunsServer = grpc.ServerStreamingServer[RunsResponse]
-
 func _History_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteRequest)
 	if err := dec(in); err != nil {
@@ -697,10 +659,119 @@ var History_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _History_Delete_Handler,
 		},
 	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/jobs.proto",
+}
+
+const (
+	RunFiles_Runs_FullMethodName = "/lockstep.v1.RunFiles/Runs"
+)
+
+// RunFilesClient is the client API for RunFiles service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// RunFiles sends the recorded runs of a cluster's jobs. Any coordinator can be called.
+//
+// Audience: users.
+type RunFilesClient interface {
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error)
+}
+
+type runFilesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewRunFilesClient(cc grpc.ClientConnInterface) RunFilesClient {
+	return &runFilesClient{cc}
+}
+
+func (c *runFilesClient) Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RunFiles_ServiceDesc.Streams[0], RunFiles_Runs_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RunsRequest, RunsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RunFiles_RunsClient = grpc.ServerStreamingClient[RunsResponse]
+
+// RunFilesServer is the server API for RunFiles service.
+// All implementations must embed UnimplementedRunFilesServer
+// for forward compatibility.
+//
+// RunFiles sends the recorded runs of a cluster's jobs. Any coordinator can be called.
+//
+// Audience: users.
+type RunFilesServer interface {
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error
+	mustEmbedUnimplementedRunFilesServer()
+}
+
+// UnimplementedRunFilesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedRunFilesServer struct{}
+
+func (UnimplementedRunFilesServer) Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error {
+	return status.Error(codes.Unimplemented, "method Runs not implemented")
+}
+func (UnimplementedRunFilesServer) mustEmbedUnimplementedRunFilesServer() {}
+func (UnimplementedRunFilesServer) testEmbeddedByValue()                  {}
+
+// UnsafeRunFilesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RunFilesServer will
+// result in compilation errors.
+type UnsafeRunFilesServer interface {
+	mustEmbedUnimplementedRunFilesServer()
+}
+
+func RegisterRunFilesServer(s grpc.ServiceRegistrar, srv RunFilesServer) {
+	// If the following call panics, it indicates UnimplementedRunFilesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&RunFiles_ServiceDesc, srv)
+}
+
+func _RunFiles_Runs_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RunsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RunFilesServer).Runs(m, &grpc.GenericServerStream[RunsRequest, RunsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RunFiles_RunsServer = grpc.ServerStreamingServer[RunsResponse]
+
+// RunFiles_ServiceDesc is the grpc.ServiceDesc for RunFiles service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var RunFiles_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.RunFiles",
+	HandlerType: (*RunFilesServer)(nil),
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Runs",
-			Handler:       _History_Runs_Handler,
+			Handler:       _RunFiles_Runs_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -399,13 +399,15 @@ const file_lockstep_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"FetchState\x12\x1e.lockstep.v1.FetchStateRequest\x1a\x17.lockstep.v1.StateChunk0\x01\x12G\n" +
 	"\n" +
-	"FetchModel\x12\x1e.lockstep.v1.FetchModelRequest\x1a\x17.lockstep.v1.StateChunk0\x012\xda\x01\n" +
+	"FetchModel\x12\x1e.lockstep.v1.FetchModelRequest\x1a\x17.lockstep.v1.StateChunk0\x012\x92\x01\n" +
 	"\n" +
 	"Inspection\x12D\n" +
-	"\aExamine\x12\x1b.lockstep.v1.ExamineRequest\x1a\x1c.lockstep.v1.ExamineResponse\x12F\n" +
+	"\aExamine\x12\x1b.lockstep.v1.ExamineRequest\x1a\x1c.lockstep.v1.ExamineResponse\x12>\n" +
+	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse2T\n" +
 	"\n" +
-	"Unfinished\x12\x17.lockstep.v1.Assignment\x1a\x1d.lockstep.v1.DownloadResponse0\x01\x12>\n" +
-	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"Conversion\x12F\n" +
+	"\n" +
+	"Unfinished\x12\x17.lockstep.v1.Assignment\x1a\x1d.lockstep.v1.DownloadResponse0\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_peer_proto_rawDescOnce sync.Once
@@ -431,8 +433,8 @@ var file_lockstep_v1_peer_proto_goTypes = []any{
 	(*FilePart)(nil),          // 7: lockstep.v1.FilePart
 	(*Assignment)(nil),        // 8: lockstep.v1.Assignment
 	(*TraceRequest)(nil),      // 9: lockstep.v1.TraceRequest
-	(*DownloadResponse)(nil),  // 10: lockstep.v1.DownloadResponse
-	(*TraceResponse)(nil),     // 11: lockstep.v1.TraceResponse
+	(*TraceResponse)(nil),     // 10: lockstep.v1.TraceResponse
+	(*DownloadResponse)(nil),  // 11: lockstep.v1.DownloadResponse
 }
 var file_lockstep_v1_peer_proto_depIdxs = []int32{
 	6,  // 0: lockstep.v1.FetchStateRequest.cursor:type_name -> lockstep.v1.Cursor
@@ -443,14 +445,14 @@ var file_lockstep_v1_peer_proto_depIdxs = []int32{
 	1,  // 5: lockstep.v1.Peer.FetchState:input_type -> lockstep.v1.FetchStateRequest
 	2,  // 6: lockstep.v1.Peer.FetchModel:input_type -> lockstep.v1.FetchModelRequest
 	3,  // 7: lockstep.v1.Inspection.Examine:input_type -> lockstep.v1.ExamineRequest
-	8,  // 8: lockstep.v1.Inspection.Unfinished:input_type -> lockstep.v1.Assignment
-	9,  // 9: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
+	9,  // 8: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
+	8,  // 9: lockstep.v1.Conversion.Unfinished:input_type -> lockstep.v1.Assignment
 	0,  // 10: lockstep.v1.Peer.Ring:output_type -> lockstep.v1.Frame
 	5,  // 11: lockstep.v1.Peer.FetchState:output_type -> lockstep.v1.StateChunk
 	5,  // 12: lockstep.v1.Peer.FetchModel:output_type -> lockstep.v1.StateChunk
 	4,  // 13: lockstep.v1.Inspection.Examine:output_type -> lockstep.v1.ExamineResponse
-	10, // 14: lockstep.v1.Inspection.Unfinished:output_type -> lockstep.v1.DownloadResponse
-	11, // 15: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
+	10, // 14: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
+	11, // 15: lockstep.v1.Conversion.Unfinished:output_type -> lockstep.v1.DownloadResponse
 	10, // [10:16] is the sub-list for method output_type
 	4,  // [4:10] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
@@ -475,7 +477,7 @@ func file_lockstep_v1_peer_proto_init() {
 			NumEnums:      0,
 			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_lockstep_v1_peer_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_peer_proto_depIdxs,

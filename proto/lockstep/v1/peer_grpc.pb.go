@@ -225,9 +225,8 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Inspection_Examine_FullMethodName    = "/lockstep.v1.Inspection/Examine"
-	Inspection_Unfinished_FullMethodName = "/lockstep.v1.Inspection/Unfinished"
-	Inspection_Trace_FullMethodName      = "/lockstep.v1.Inspection/Trace"
+	Inspection_Examine_FullMethodName = "/lockstep.v1.Inspection/Examine"
+	Inspection_Trace_FullMethodName   = "/lockstep.v1.Inspection/Trace"
 )
 
 // InspectionClient is the client API for Inspection service.
@@ -240,8 +239,6 @@ const (
 type InspectionClient interface {
 	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
-	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
-	Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
 	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
 }
@@ -264,25 +261,6 @@ func (c *inspectionClient) Examine(ctx context.Context, in *ExamineRequest, opts
 	return out, nil
 }
 
-func (c *inspectionClient) Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Inspection_ServiceDesc.Streams[0], Inspection_Unfinished_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[Assignment, DownloadResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Inspection_UnfinishedClient = grpc.ServerStreamingClient[DownloadResponse]
-
 func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TraceResponse)
@@ -303,8 +281,6 @@ func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...
 type InspectionServer interface {
 	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)
-	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
-	Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error
 	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
 	mustEmbedUnimplementedInspectionServer()
@@ -319,9 +295,6 @@ type UnimplementedInspectionServer struct{}
 
 func (UnimplementedInspectionServer) Examine(context.Context, *ExamineRequest) (*ExamineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Examine not implemented")
-}
-func (UnimplementedInspectionServer) Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error {
-	return status.Error(codes.Unimplemented, "method Unfinished not implemented")
 }
 func (UnimplementedInspectionServer) Trace(context.Context, *TraceRequest) (*TraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Trace not implemented")
@@ -365,17 +338,6 @@ func _Inspection_Examine_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Inspection_Unfinished_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(Assignment)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(InspectionServer).Unfinished(m, &grpc.GenericServerStream[Assignment, DownloadResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Inspection_UnfinishedServer = grpc.ServerStreamingServer[DownloadResponse]
-
 func _Inspection_Trace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TraceRequest)
 	if err := dec(in); err != nil {
@@ -410,10 +372,119 @@ var Inspection_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Inspection_Trace_Handler,
 		},
 	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/peer.proto",
+}
+
+const (
+	Conversion_Unfinished_FullMethodName = "/lockstep.v1.Conversion/Unfinished"
+)
+
+// ConversionClient is the client API for Conversion service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Conversion lets the coordinators turn a checkpoint into a model on a worker.
+//
+// Audience: internal.
+type ConversionClient interface {
+	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
+	Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
+}
+
+type conversionClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewConversionClient(cc grpc.ClientConnInterface) ConversionClient {
+	return &conversionClient{cc}
+}
+
+func (c *conversionClient) Unfinished(ctx context.Context, in *Assignment, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Conversion_ServiceDesc.Streams[0], Conversion_Unfinished_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Assignment, DownloadResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Conversion_UnfinishedClient = grpc.ServerStreamingClient[DownloadResponse]
+
+// ConversionServer is the server API for Conversion service.
+// All implementations must embed UnimplementedConversionServer
+// for forward compatibility.
+//
+// Conversion lets the coordinators turn a checkpoint into a model on a worker.
+//
+// Audience: internal.
+type ConversionServer interface {
+	// Unfinished converts Assignment.checkpoint, or a newer checkpoint on this worker's disk, to a model and streams it.
+	Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error
+	mustEmbedUnimplementedConversionServer()
+}
+
+// UnimplementedConversionServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedConversionServer struct{}
+
+func (UnimplementedConversionServer) Unfinished(*Assignment, grpc.ServerStreamingServer[DownloadResponse]) error {
+	return status.Error(codes.Unimplemented, "method Unfinished not implemented")
+}
+func (UnimplementedConversionServer) mustEmbedUnimplementedConversionServer() {}
+func (UnimplementedConversionServer) testEmbeddedByValue()                    {}
+
+// UnsafeConversionServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ConversionServer will
+// result in compilation errors.
+type UnsafeConversionServer interface {
+	mustEmbedUnimplementedConversionServer()
+}
+
+func RegisterConversionServer(s grpc.ServiceRegistrar, srv ConversionServer) {
+	// If the following call panics, it indicates UnimplementedConversionServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Conversion_ServiceDesc, srv)
+}
+
+func _Conversion_Unfinished_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(Assignment)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ConversionServer).Unfinished(m, &grpc.GenericServerStream[Assignment, DownloadResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Conversion_UnfinishedServer = grpc.ServerStreamingServer[DownloadResponse]
+
+// Conversion_ServiceDesc is the grpc.ServiceDesc for Conversion service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Conversion_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.Conversion",
+	HandlerType: (*ConversionServer)(nil),
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Unfinished",
-			Handler:       _Inspection_Unfinished_Handler,
+			Handler:       _Conversion_Unfinished_Handler,
 			ServerStreams: true,
 		},
 	},

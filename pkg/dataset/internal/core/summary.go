@@ -42,10 +42,13 @@ type Part struct {
 	OffsetBitDepth int `json:"offset_bit_depth,omitempty"`
 
 	notes partNotes
+	//lint:ignore U1000 Package finding reaches this field through its promoted method.
 	prefixHolder
 }
 
 // prefixHolder is an alias, so that the embedded field is not exported.
+//
+//lint:ignore U1000 The linter does not see that the embedded field is used.
 type prefixHolder = finding.PrefixHolder
 
 // partNotes holds the statistics of a split from which warnings and baselines are derived. They are not part of the
