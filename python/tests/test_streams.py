@@ -25,9 +25,10 @@ JOB = jobs_pb2.Job(state=types_pb2.JOB_STATE_SUCCEEDED, weights_sha256=hashlib.s
 def serving(**methods: Callable[..., Any]) -> Iterator[lockstep.Client]:
     """Serve methods of Jobs and Files, which get their requests as bytes."""
     kinds = {"Watch": "unary_stream", "Download": "unary_stream", "Send": "stream_unary"}
+    usual = {"Get": lambda *_: jobs_pb2.GetResponse(job=JOB), "Nodes": lambda *_: jobs_pb2.NodesResponse()}
     handlers = {
         name: getattr(grpc, f"{kinds.get(name, 'unary_unary')}_rpc_method_handler")(method, None, lambda m: m.SerializeToString())
-        for name, method in {"Get": lambda *_: jobs_pb2.GetResponse(job=JOB), **methods}.items()
+        for name, method in {**usual, **methods}.items()
     }
     services = [grpc.method_handlers_generic_handler(f"lockstep.v1.{name}", handlers) for name in ("Jobs", "Files")]
     server = grpc.server(ThreadPoolExecutor(2), services)
