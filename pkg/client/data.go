@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -140,16 +142,37 @@ func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progres
 		return err
 	}
 
+	// An upload goes to the coordinator that the client is connected to. If that coordinator's disk is full, another
+	// one may have space. If all of them refuse, the first refusal is returned.
+	var refusal error
+	for range c.conns {
+		full, err := c.sendToOne(ctx, p, progress, limit)
+		if full == nil || err == nil {
+			return err
+		}
+		refusal = cmp.Or(refusal, err)
+		c.next(slices.Index(c.conns, full))
+	}
+	return refusal
+}
+
+// sendToOne uploads the files of p to the current coordinator, or to the next one that is available. If that
+// coordinator has no space for the files, its connection is returned along with the error.
+func (c *Client) sendToOne(ctx context.Context, p *blobstore.Upload, progress Progress, limit time.Duration) (full *grpc.ClientConn, err error) {
 	again := 0
-	return c.retryFor(ctx, limit, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	err = c.retryFor(ctx, limit, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))
 		// OutOfRange means that a concurrent upload has restarted the same file, so try again.
 		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ {
 			worked, err = p.Send(ctx, conn, progress.of("sending"))
+		}
+		if status.Code(err) == codes.ResourceExhausted {
+			full = conn
 		}
 		if s, answered := status.FromError(err); err != nil && answered {
 			err = status.Errorf(s.Code(), "coordinator at %s: %s", conn.Target(), s.Message())
 		}
 		return worked, err
 	})
+	return full, err
 }

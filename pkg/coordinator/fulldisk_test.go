@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -49,6 +50,25 @@ func TestNearlyFullLeaderHandsOver(t *testing.T) {
 		g.submit(full, "a")
 		g.staysLeader()
 	})
+}
+
+// The client is connected to each coordinator in turn when that coordinator's disk fills up.
+func TestUploadPassesOverAFullCoordinator(t *testing.T) {
+	for _, full := range []string{"c1", "c2", "c3"} {
+		t.Run(full, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g, free := newGroupWithDisks(t)
+				free[full].Store(fullDisk)
+				g.eventually("other leader", func() bool { return g.leader() != full })
+
+				p := g.program(client.Config{Coordinators: []string{g.peers[full]}})
+				_, upload := p.flatsRequest()
+				if err := upload(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
 }
 
 func TestNearlyFullLeaderStaysWithoutABetterOne(t *testing.T) {

@@ -32,6 +32,9 @@ const patient = 30 * time.Second
 
 // group runs several coordinators in this process.
 type group struct {
+	// readsJobs makes the coordinators that start from now on prepare real jobs, instead of using fakePrepare.
+	readsJobs bool
+
 	t    *testing.T
 	port *simnet.Port // nil for real sockets
 
@@ -138,6 +141,9 @@ func (g *group) start(id string, l net.Listener) {
 		g.t.Fatal(err)
 	}
 	c.checker.Prepare = fakePrepare
+	if g.readsJobs {
+		c.checker.Prepare = c.checker.Receive
+	}
 	c.files.CopyEvery, c.files.CopyTimeout = 200*time.Millisecond, time.Second
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{c: c, stop: cancel, done: make(chan error, 1)}

@@ -39,8 +39,8 @@ func submitDuringOutage(t *testing.T, conf client.Config, at time.Duration) (_ *
 	time.Sleep(at)
 	g.stop("c1")
 	time.Sleep(time.Minute)
+	g.readsJobs = true
 	g.start("c1", nil)
-	g.nodes["c1"].c.checker.Prepare = g.nodes["c1"].c.checker.Receive
 
 	err = <-ended
 	time.Sleep(time.Minute)

@@ -148,7 +148,12 @@ func TestRealWorkers(t *testing.T) {
 		if err != nil || entry.SHA256 != one.WeightsSha256 || !strings.Contains(metadata["lockstep.fit"], "columns") {
 			t.Errorf("worker %d: model %.12s with metadata %v (%v), want %.12s", i, entry.SHA256, metadata, err, one.WeightsSha256)
 		}
+		// A worker writes its checkpoints in the background, so the last one may follow another worker's report.
 		state, at, _, err := checkpoint.Latest(filepath.Join(dir, "checkpoints"), "points-1")
+		for end := time.Now().Add(30 * time.Second); at.Cursor != (checkpoint.Cursor{Epoch: 2}) && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+			state, at, _, err = checkpoint.Latest(filepath.Join(dir, "checkpoints"), "points-1")
+		}
 		if err != nil || state == nil || at.Cursor != (checkpoint.Cursor{Epoch: 2}) {
 			t.Errorf("worker %d: newest checkpoint at %v (%v), want the end", i, at.Cursor, err)
 		}
