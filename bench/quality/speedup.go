@@ -62,8 +62,8 @@ func (c comparison) simulate(profiles []storedProfile, local timing, spread floa
 // startAndDelivery extrapolates the time before and after the training from local, which was measured on two cores
 // without a link.
 func (r planRow) startAndDelivery(local timing, workers, cores int, link cost.Link) float64 {
-	// Encoding the data uses all cores. Hashing and storing the pretrained model does not: its rate is that of
-	// submitting the LoRA job, whose data are small.
+	// Encoding the data uses all cores. Hashing and storing the pretrained model uses only one core. Its time per byte
+	// was measured by submitting the LoRA job, whose data are too small to affect that measurement.
 	const timedCores, secondsPerModelByte = 2, 2.7e-9
 	encoding := local.DataFactor * local.Submit * timedCores / float64(cores)
 	serial := secondsPerModelByte*local.ModelBytes + local.Start + local.Delivery

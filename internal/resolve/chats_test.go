@@ -27,7 +27,8 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 	noError(t, os.WriteFile(filepath.Join(root, "pandas.csv"),
 		[]byte("messages\n"+strings.Repeat(`"[{'role': 'user', 'content': 'a'}, {'role': 'assistant', 'content': 'b'}]"`+"\n", 40)), 0o600))
 
-	// The edition of a shared prefix would hide that of their rules.
+	// Turn off the shared prefix. It would give every job edition 13, so the test could not see which edition the rules
+	// for reading chats require.
 	const text = "shared_prefix: false\ndata: {train: short.jsonl, template: chatml}\nmodel: {pretrained: .}\n"
 	for _, c := range []struct {
 		sets                   string

@@ -135,7 +135,8 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
 			pipe.Notify(t.Log, "%s", advice)
 		}
-		// The job's own warnings cover the workers that it asks for, but not those of --workers.
+		// Resolving the job has already warned if the prefix is slower on the workers that the job itself asks for. The
+		// flag --workers can start more workers than that, so check again for their number.
 		if slower := resolve.PrefixSlowdown(j, t.Local.Workers); slower != "" && t.Local.Workers > max(spec.Workers.Min, spec.Workers.Prefer) {
 			display.Warn(t.Log, "warning: shared_prefix: "+slower)
 		}

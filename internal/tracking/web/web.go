@@ -37,7 +37,8 @@ type Config struct {
 	// Uploads, if not nil, checks the disk space for uploads and detects their splits.
 	Uploads Uploads
 	// Model streams the trained model of a job. It calls begin once with the model's size in bytes, and writes the
-	// model to the returned writer. If unfinished is true, the model may be that of the job's last checkpoint.
+	// model to the returned writer. If unfinished is true and the job has not succeeded, Model streams the model from
+	// the job's last checkpoint.
 	Model func(ctx context.Context, job string, unfinished bool, begin func(size int64) io.Writer) error
 	// Users, if not nil, returns each user's current usage of the cluster and the user's limits.
 	Users func() []*pb.UserLimit
