@@ -25,10 +25,15 @@ func TestGuidesWithPublicData(t *testing.T) {
 	followGuides(t, filesBelow(t), func(g guide) bool { return !g.usesHub && len(g.downloads) > 0 })
 }
 
-// TestHubGuides follows the guides that use a model from the Hugging Face Hub. It downloads their models and data.
+// TestHubGuides follows the guides that use a model from the Hugging Face Hub, and downloads their models.
+// It downloads their datasets too, unless LOCKSTEP_E2E_DATA names a folder that has them.
 func TestHubGuides(t *testing.T) {
 	tier.From(t, tier.All)
-	followGuides(t, nil, func(g guide) bool { return g.usesHub })
+	var data map[string][]string
+	if os.Getenv(e2eData) != "" {
+		data = filesBelow(t)
+	}
+	followGuides(t, data, func(g guide) bool { return g.usesHub })
 }
 
 // guide is what a reader of one page of the manual does.
