@@ -64,13 +64,13 @@ class Cluster:
     def _tls_flags(self, name: str) -> list[str]:
         return [f"--{option.replace('_', '-')}={file}" for option, file in self.certificates(name).items()]
 
-    def start(self, name: str) -> None:
+    def start(self, name: str, *flags: str) -> None:
         if name in self.addresses:
             peers = ",".join(f"{peer}={address}" for peer, address in self.addresses.items())
             args = ["coordinator", f"--listen={self.addresses[name]}", f"--peers={peers}"]
         else:
             args = ["worker", "--listen=127.0.0.1:0", "--threads=1", f"--coordinators={','.join(self.addresses.values())}"]
-        args += [f"--id={name}", f"--data-dir={self.folder / name}", "--until-eof", *self._tls_flags(name)]
+        args += [f"--id={name}", f"--data-dir={self.folder / name}", "--until-eof", *self._tls_flags(name), *flags]
         with (self.folder / f"{name}.log").open("ab") as log:
             self.processes[name] = subprocess.Popen([program(), *args], stdin=subprocess.PIPE, stdout=log, stderr=log)
 

@@ -101,6 +101,20 @@ def test_submit_outlasts_the_patience(idle: Cluster) -> None:
         assert len(client.jobs()) == 1
 
 
+def test_upload_passes_over_a_full_coordinator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_job()
+    Path("table.csv").write_text("x,y\n" + "".join(f"{x % 5 / 2},{x % 7 / 2}\n" for x in range(4000)))
+    with closing(Cluster(tmp_path, coordinators=3, tls=False)) as cluster:
+        full = min(set(cluster.addresses) - {cluster.leader()})
+        cluster.kill(full)
+        cluster.start(full, "--sent-data=0.000001")  # in GiB, so about 1 kB
+        with lockstep.Client([cluster.addresses[full]], patience=TIMEOUT) as only, pytest.raises(lockstep.ResourceExhausted):
+            only.submit("job.yaml")
+        with cluster.client(first=full) as client:
+            assert client.submit("job.yaml").id == "net-1"
+
+
 def test_submit_that_begins_during_an_outage(idle: Cluster) -> None:
     idle.kill("c1")
     with lockstep.Client(patience=0) as hasty, pytest.raises(lockstep.Unreachable, match="set reconnect_timeout"):

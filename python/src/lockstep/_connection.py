@@ -125,6 +125,10 @@ class Connection:
         other._current = self._current
         return other
 
+    def switch_coordinator(self) -> None:
+        """Send the following calls to the next coordinator."""
+        self._current = (self._current + 1) % len(self._channels)
+
     def reach(self, deadline: Deadline) -> None:
         """Raise Unreachable if the cluster has never answered and does not answer now. Later failures are then outages, not wrong addresses."""
         if self._reached:

@@ -91,8 +91,18 @@ class Upload:
                     if missing:
                         self._send_parts(endpoint, missing, shown.update)
 
-            for _ in connection.retry(attempt, self._deadline, submits=True):
-                pass
+            # If one coordinator's disk is full, another one may have space. If all of them refuse, report the first refusal.
+            refusals: list[ResourceExhausted] = []
+            for _ in connection.addresses:
+                try:
+                    for _ in connection.retry(attempt, self._deadline, submits=True):
+                        pass
+                except ResourceExhausted as refusal:
+                    refusals.append(refusal)
+                    connection.switch_coordinator()
+                else:
+                    return
+            raise refusals[0]
 
     def _send_parts(self, endpoint: Endpoint, parts: Sequence[files_pb2.FilePart], sent: Callable[[int], object]) -> None:
         failures: list[Exception] = []
