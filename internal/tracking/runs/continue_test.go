@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -50,6 +51,25 @@ func TestContinue(t *testing.T) {
 	continued(t, s, "digits-1", ended, 1, 2)
 	if steps, err := s.Steps("digits-1"); err != nil || len(steps) != 2 {
 		t.Errorf("after damage: %d steps, %v", len(steps), err)
+	}
+}
+
+// A failure to read a file says nothing about the file's content, so the run must not be discarded.
+func TestContinueKeepsAnUnreadableRun(t *testing.T) {
+	s := Store{Dir: t.TempDir()}
+	running := &pb.Job{Id: "digits", State: pb.JobState_JOB_STATE_RUNNING}
+	continued(t, s, "digits", running, 1, 2)
+
+	// Reading a directory fails for every user, including root.
+	epochs := s.file("digits", epochsFile)
+	if err := errors.Join(os.Remove(epochs), os.Mkdir(epochs, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Continue("digits"); err == nil {
+		t.Error("the failure to read the run is not reported")
+	}
+	if steps, err := s.Steps("digits"); err != nil || len(steps) != 2 {
+		t.Errorf("%d of the 2 steps are left, %v", len(steps), err)
 	}
 }
 

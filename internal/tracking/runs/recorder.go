@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -59,8 +60,13 @@ func (s Store) Continue(id string) (*Recorder, error) {
 	if err == nil {
 		steps, err = s.Steps(id)
 	}
+
+	// The run may be intact although the system cannot read it right now, for example for lack of file descriptors.
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("keep runs: %w", err)
+	}
 	if err != nil {
-		// Remove whatever exists of an unreadable or partially written run.
+		// Remove whatever exists of a damaged or partially written run.
 		if err := os.RemoveAll(s.file(id, "")); err != nil {
 			return nil, fmt.Errorf("keep runs: %w", err)
 		}
