@@ -7,6 +7,7 @@
 package convert
 
 import (
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -173,8 +174,9 @@ func ToWait(c cluster.Cause, suspended bool) *pb.Wait {
 // error message.
 const maxText = 64 << 10
 
-// Truncate shortens a string that came from a worker or client to at most maxText bytes.
-func Truncate(s string) string { return s[:min(len(s), maxText)] }
+// Truncate shortens a string that came from a worker or client to at most maxText bytes. It never leaves a part of a
+// character, because protobuf refuses to send a message that contains invalid UTF-8.
+func Truncate(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxText)], "") }
 
 // Progress is a running job's progress according to the latest report from its workers.
 type Progress struct {

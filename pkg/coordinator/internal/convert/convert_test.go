@@ -32,3 +32,12 @@ func TestHistoryIsConverted(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestTruncateKeepsWholeCharacters(t *testing.T) {
+	start := strings.Repeat("a", maxText-1)
+	for text, want := range map[string]string{"größer": "größer", start + "bc": start + "b", start + "ö": start} {
+		if got := Truncate(text); got != want {
+			t.Errorf("a text of %d bytes is cut to %d, want %d", len(text), len(got), len(want))
+		}
+	}
+}

@@ -3,7 +3,6 @@ package submissions
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -58,7 +57,7 @@ const maxAppliedSettings = 64
 func appliedSettings(r *pb.SubmitRequest) (settings []string) {
 	for _, s := range pathscope.RedactAll(r.AppliedOverrides) {
 		if len(settings) < maxAppliedSettings && !intake.IsBenchmark(&cluster.Job{Settings: []string{s}}) {
-			settings = append(settings, strings.ToValidUTF8(convert.Truncate(s), ""))
+			settings = append(settings, convert.Truncate(s))
 		}
 	}
 	return settings
