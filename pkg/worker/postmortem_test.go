@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"go.uber.org/zap"
 
@@ -18,6 +19,18 @@ import (
 func newPostmortem(dir string) *postmortem {
 	recent := new(logtail.Buffer)
 	return &postmortem{id: "w2", dir: dir, recent: recent, log: recent.Tee(zap.NewNop())}
+}
+
+// The summary of a crash goes into a job's log, so it must be one line of valid text, whatever the report contains.
+func FuzzCauseOfDeath(f *testing.F) {
+	for _, report := range []string{"", "panic: \xff\n", "SIGILL: illegal instruction\nPC=0x1", "panic: runtime error: index out of range [3]"} {
+		f.Add([]byte(report))
+	}
+	f.Fuzz(func(t *testing.T, report []byte) {
+		if cause := causeOfDeath(report); cause == "" || !utf8.ValidString(cause) || strings.Contains(cause, "\n") {
+			t.Errorf("the report %q is summarized as %q", report, cause)
+		}
+	})
 }
 
 // A child process dies in several ways. Its successor tells the job the cause, but keeps the details in its own log.
