@@ -100,6 +100,13 @@ func printTrials(out io.Writer, r jobbench.Report, asJSON bool) error {
 		}
 	}
 
+	if slices.ContainsFunc(r.Trials, func(t jobbench.Trial) bool { return t.Limit == jobbench.Data }) {
+		fmt.Fprintln(out, "data: the workers' caches were empty at the start; measure with more --steps to see if loading stays slow")
+	}
+	if slices.ContainsFunc(r.Trials, func(t jobbench.Trial) bool { return t.Straggler != "" }) {
+		fmt.Fprintln(out, "another program can slow a healthy worker down for a moment; measure again before you drain the worker")
+	}
+
 	switch {
 	case len(r.Trials) == 1:
 		return display.Text(out, "there is only one trial, so no hashes were compared")
