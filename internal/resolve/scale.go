@@ -215,6 +215,12 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	}
 	r.choice = &c
 
+	c.unplanned = &draft.Draft{Spec: r.spec}
+	c.unplanned.Replace("scale", nil)
+	if len(r.spec.Pretrained) == 0 && r.spec.Start.Weights == "" && !r.given.Has("precision") {
+		c.unplanned.Replace("precision", nil) // A job that trains from scratch gets mixed precision only with a plan.
+	}
+
 	d := &draft.Draft{Spec: c.job.Spec}
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
 		d.Replace("workers.max", d.Lanes)

@@ -86,6 +86,19 @@ func (p Scaling) Note() string {
 		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
 }
 
+// Unplanned returns the job as it would be without its "scale" section, or nil if Note is empty. It also returns nil if
+// the job is valid only with a plan, for example because it asks for more workers than its default lanes allow.
+func (p Scaling) Unplanned() *Fitted {
+	if p.Note() == "" {
+		return nil
+	}
+	j, err := p.job.variant(p.choice.unplanned)
+	if err != nil {
+		return nil
+	}
+	return j
+}
+
 // earlyStopNote returns a caveat for time estimates if the job has early stopping, because the estimates assume that
 // all steps run.
 func (j *Fitted) earlyStopNote() string {

@@ -62,6 +62,8 @@ type choice struct {
 	// is none.
 	adjusted *choice
 	named    []string
+	// unplanned describes the job as it would be without its "scale" section. It is set only for the chosen plan.
+	unplanned *draft.Draft
 }
 
 // beats reports whether c is sufficiently better than a simpler plan to be preferred. Any plan beats the zero value.

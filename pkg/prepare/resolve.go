@@ -115,6 +115,18 @@ func (j *Job) PrefixNote() string { return j.prefixNote }
 // describes. It returns "" if the job has no such field, or if those settings had already been chosen earlier.
 func (j *Job) ScaleNote() string { return j.planned.Note() }
 
+// Unplanned returns the job as it would be without its "scale" field, so that the costs of both can be compared. As
+// with [Outline], the initial weights are not loaded. It returns nil if there is no such job, or if ScaleNote is empty.
+func (j *Job) Unplanned() (*Job, error) {
+	fitted := j.planned.Unplanned()
+	if fitted == nil {
+		return nil, nil
+	}
+	unplanned := fitted.Estimates.(*Job)
+	unplanned.Root, unplanned.Data = j.Root, j.Data
+	return unplanned, unplanned.outlineWeights()
+}
+
 // SuggestScale returns a message that suggests a value for the job's "scale" field, if that would make the job finish
 // much sooner on a cluster. Otherwise it returns nil. The first argument is the job as the user wrote it, before
 // defaults were filled in. cluster may be nil.

@@ -15,8 +15,8 @@ func TestAdjustFreesThePlan(t *testing.T) {
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v, and no %q in:\n%s", flag, err, want, out)
 		}
-		if strings.Contains(out, "scale: on ") != strings.Contains(out, "all rows are for the planned job") {
-			t.Errorf("%s: a speedup and its explanation belong together:\n%s", flag, out)
+		if strings.Contains(out, "scale: on ") != strings.Contains(out, "without plan  this one") {
+			t.Errorf("%s: a plan must be compared with the job without it:\n%s", flag, out)
 		}
 	}
 }

@@ -8,7 +8,8 @@
 //
 // # Cost
 //
-// An estimate takes up to about three seconds on one core, and up to maxTimedBytes of memory.
+// An estimate takes up to about three seconds on one core, and up to maxTimedBytes of memory. A job that is planned
+// for a cluster takes twice as long, because it is also estimated without its plan.
 package estimate
 
 import (
@@ -32,6 +33,9 @@ type Report struct {
 	// Estimates holds one prediction per cluster size and network speed. The first is for this machine alone. The list
 	// includes the cluster that the job's scale section describes, if it has one.
 	Estimates []Estimate `json:"estimates"`
+	// Unplanned is the prediction for this machine if the job had no scale section. It is set only if that section has
+	// been turned into a plan, in which case all of Estimates are for the planned job.
+	Unplanned *Estimate `json:"unplanned,omitempty"`
 	// Int8 and Mixed hold the advice to switch the job to int8 or mixed precision, with the reason. At most one of them
 	// is set.
 	Int8  string `json:"int8,omitempty"`
@@ -64,14 +68,15 @@ func Links() []cost.Link {
 	return []cost.Link{{BitsPerSecond: 1e9, Latency: 200 * time.Microsecond}, {BitsPerSecond: 10e9, Latency: 50 * time.Microsecond}}
 }
 
-// Duration predicts how long a job takes on this machine and on several reference clusters. For this machine it assumes
-// the given number of workers, which share the cores. The job's weights need not be loaded, so it may come from
-// prepare.Outline.
-func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error) {
+// Duration predicts how long a job takes on this machine and on several reference clusters. The callback returns the
+// number of workers that would share this machine's cores to train a job. The job's weights need not be loaded, so it
+// may come from prepare.Outline.
+func Duration(ctx context.Context, j *prepare.Job, localWorkers func(*prepare.Job) int) (*Report, error) {
 	m, err := ThisMachine()
 	if err != nil {
 		return nil, err
 	}
+	workers := localWorkers(j)
 	c, timed := m.Cost(ctx, j)
 	r := &Report{Timed: timed, AtMost: j.Spec.Net.EarlyStop != nil}
 	r.Estimates = []Estimate{m.local(c, workers)}
@@ -99,6 +104,23 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 		r.Int8 = advice
 	} else {
 		r.Mixed = advice
+	}
+
+	unplanned, err := j.Unplanned()
+	if err != nil {
+		return nil, err
+	}
+	if unplanned != nil {
+		// Estimate both jobs by the same method if possible, so that the ratio of their times is meaningful.
+		c := unplanned.Cost()
+		if timed {
+			c, _ = m.Cost(ctx, unplanned)
+		}
+		e := m.local(c, localWorkers(unplanned))
+		if e.Workers > 0 {
+			e.Seconds += ExtraSeconds(unplanned, c, e)
+		}
+		r.Unplanned = &e
 	}
 	return r, ctx.Err()
 }

@@ -3,6 +3,7 @@ package estimate
 import (
 	"errors"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -56,7 +57,7 @@ func TestLimit(t *testing.T) {
 func TestPlannedJobsAreAdvisedToPlanAnew(t *testing.T) {
 	spec := &job.Spec{Exact: true, GlobalBatch: 256, Workers: job.Workers{Min: 1, Max: 8}, Scale: &job.Scale{Machines: 8, BitsPerSecond: 1e9}}
 	e := sixteenCores.cluster(spec, cost.Job{Lanes: 8, Steps: 10, Forward: 8e12, Backward: 16e12, Bytes: 1e6}, 32, Links()[0])
-	if e.Limit != "lanes" || !strings.Contains(e.Advice, "--machines") || !strings.Contains(e.Advice, "value of lanes") {
+	if e.Limit != "lanes" || !strings.Contains(e.Advice, "made for --machines 8 --network 1Gbit") {
 		t.Errorf("%+v", e)
 	}
 }
@@ -143,7 +144,28 @@ func TestLargeNetworksAreCounted(t *testing.T) {
 	if _, err := timeSteps(t.Context(), j, sixteenCores); !errors.Is(err, errTooLarge) {
 		t.Fatalf("timing gives %v", err)
 	}
-	if r, err := Duration(t.Context(), j, 1); err != nil || r.Timed || len(r.Estimates) != 5 {
+	if r, err := Duration(t.Context(), j, oneWorker); err != nil || r.Timed || r.Unplanned != nil || len(r.Estimates) != 5 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func oneWorker(*prepare.Job) int { return 1 }
+
+// The job to which a plan is compared costs the same as the job whose file has no scale section.
+func TestPlanIsComparedWithTheUnplannedJob(t *testing.T) {
+	tier.Compute(t)
+	planned := digits(t, "epochs=200", "scale={machines: 8, cores: 1, adjust: [global_batch, lanes, lr, warmup, epochs, optimizer]}")
+	unplanned, err := planned.Unplanned()
+	if err != nil || unplanned == nil {
+		t.Fatalf("no unplanned job: %v", err)
+	}
+	got, want := unplanned.Cost(), digits(t, "epochs=200").Cost()
+	if !reflect.DeepEqual(got, want) || got.Steps == planned.Cost().Steps {
+		t.Errorf("the unplanned job costs %+v, want %+v", got, want)
+	}
+
+	r, err := Duration(t.Context(), planned, oneWorker)
+	if err != nil || r.Unplanned == nil || r.Unplanned.Seconds <= float64(want.Steps)*r.Unplanned.StepSeconds {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -22,8 +22,8 @@ const tolerable = 1.3
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	setting, advice = unplannedLimit(spec, c, machines, workers, link)
 	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
-		advice = fmt.Sprintf("the plan's value of %s is meant for scale.machines: %d at %s; to plan for another cluster, use --machines and --network, "+
-			"and add --adjust if you have set the value yourself", setting, s.Machines, bitrate.Rate(s.BitsPerSecond))
+		advice = fmt.Sprintf("the plan was made for --machines %d --network %s; change these to plan for another cluster, "+
+			"and add --adjust to let the plan change your own settings", s.Machines, bitrate.Rate(s.BitsPerSecond))
 	}
 	return setting, advice
 }
@@ -102,7 +102,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"
 	}
-	return "local_steps", size + "; local_steps makes them rare, and so does a larger global_batch"
+	return "local_steps", size + "; with local_steps or a larger global_batch, the job needs fewer of them"
 }
 
 func megabytes(bytes float64) string {

@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
@@ -41,9 +42,11 @@ memory that a worker needs. A job with scale is printed with the settings that
 were chosen for its machines. --explain says who chose each setting, and why.
 
 The duration of training is estimated for this machine, and for 8 and 32 like it
-with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with the
-setting that limits the speedup. For that, a few steps are timed, which takes up
-to some seconds.
+with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with what
+limits the speedup. A job with a plan is compared with the same job without one.
+For a small model, a few steps are timed, which takes some seconds. For a large
+model, the arithmetic operations are counted instead. Of the settings that it
+suggests, only workers.max leaves the trained model unchanged.
 
 With --machines all, or --coordinators on the command line, it also compares the job
 with that cluster. For workers on several machines, it says how many the job would
@@ -79,7 +82,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved && !explain) {
 				c.ClusterNotes = clusterNotes(ctx, &f, c, config.OnCommandLine(cmd.Flags(), "coordinators"))
-				c.Duration, err = estimate.Duration(ctx, c.Job, runner.PredictWorkers(ctx, &f, c.Job))
+				c.Duration, err = estimate.Duration(ctx, c.Job, func(j *prepare.Job) int { return runner.PredictWorkers(ctx, &f, j) })
 			}
 			end()
 			err = f.WithoutPlaces(err)
@@ -299,8 +302,8 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := printDuration(out, c.Duration); err != nil {
 		return err
 	}
-	if c.Duration != nil && c.Job.ScaleNote() != "" {
-		if err := display.Text(out, "\n"+plannedTimesNote(c.Spec.Scale, machine.Threads())); err != nil {
+	if c.Duration != nil && c.Job.ScaleNote() != "" && c.Spec.Scale.Cores != machine.Threads() {
+		if err := display.Text(out, "\n"+coresNote(c.Spec.Scale, machine.Threads())); err != nil {
 			return err
 		}
 	}
@@ -310,13 +313,26 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if v.RefitSteps > 0 {
 		fmt.Fprintf(out, "\na refit on all %s records follows the training, with up to %s\n", display.Thousands(c.Job.Refit.Manifest.Records), display.Plural(v.RefitSteps, "step"))
 	}
-	validation := ""
-	if v.Validation > 0 {
-		validation = "and " + display.Thousands(v.Validation) + " validation "
-	}
-	return display.Text(out, fmt.Sprintf("\n%s training %sand %s test records; %s in %s, batches of %d in %s\n%s: ok",
-		display.Thousands(v.Records), validation, display.Thousands(v.TestRecords), display.Plural(v.Steps, "step"), display.Plural(v.Epochs, "epoch"), v.GlobalBatch,
+	return display.Text(out, fmt.Sprintf("\n%s; %s in %s, batches of %d in %s\n%s: ok",
+		v.recordCounts(), display.Plural(v.Steps, "step"), display.Plural(v.Epochs, "epoch"), v.GlobalBatch,
 		display.Plural(v.Lanes, "lane"), v.Name))
+}
+
+// recordCounts lists the sizes of the splits that the job has, as in "900 training and 100 test records".
+func (v checkedView) recordCounts() string {
+	counts := []string{display.Thousands(v.Records) + " training"}
+	if v.Validation > 0 {
+		counts = append(counts, display.Thousands(v.Validation)+" validation")
+	}
+	if v.TestRecords > 0 {
+		counts = append(counts, display.Thousands(v.TestRecords)+" test")
+	}
+
+	last := len(counts) - 1
+	if last == 0 {
+		return counts[0] + " records"
+	}
+	return strings.Join(counts[:last], ", ") + " and " + counts[last] + " records"
 }
 
 // maskedNote reports how many answers in the training chats are marked to be excluded from the loss. It returns "" if
