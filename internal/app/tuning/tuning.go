@@ -195,7 +195,7 @@ func rateSearch(optimizer string) string {
 	return fmt.Sprintf("search: {method: grid, halving: false, fields: {optimizer.%s.lr: [0.00001, 0.00003, 0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1]}}", optimizer)
 }
 
-// Result is the outcome of a search, as printed by `lockstep tune --json`. In the individual trials, lower scores are
+// Result is the outcome of a search, which `lockstep tune --json` includes. In the individual trials, lower scores are
 // always better, so a metric that is maximized appears negated there. The overall result has the metric's true sign.
 type Result struct {
 	Search     string            `json:"search,omitempty"` // the id of a search on a cluster

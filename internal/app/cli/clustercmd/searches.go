@@ -29,7 +29,21 @@ func NewSearches() *cobra.Command {
 		Long: `List the hyperparameter searches of a cluster, or the trials of one.
 
 lockstep tune -c HOST:PORT starts a search, and lockstep tune --attach SEARCH
-follows it. The commands cancel, delete and download take the id of a search.`,
+follows it. The commands cancel, delete and download take the id of a search.
+After a search was cancelled, download gets the model of its best complete trial.
+
+Each trial is an ordinary job with the priority and quotas of its owner, and
+fails if that job fails or is cancelled. A trial waits for a free worker, for a
+quota, or for data that are missing or have changed. Single trials of a running
+search cannot be deleted, and --keep-for counts from the end of the search.
+Near its end, the remaining trials also use the workers that become free.
+
+A search may have 1,000 trials and 500,000 epochs in total. It cannot vary the
+pretrained model, and cannot be extended after it has ended.
+
+Backups include searches, but not their data. After a restore, a search waits
+until its data are uploaded again: run lockstep submit job.yaml --upload always,
+and cancel that job. The search then finds the same winner.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {

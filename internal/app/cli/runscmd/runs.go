@@ -48,7 +48,8 @@ their validation and test results. In a narrow terminal a run takes several line
 
 Each run has a folder with its job file and the metrics of each epoch and step
 (epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
-runs to tensorboard --logdir.
+runs to tensorboard --logdir. The train/ curves show single batches, and the
+train_epoch/ curves whole epochs. The curves show a model before its calibration.
 
 With --coordinators, the runs are the jobs of that cluster, as in its web UI.
 LOCKSTEP_COORDINATORS selects its cluster only if this machine has no runs, or
@@ -87,7 +88,7 @@ lacks those that you name, and never for a list with --json or --csv.`,
 	})
 	cmd.Flags().StringVar(&name, "name", "", "only runs of jobs whose name contains this")
 	cmd.Flags().IntVar(&limit, "limit", 0, "list only this many of the newest runs; 0 for all")
-	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV: a row for each run, with its results and settings")
+	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV: a row for each run, with its results and settings; missing values are empty, and text that a spreadsheet would evaluate gets a leading '")
 	cliflag.Runs(&k.folder, cmd.PersistentFlags())
 	cmd.PersistentFlags().BoolVar(&k.asJSON, "json", false, "print JSON")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")

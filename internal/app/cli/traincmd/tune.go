@@ -43,19 +43,36 @@ fields to try:
       model[0].dense: {from: 32, to: 512}
       model[2].dropout: [0, 0.2, 0.4]
 
+A range between two integers gives only integers, and step allows only evenly
+spaced values. No combination is trained twice, so a search may end early.
+
 The job is first trained as it is, as the baseline. Each trial then trains it
-with other values; successive halving stops bad trials early. The best job file
-is written at the end, and training it gives exactly the printed result.
+with other values. After 1/27, 1/9 and 1/3 of its epochs, a trial is stopped
+unless it is in the best third so far; halving: false turns that off. Trials are
+ranked by their final model, which with early_stop is the restored one. A trial
+that was stopped, has failed or has an undefined metric cannot win. The best job
+file is written at the end, and training it gives exactly the printed result.
+
+A warning is printed if a field may change what is evaluated, as data.validation
+does, or if the job starts from a model that may have trained on that data.
 
 Without --coordinators the trials train on this machine. Run the same command
-again to resume after an interruption, or with more --trials.
+again to resume after an interruption, or with more --trials. If a new release
+computes differently, it trains the best trial again to confirm its result.
 
 With --coordinators the cluster runs the search, and continues when this command
 ends. --attach follows it again. The commands cancel, delete and download take
-the id of a search, and lockstep searches lists all.
+the id of a search, and lockstep searches lists all. LOCKSTEP_COORDINATORS also
+selects a cluster, unless you pass --workers, --threads, --study or
+--coordinators= with an empty value.
 
 --lr searches for the learning rate alone, in short trainings, without a search
-section.`
+section.
+
+With --json, one object is printed, with the fields best, baseline and trials.
+Each trial has a name, its settings, and the value of the metric. Its fields
+result and results hold the score that the search minimizes, in which a metric
+such as accuracy is negated. Its number counts from 0, and is -1 for the baseline.`
 
 // NewTune returns the `lockstep tune` command.
 func NewTune(r job.Reader) *cobra.Command {

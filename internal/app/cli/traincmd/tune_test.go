@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/tuning"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -39,6 +40,28 @@ func TestTuneStaysLocal(t *testing.T) {
 		cmd.SetErr(new(strings.Builder))
 		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("tune %s: %v, want %q", args, err, want)
+		}
+	}
+}
+
+// The JSON of a trial has the metric's plain value, and keeps the released fields.
+func TestTuneJSONHasPlainValues(t *testing.T) {
+	search := tuneCommand{asJSON: true, Tuning: tuning.Tuning{Objective: tune.Objective{Maximize: true}}}
+	best := tune.Trial{Outcome: tune.Outcome{Result: -0.9}}
+	baseline := tune.Trial{Number: tune.BaselineNumber, Outcome: tune.Outcome{Result: -0.8}}
+	var out strings.Builder
+	if err := search.print(&out, &tuning.Result{Result: 0.9, Best: &best, Baseline: baseline, Trials: []tune.Trial{best}}, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, want := range []string{
+		`"best":{"name":"trial 1","value":0.9,"number":0,`,
+		`"baseline":{"name":"baseline","value":0.8,"number":-1,`,
+		`"trials":[{"name":"trial 1","value":0.9,`,
+		`"result":0.9`, `"result":-0.9`, `"result":-0.8`,
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %s in %s", want, &out)
 		}
 	}
 }

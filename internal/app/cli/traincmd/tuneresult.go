@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/tuning"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
@@ -48,9 +49,40 @@ func (t *tuneCommand) print(out io.Writer, r *tuning.Result, err error) error {
 		_, err := fmt.Fprintln(out, r.Search)
 		return err
 	case t.asJSON:
-		return display.JSONLine(out, r)
+		return display.JSONLine(out, t.view(r))
 	}
 	return t.printSummary(out, r)
+}
+
+// resultView is the output of `lockstep tune --json`. Its fields replace the fields of the same names in the result.
+type resultView struct {
+	*tuning.Result
+	Best     trialView   `json:"best"`
+	Baseline trialView   `json:"baseline"`
+	Trials   []trialView `json:"trials"`
+}
+
+// trialView adds a trial's name and metric, as the text output shows them. The released fields cannot serve for that:
+// "number" counts from 0 and is -1 for the baseline, and "result" and "results" negate a metric that is maximized.
+type trialView struct {
+	Name  string         `json:"name"` // "baseline", "trial 1", "trial 2", …
+	Value jobjson.Number `json:"value"`
+	tune.Trial
+}
+
+func (t *tuneCommand) view(r *tuning.Result) resultView {
+	viewOf := func(trial tune.Trial) trialView {
+		v := trialView{Name: trial.Name(), Value: t.Objective.Signed(trial.Result), Trial: trial}
+		if trial.Number == tune.BaselineNumber {
+			v.Name = "baseline"
+		}
+		return v
+	}
+	v := resultView{Result: r, Best: viewOf(*r.Best), Baseline: viewOf(r.Baseline), Trials: []trialView{}}
+	for _, trial := range r.Trials {
+		v.Trials = append(v.Trials, viewOf(trial))
+	}
+	return v
 }
 
 // printSummary prints the result of a hyperparameter search in human-readable form.
