@@ -45,3 +45,14 @@ func TestInitLetsAPlanAdjustOnlyWhatItWrites(t *testing.T) {
 		t.Errorf("the plan has changed a setting that was added to the file:\n%s", got)
 	}
 }
+
+func TestValidateComparesAPlanForFineTuning(t *testing.T) {
+	tier.From(t, tier.CI)
+	model := hubtest.Folder(t, "bert")
+	t.Chdir(t.TempDir())
+	write(t, "texts.csv", hubtest.Texts(4000))
+	out := typedLine(t, "validate texts.csv --target category --set data.columns.text=text --machines 4 --set scale.cores=1 --model "+model)
+	if !strings.Contains(out, "without plan  this one") {
+		t.Errorf("the job without a plan is missing:\n%s", out)
+	}
+}
