@@ -5,11 +5,12 @@ import "github.com/lockstep-ml/lockstep/pkg/nn"
 // prefixFields describes the job field "shared_prefix".
 func prefixFields() []nn.Field {
 	return []nn.Field{
-		{Name: "enabled", Type: nn.TypeBoolean, Default: true, Short: true, Summary: "false computes every record in full; true shares the prefix even if that saves little time or needs more memory"},
+		{Name: "enabled", Type: nn.TypeBoolean, Default: true, Short: true, Summary: "`true` shares the prefix even if that saves little time or " +
+			"needs more memory. `false` turns sharing off"},
 		{Name: "tokens", Type: nn.TypeIntegers, Min: bound(0), Max: bound(1 << 26),
-			Summary: "the token ids of the prefix; by default they are found in the training records"},
+			Summary: "the token IDs of the prefix. By default, lockstep finds the prefix in the training records"},
 		{Name: "fraction", Type: nn.TypeNumber, Default: 1.0, Min: bound(0), Max: bound(1),
-			Summary: "the fraction of the records that begin with the prefix; it is used only to estimate times"},
+			Summary: "the fraction of the records that begin with the prefix. lockstep uses it only to estimate the training time"},
 	}
 }
 

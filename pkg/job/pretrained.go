@@ -48,22 +48,25 @@ func pretrainedEntry() nn.Entry {
 	return nn.Entry{Name: kindPretrained, Class: "block", Summary: "a model from the Hugging Face Hub or a folder, with its weights", Fields: []nn.Field{
 		{Name: "model", Type: nn.TypeText, Required: true, Short: true, Summary: "hf://owner/name[@revision], a folder, or a .safetensors model of lockstep to continue from"},
 		{Name: "output", Type: nn.TypeText, Values: []string{"head", "labels", "embedding", "hidden", "tokens"},
-			Summary: "a new head for the target, the published classifier, one vector per record, a vector per position, or scores for the next token; " +
-				"by default head if the model ends here, else embedding"},
-		{Name: "mode", Type: nn.TypeText, Values: []string{"full", "lora", "frozen"}, Summary: "trains all parameters, LoRA adapters, or only the head; the default depends on the model"},
+			Summary: "what the block outputs. `head` adds a new head for your target, and `labels` keeps the model's published classifier. `embedding` " +
+				"gives one vector per record, `hidden` gives one vector per position, and `tokens` gives scores for the next token. The default is `head` if " +
+				"the block is the last layer, and `embedding` otherwise"},
+		{Name: "mode", Type: nn.TypeText, Values: []string{"full", "lora", "frozen"}, Summary: "what to train. `full` trains all parameters, `lora` " +
+			"trains LoRA adapters, and `frozen` trains only the head. The default depends on the model"},
 		{Name: "rank", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "rank of the LoRA adapters"},
-		{Name: "alpha", Type: nn.TypeNumber, Above: bound(0), Summary: "the adapters are scaled by alpha/rank; by default twice the rank"},
-		{Name: "target_modules", Type: nn.TypeTexts, Summary: "the dense layers that get LoRA adapters, by the ends of their names as in PEFT, such as [q_proj, v_proj]; by default all-linear"},
+		{Name: "alpha", Type: nn.TypeNumber, Above: bound(0), Summary: "scales the LoRA adapters by alpha/rank. The default is twice the rank"},
+		{Name: "target_modules", Type: nn.TypeTexts, Summary: "the dense layers that get LoRA adapters. As in PEFT, give the ends of their names, " +
+			"such as [q_proj, v_proj]. The default is `all-linear`"},
 		{Name: "lora_dropout", Type: nn.TypeNumber, Min: bound(0), Below: bound(1), Summary: "dropout rate of the inputs of the LoRA adapters; by default 0"},
-		{Name: "dropout", Type: nn.TypeBoolean, Default: true, Summary: "keeps the model's dropout; a frozen backbone has none"},
+		{Name: "dropout", Type: nn.TypeBoolean, Default: true, Summary: "keeps the pretrained model's dropout active in training. A frozen backbone never uses dropout"},
 		{Name: "pooling", Type: nn.TypeText, Values: []string{"mean", "max", "first", "last", noPooling},
-			Summary: "makes one vector of the hidden states, which a head then reads with one linear layer; by default the model's own. " +
-				"With none, the head is the one that transformers has for the family"},
-		{Name: "normalize", Type: nn.TypeBoolean, Summary: "scales an embedding to length 1; by default as the model does"},
-		{Name: "tie", Type: nn.TypeText, Summary: "the name of an earlier entry of the same model, whose parameters this one shares"},
+			Summary: "how the hidden states are pooled into one vector. The default is the model's own method. A new head is one linear layer on the " +
+				"pooled vector, but with `none` it is the head that the transformers library uses for the architecture"},
+		{Name: "normalize", Type: nn.TypeBoolean, Summary: "scales the embedding to length 1. By default, lockstep follows the model's own setting"},
+		{Name: "tie", Type: nn.TypeText, Summary: "the name of an earlier `pretrained` block with the same model, whose parameters this block shares"},
 		{Name: "base", Type: nn.TypeText, Summary: "the base model, if model is a PEFT adapter; by default the one that the adapter names"},
-		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the weights; filled in when the job is resolved"},
-		{Name: "config", Type: nn.TypeText, Summary: "the model's config.json; filled in when the job is resolved"},
+		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the weights. lockstep fills in this field"},
+		{Name: "config", Type: nn.TypeText, Summary: "the contents of the model's config.json. lockstep fills in this field"},
 	}}
 }
 

@@ -59,16 +59,17 @@ func standInForAllMachines(fields map[string]any) {
 func scaleFields() []nn.Field {
 	return []nn.Field{
 		{Name: "machines", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1024),
-			Summary: "the number of machines to plan for, or all for those of the cluster; the plan uses fewer if more would not finish sooner"},
-		{Name: "network", Type: nn.TypeText, Default: "1Gbit", Summary: "the rate of each machine's link, such as 100Mbit or 2.5Gbit"},
-		{Name: "latency", Type: nn.TypeText, Default: "0.2ms", Summary: "the one-way delay between the machines, half of what ping shows"},
-		{Name: "cores", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "the cores of each machine"},
+			Summary: "the number of machines to plan for, or `all` for the whole cluster. The plan uses fewer machines if more would not finish sooner"},
+		{Name: "network", Type: nn.TypeText, Default: "1Gbit", Summary: "the network bandwidth of each machine, such as 100Mbit or 2.5Gbit"},
+		{Name: "latency", Type: nn.TypeText, Default: "0.2ms", Summary: "the one-way network latency between the machines, which is half of the time that ping shows"},
+		{Name: "cores", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "the number of CPU cores in each machine"},
 		{Name: "speeds", Type: nn.TypeNumbers, Min: bound(defaults.MinSpeed), Max: bound(defaults.MaxSpeed),
-			Summary: "for uneven machines: the speed of each, where 1 means cores with AVX-512. The last value also stands for all further machines"},
+			Summary: "the relative speed of each machine, if the machines differ. A speed of 1 stands for cores with AVX-512. If the list is too " +
+				"short, its last value applies to the remaining machines"},
 		{Name: "adjust", Type: nn.TypeTexts,
-			Summary: "settings that the job names for one machine, and that the plan may change: any of " + strings.Join(AdjustableSettings(), ", ")},
+			Summary: "the settings that lockstep may change for the cluster even though you set them yourself. You can list any of " + strings.Join(AdjustableSettings(), ", ")},
 		{Name: "planned", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
-			Summary: "written into the resolved job: the number of machines that the plan uses. A job that has it is not planned again"},
+			Summary: "the number of machines that lockstep decided to use. lockstep fills in this field, and does not plan a job again if the field is set"},
 	}
 }
 

@@ -16,63 +16,84 @@ import (
 // To add a field, add a line here and a line where Decode fills in the Spec.
 func Schema() []nn.Field {
 	return []nn.Field{
-		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short identifier; job ids and file names begin with it"},
+		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short name for the job, which job IDs and file names begin with"},
 		{Name: "version", Type: nn.TypeText, Values: defaults.Releases(),
-			Summary: "the release whose defaults, readers of data and numerics the job has; by default the newest, or 0.7 for a job that leaves no setting open"},
+			Summary: "pins the job to the defaults, data parsing and arithmetic of a lockstep release, so that later releases train the same model. " +
+				"The default is the newest release. A job file that leaves no setting for lockstep to choose is treated as version 0.7"},
 		{Name: "edition", Type: nn.TypeInteger, Min: bound(edition.First),
-			Summary: "replaces the numerics that follow from `version`"},
+			Summary: "the revision of lockstep's arithmetic that the job uses. You normally leave this out, because lockstep derives it from `version` " +
+				"and from the features that the job needs"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 64),
 			Summary: "seeds weight initialization, dropout, augmentation and shuffling"},
 		{Name: "priority", Type: nn.TypeInteger, Default: 0, Min: bound(-1000), Max: bound(1000),
-			Summary: "jobs of higher priority start first, and take the workers of running jobs, which are suspended if need be"},
+			Summary: "the job's scheduling priority on a cluster. A job with a higher priority starts first and takes workers away from running jobs, which may suspend those jobs"},
 		{Name: "epochs", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
-			Summary: "passes over the training data"},
+			Summary: "the number of passes over the training data"},
 		{Name: "steps", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e9),
-			Summary: "ends the job after this many updates, if need be in the middle of an epoch"},
+			Summary: "ends the job after this many optimizer steps, even in the middle of an epoch"},
 		{Name: "global_batch", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 20),
-			Summary: "records per step, summed over all workers"},
+			Summary: "the batch size, in records per step across all workers"},
 		{Name: "lanes", Type: nn.TypeInteger, Default: 8, Min: bound(1), Max: bound(1024),
-			Summary: "fixed slices of the global batch; part of the result, and the largest number of workers that the job can use"},
+			Summary: "the number of fixed slices (lanes) into which every batch is divided. Each worker computes whole lanes, so this is also the most " +
+				"workers that the job can use. Changing it changes the trained model"},
 		{Name: "scale", Type: nn.TypeMapping, Fields: scaleFields(),
-			Summary: "plans the job for a cluster: chooses the batch, lanes, learning rate, warm-up, length and communication that reach the quality of the one-machine job soonest, as far as the job does not name them"},
+			Summary: "describes a cluster, so that lockstep can tune the job for it. lockstep chooses the batch size, lanes, learning rate, warm-up, " +
+				"training length and communication settings, and aims to reach the quality of the single-machine job in the shortest time. Settings that you " +
+				"wrote yourself are kept, unless you list them in `scale.adjust`"},
 		{Name: "shuffle", Type: nn.TypeText, Default: "global", Values: []string{"global", "lane", "none"},
-			Summary: "global divides the records among the lanes anew in every epoch; lane keeps each in its lane, so that a worker caches the output of frozen layers for its own records only; none keeps the order of the data"},
+			Summary: "how the training records are shuffled in each epoch. With `global`, a record can land in any lane (slice of the batch). With " +
+				"`lane`, each record stays in the same lane, so a worker needs to cache the output of frozen layers only for its own records. `none` turns " +
+				"shuffling off"},
 		{Name: "preshuffle", Type: nn.TypeBoolean, Default: false,
-			Summary: "stores the training records in a fixed random order, unless `shuffle` is none, because an epoch shuffles only the shards and windows of 64 MiB. From version 0.9 on, data that exceed a window get true"},
-		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if it is short"},
+			Summary: "shuffles the whole training set once before training, unless `shuffle` is `none`. The shuffle in each epoch works on blocks of " +
+				"about 64 MiB, which is not enough to mix a large file that is sorted by class or date. From version 0.9 on, lockstep turns this on for " +
+				"training sets above 64 MiB"},
+		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if that batch is not full"},
 		{Name: "draws", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
-			Summary: "the training data are this many epochs of equal size, such as augmented copies; the job uses them in turn"},
+			Summary: "splits the training data into this many equal parts, and trains on one part per epoch, in a cycle. Use it if your file holds " +
+				"several augmented copies of a dataset, one after another"},
 		{Name: "feed", Type: nn.TypeMapping, Fields: feedFields(),
-			Summary: "set by `lockstep.torch.fit`: the client sends the batches while the job trains. `data.train` is then only a sample of their arrays, and `global_batch` the size of the largest"},
+			Summary: "streams the batches from the client while the job trains. `lockstep.torch.fit` fills in this field. In a streaming job, " +
+				"`data.train` holds only a sample of the data, and `global_batch` is the size of the largest batch"},
 		{Name: "arithmetic", Type: nn.TypeText, Default: "exact", Values: []string{"exact", "fast"},
-			Summary: "exact is bit-identical for any number of workers; fast all-reduces gradients as float32"},
+			Summary: "how gradients are summed across workers. With `exact`, the trained model is bit-identical for any number of workers. `fast` " +
+				"all-reduces the gradients as float32, which gives up that guarantee"},
 		{Name: "gradients", Type: nn.TypeText, Default: "int32", Values: []string{"int32", "int16", "int8", "int4"},
-			Summary: "the sums of gradients that workers exchange: int16, int8 and int4 take about a half, a quarter and a seventh of the bytes; needs exact arithmetic"},
+			Summary: "the integer type to which gradients are quantized for the all-reduce. Compared with `int32`, the types `int16`, `int8` and " +
+				"`int4` cut the network traffic to about a half, a quarter and a seventh. They require `arithmetic: exact`"},
 		{Name: "precision", Type: nn.TypeText, Default: "float32", Values: []string{"float32", "int8", "mixed"},
-			Summary: "int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products, which saves memory and time; mixed also trains wide layers with int8 products and float32 weights; both are bit-identical on every CPU. Some wide transformers that are pretrained or planned with scale get mixed by default"},
+			Summary: "the number format of matrix products. `int8` saves memory and time by quantizing the weights and inputs of frozen dense, " +
+				"attention and conv2d layers. `mixed` also uses int8 products in wide trained layers, whose weights stay in float32. lockstep chooses `mixed` " +
+				"by default for some wide transformers, if they are pretrained or the job has `scale`"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},
-		{Name: "augment", Type: nn.TypeAugmentations, Summary: "random changes to the training records, drawn anew each time a record is used"},
-		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers in the order of computation, or `auto`, the default for tables and image folders"},
-		{Name: "start", Type: nn.TypeMapping, Fields: startFields(), Summary: "pretrained weights, for fine-tuning"},
-		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the computation of a training step; supervised learning by default"},
+		{Name: "augment", Type: nn.TypeAugmentations, Summary: "data augmentation, which changes a training record at random each time the record is used"},
+		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the network, as a list of layers in the order of computation, or `auto` to " +
+			"let lockstep choose one (the default for tables and image folders)"},
+		{Name: "start", Type: nn.TypeMapping, Fields: startFields(), Summary: "loads the initial weights from a file, to fine-tune a model or to continue its training"},
+		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the training method, such as an autoencoder or a GAN. The default is supervised learning"},
 		{Name: "groups", Type: nn.TypeMappings, Fields: nn.GroupFields(),
-			Summary: "parameter groups with a learning rate and weight decay of their own, or frozen"},
+			Summary: "parameter groups, which give some parameters their own learning rate, weight decay or optimizer settings, or freeze them"},
 		{Name: "loss", Type: nn.TypeLoss, Summary: "the function that training minimizes"},
 		{Name: "outputs", Type: nn.TypeMappings, Fields: outputFields(),
-			Summary: "replaces `loss` and `metrics` in a model with several outputs; training minimizes the weighted sum of their mean losses"},
+			Summary: "for a model with several outputs, gives each output its own target, loss and metrics. Use it instead of the top-level `loss` and " +
+				"`metrics`. Training minimizes the weighted sum of the outputs' mean losses"},
 		{Name: "optimizer", Type: nn.TypeOptimizer, Required: true, Summary: "the rule that updates the parameters from their gradients"},
-		{Name: "schedule", Type: nn.TypeSchedule, Summary: "the learning rate over time; constant by default"},
+		{Name: "schedule", Type: nn.TypeSchedule, Summary: "how the learning rate changes during training. By default, it is constant"},
 		{Name: "local_steps", Type: nn.TypeMapping, Fields: nn.LocalStepsFields(),
-			Summary: "for slow networks (DiLoCo): every lane trains by itself for some steps, before the lanes are combined; by default they are combined in every step"},
+			Summary: "reduces communication on slow networks, as in DiLoCo. Each lane (slice of the batch) trains its own copy of the model for a " +
+				"round of several steps, and then the copies are combined. Without this field, workers all-reduce the gradients in every step"},
 		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
 		{Name: "shared_prefix", Type: nn.TypeMapping, Fields: prefixFields(),
-			Summary: "for a language model: the tokens with which the records begin, such as a system prompt, which a step computes only once. From version 0.11 on, a job without this field gets it if that saves time and needs little more memory"},
+			Summary: "speeds up the training of a language model whose records begin with the same tokens, such as a system prompt. Each step computes " +
+				"that prefix only once. From version 0.11 on, lockstep turns this on by default if it saves time and needs little extra memory"},
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
-			Summary: "after training, fits the confidence of a classifier by temperature scaling, or the width of `quantile` intervals by conformal calibration"},
+			Summary: "calibrates the model after training. A classifier's probabilities are calibrated by temperature scaling, and the intervals of " +
+				"the `quantile` loss by conformal prediction"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),
-			Summary: "for a language model: after training, the start model and the tuned one answer a random sample of this many of the test or else the validation records, " +
-				"and the answers are scored; the model file keeps the scores, but none of the answers"},
+			Summary: "the number of held-out records on which to score a language model's generated answers, for both the original and the fine-tuned " +
+				"model. The records are sampled from the test set, or from the validation set if there is no test set. The model file stores the scores, but " +
+				"not the answers"},
 		{Name: "metrics", Type: nn.TypeMetrics, Summary: "metrics to report beside the loss"},
 		{Name: "workers", Type: nn.TypeMapping, Fields: workersFields(), Default: map[string]any{},
 			Summary: "the number of workers, and their use of memory"},
@@ -85,10 +106,11 @@ func outputFields() []nn.Field {
 	return []nn.Field{
 		{Name: "from", Type: nn.TypeText, Required: true, Summary: "the name of the layer or block that predicts the target"},
 		{Name: "target", Type: nn.TypeText, Summary: "the column of `data.target` to predict, if there are several"},
-		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "compares the layer's output with the target"},
-		{Name: "weight", Type: nn.TypeNumber, Default: 1.0, Above: bound(0), Summary: "multiplies the mean loss"},
-		{Name: "mask", Type: nn.TypeText, Summary: "a column with the weight of the target in each row; 0 leaves it out of this output's loss and metrics, as a missing target does"},
-		{Name: "metrics", Type: nn.TypeMetrics, Summary: "reported under the layer's name, as in `rating/rmse`"},
+		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "the loss that compares this output with its target"},
+		{Name: "weight", Type: nn.TypeNumber, Default: 1.0, Above: bound(0), Summary: "the weight of this output's loss in the total loss"},
+		{Name: "mask", Type: nn.TypeText, Summary: "a column that weights each row for this output. Rows with weight 0 or without a target do not " +
+			"count in this output's loss and metrics"},
+		{Name: "metrics", Type: nn.TypeMetrics, Summary: "the metrics of this output. They are reported with the layer's name as a prefix, as in `rating/rmse`"},
 	}
 }
 
@@ -99,26 +121,28 @@ func workersFields() []nn.Field {
 		{Name: "min", Type: nn.TypeInteger, Default: 1, Min: bound(1), Max: bound(1024),
 			Summary: "the job waits until this many workers are free"},
 		{Name: "max", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
-			Summary: "the job uses at most this many workers; by default one per lane"},
+			Summary: "the maximum number of workers. The default is the number of lanes"},
 		{Name: "prefer", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
-			Summary: "the job takes this many workers if they are free, even if their communication slows it; by default 1, or 3 if verify is raised"},
+			Summary: "the job takes this many workers if they are free, even if it would run faster on fewer. If you raise `workers.verify`, the " +
+				"default is 3, so that two workers can outvote a faulty one"},
 		{Name: "labels", Type: nn.TypeTexts,
 			Summary: "on a cluster, only workers with all these labels get the job and its data"},
 		{Name: "records", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 20),
-			Summary: "gradient accumulation: a worker computes at most this many records at once, some of its lanes after the others; 0 lets the worker choose by the size of the activations and its memory"},
+			Summary: "limits memory use through gradient accumulation. A worker computes at most this many records at once, which must be enough for " +
+				"one lane (slice of the batch). With 0, the worker chooses a limit from the size of the activations and its memory"},
 		{Name: "features", Type: nn.TypeInteger, Default: 256, Min: bound(0), Max: bound(1 << 20),
-			Summary: "MiB in which a worker caches the output of frozen layers, to compute it once and not in every epoch; 0 caches nothing"},
+			Summary: "the size in MiB of each worker's cache for the output of frozen layers, which saves computing that output in every epoch. 0 disables the cache"},
 		{Name: "verify", Type: nn.TypeNumber, Default: defaultVerify, Min: bound(0), Max: bound(1),
-			Summary: "fraction of the steps whose lanes a second worker recomputes, to catch a machine that computes wrongly; 1 verifies every lane and doubles the work"},
+			Summary: "the fraction of steps that a second worker recomputes, to detect faulty hardware. A value of 1 verifies every step and doubles the work"},
 	}
 }
 
 func checkpointFields() []nn.Field {
 	return []nn.Field{
 		{Name: "every", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e9),
-			Summary: "steps from one checkpoint to the next; 0 saves by time, at least about every ten minutes, and a small model after every epoch"},
+			Summary: "the number of steps between checkpoints. With 0, workers save after each epoch and about once a minute, or less often if the model is slow to save"},
 		{Name: "keep", Type: nn.TypeInteger, Default: 3, Min: bound(1), Max: bound(1000),
-			Summary: "the number of checkpoints that every worker keeps, the newest ones"},
+			Summary: "the number of recent checkpoints that each worker keeps"},
 	}
 }
 

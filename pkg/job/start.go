@@ -77,26 +77,36 @@ func (s *Start) Fields() iter.Seq2[string, string] {
 func startFields() []nn.Field {
 	return []nn.Field{
 		{Name: "weights", Type: nn.TypeText, Required: true,
-			Summary: "a .safetensors or .onnx file; tensors are loaded by name, and the others are initialized at random. The job inherits how a model of lockstep reads its input"},
+			Summary: "the .safetensors or .onnx file to load. Tensors are matched by name, and parameters that the file lacks are initialized at " +
+				"random. If lockstep trained the model in the file, the job also inherits that model's preprocessing"},
 		{Name: "vocabulary", Type: nn.TypeText,
-			Summary: "for an embedding that another program trained: a file with the token of each row, one per line, or a .json object from tokens to rows"},
+			Summary: "the vocabulary of an embedding that another program trained. Give a text file with one token per line, in the order of the " +
+				"embedding's rows, or a .json file that maps tokens to row numbers"},
 		{Name: "sha256", Type: nn.TypeText,
-			Summary: "the checksum of the weights, followed by the vocabulary if there is one; filled in when the job is submitted, so that all workers start alike"},
+			Summary: "the SHA-256 checksum of the weights file, concatenated with the vocabulary file if there is one. lockstep fills it in when you " +
+				"submit the job, so that all workers start from the same weights"},
 		{Name: "standalone", Type: nn.TypeBoolean, Default: false,
-			Summary: "the file also has the weights and tokenizers of the pretrained models, whose own files are not read; filled in for `model: FILE`"},
+			Summary: "declares that the weights file also contains the job's pretrained models and their tokenizers, so their original files are not " +
+				"needed. lockstep fills this in when you continue from a model with `model: FILE`"},
 		{Name: "optimizer", Type: nn.TypeBoolean, Default: false,
-			Summary: "the file also has the optimizer's state, as `lockstep.torch` writes it: arrays such as `optimizer.mean.NAME`, and a parameter's earlier updates in `optimizer.steps.NAME`. Missing ones start at 0, and so does the schedule"},
+			Summary: "also loads the optimizer's state from the weights file, in the form that `lockstep.torch` writes. For example, " +
+				"`optimizer.mean.NAME` holds the running mean of the gradient of the parameter NAME, and `optimizer.steps.NAME` holds its step count. Missing " +
+				"state starts at 0, and the learning rate schedule starts from its beginning"},
 		{Name: "grow", Type: nn.TypeBoolean,
-			Summary: "the inputs of a table get features for new words, categories and ranges of numbers, which have no effect at first; filled in for `model: FILE` and automatic jobs whose data need it"},
+			Summary: "adds input features to the loaded model for words, categories and ranges of numbers that are new in your table. The new features " +
+				"do not affect predictions until they are trained. With `model: FILE` or `model: auto`, lockstep turns this on if the data need it"},
 		{Name: "epoch", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e9),
-			Summary: "epochs that an earlier job with the same seed has finished. This job gets the order of records and the random numbers of the next ones; its length and its schedule still count from 0"},
+			Summary: "the number of epochs that an earlier job with the same seed has finished. The new job continues that job's shuffling and random " +
+				"numbers instead of repeating them. The new job's `epochs`, `steps` and schedule still count from 0"},
 		{Name: "step", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e9),
-			Summary: "steps of the next epoch that it has finished. This job then has only the rest of that epoch"},
+			Summary: "the number of steps that the earlier job had finished in its last epoch, if it stopped in the middle of that epoch. The new " +
+				"job's first epoch consists of the remaining steps"},
 		{Name: "skip", Type: nn.TypeTexts,
-			Summary: "regular expressions that match the whole names of tensors not to load, such as those of the old head"},
-		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the file's tensor names, applied in order", Fields: []nn.Field{
-			{Name: "from", Type: nn.TypeText, Required: true, Summary: "a regular expression"},
-			{Name: "to", Type: nn.TypeText, Required: true, Summary: "the replacement of what it matches; $1 is its first group"},
+			Summary: "regular expressions for tensors that should not be loaded, such as those of the old head. An expression must match a tensor's " +
+				"whole name in the file, before renaming"},
+		{Name: "rename", Type: nn.TypeMappings, Summary: "rules that rename the file's tensors to match the names in your model. The rules are applied in order", Fields: []nn.Field{
+			{Name: "from", Type: nn.TypeText, Required: true, Summary: "a regular expression for the part of the name to replace"},
+			{Name: "to", Type: nn.TypeText, Required: true, Summary: "the replacement text, in which $1 stands for the first capture group"},
 		}},
 	}
 }

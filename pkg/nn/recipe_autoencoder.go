@@ -21,7 +21,7 @@ const (
 func autoencoderKind() RecipeKind {
 	return RecipeKind{
 		Entry: Entry{Name: "autoencoder", Class: schema.ClassRecipe,
-			Summary: "the record is its own target; targets in the data are ignored"},
+			Summary: "the model learns to reconstruct its input. Targets in the data are ignored"},
 		Fit: func(s *RecipeSite) FittedRecipe { return fitAutoencoder(s, autoencoder{}) },
 	}
 }
@@ -29,10 +29,10 @@ func autoencoderKind() RecipeKind {
 func denoisingKind() RecipeKind {
 	return RecipeKind{
 		Entry: Entry{Name: "denoising_autoencoder", Class: schema.ClassRecipe,
-			Summary: "the model reads the record with noise, in training and in evaluations; the target is the record without it",
+			Summary: "the model learns to reconstruct a record from a noisy copy. Noise is added in both training and evaluation",
 			Fields: []Field{
 				schema.Number("noise", 0.3, "standard deviation of the Gaussian noise").AtLeast(0),
-				schema.Number("mask", 0, "share of the elements that are then set to 0").AtLeast(0).Under(1),
+				schema.Number("mask", 0, "the fraction of the input's elements that are set to 0 after the noise is added").AtLeast(0).Under(1),
 			}},
 		Fit: func(s *RecipeSite) FittedRecipe {
 			a := autoencoder{noise: float32(s.Float("noise")), mask: float32(s.Float("mask"))}

@@ -54,12 +54,14 @@ const (
 func ganKind() RecipeKind {
 	return RecipeKind{
 		Entry: Entry{Name: "gan", Class: schema.ClassRecipe,
-			Summary: "the model generates records from normal random numbers, against a discriminator that learns to tell them from real ones; the loss is that of the discriminator's single output",
+			Summary: "a generative adversarial network. The job's `model` is the generator, which turns Gaussian noise into records, and a " +
+				"discriminator learns to tell those from real records. The job's `loss` is applied to the discriminator's output",
 			Fields: []Field{
 				schema.Integer("latent", 64, "size of the latent space: the number of normal random numbers per generated record").AtLeast(1).AtMost(1 << 20),
 				{Name: "discriminator", Type: TypeLayers, Required: true, Summary: "the layers of the discriminator; the last one has a single output"},
-				{Name: "optimizer", Type: TypeOptimizer, Summary: "the optimizer of the discriminator; by default like the model's"},
-				schema.Integer("discriminator_steps", 1, "updates of the discriminator per update of the model, each in a step of its own; 0 updates both in every step").AtLeast(0).AtMost(100),
+				{Name: "optimizer", Type: TypeOptimizer, Summary: "the optimizer of the discriminator. By default, it has the same settings as the generator's optimizer"},
+				schema.Integer("discriminator_steps", 1, "the number of discriminator updates per generator update. Each update takes one training step. "+
+					"With 0, both networks are updated in every step").AtLeast(0).AtMost(100),
 				schema.Number("smoothing", 0, "label smoothing: the discriminator's target for real records is 1 minus this").AtLeast(0).Under(1),
 			}},
 		Fit: fitGAN,

@@ -25,7 +25,8 @@ const (
 func variationalKind() RecipeKind {
 	return RecipeKind{
 		Entry: Entry{Name: "variational_autoencoder", Class: schema.ClassRecipe,
-			Summary: "an autoencoder whose code is drawn by a gaussian_sample layer; the loss is the negative evidence lower bound (ELBO) of a record, a sum over its elements"},
+			Summary: "a variational autoencoder, whose latent code is sampled by a `gaussian_sample` layer. The loss is the negative evidence lower " +
+				"bound (ELBO), summed over the elements of a record"},
 		Fit: func(s *RecipeSite) FittedRecipe {
 			if n := s.samples(); n != 1 {
 				s.Fail("", "needs exactly one gaussian_sample layer in the model, which draws the code; there are %d", n)

@@ -18,8 +18,8 @@ type block struct{ name, text string }
 
 // row describes one field of a job file, as one item of a list in the reference.
 type row struct {
-	name, kind, fallback, summary string
-	main                          bool // main is true if the field is required or has a short form.
+	name, kind, notes, summary string
+	main                       bool // main is true if the field is required or has a short form.
 }
 
 // pages returns the generated blocks of each page, by its path from docs/reference/job.
@@ -54,7 +54,7 @@ func entries(class string) string {
 				fields = nil
 			}
 		}
-		fmt.Fprintf(&b, "\n**`%s`** %s%s\n\n%s", name, e.Summary, shapes(e), list(seen.shorten(e.Name, rows("", fields))))
+		fmt.Fprintf(&b, "\n**`%s`** %s.%s\n\n%s", name, e.Summary, shapes(e), list(seen.shorten(e.Name, rows("", fields))))
 	}
 	return strings.ReplaceAll(b.String(), "\n\n\n", "\n\n")
 }
@@ -98,7 +98,7 @@ func shapes(e nn.Entry) string {
 	if e.Shapes == "" {
 		return ""
 	}
-	return " · `" + e.Shapes + "`"
+	return " Shapes: `" + e.Shapes + "`"
 }
 
 // isSplit reports whether a field of a data format lists the files of the train, validation or test split.
@@ -143,12 +143,12 @@ func splitFields() []nn.Field {
 func rows(within string, fields []nn.Field) []row {
 	var all []row
 	for _, f := range fields {
-		summary := f.Summary
+		notes := fallback(f.Default, f.Required)
 		if f.Short {
-			summary += " (short form)"
+			notes = strings.TrimPrefix(notes+"; short form", "; ")
 		}
 		name := within + f.Name
-		all = append(all, row{name, kindOf(f) + bounds(f), fallback(f.Default, f.Required), summary, f.Required || f.Short})
+		all = append(all, row{name, kindOf(f) + bounds(f), notes, f.Summary, f.Required || f.Short})
 		all = append(all, rows(name+".", f.Fields)...)
 	}
 	return all
@@ -243,15 +243,15 @@ func fallback(v any, required bool) string {
 	return "default `" + string(text) + "`"
 }
 
-// list formats fields as a Markdown list in the style of the PyTorch manual: "name (type; default): effect".
+// list formats fields as a Markdown list in the style of the PyTorch manual: "name (type; default): effect."
 func list(rows []row) string {
 	var b strings.Builder
 	for _, r := range rows {
 		fmt.Fprintf(&b, "- `%s`", r.name)
 		if r.kind != "" {
-			fmt.Fprintf(&b, " (%s)", strings.TrimSuffix(r.kind+"; "+r.fallback, "; "))
+			fmt.Fprintf(&b, " (%s)", strings.TrimSuffix(r.kind+"; "+r.notes, "; "))
 		}
-		fmt.Fprintf(&b, ": %s\n", strings.ReplaceAll(r.summary, "\n", " "))
+		fmt.Fprintf(&b, ": %s.\n", strings.ReplaceAll(r.summary, "\n", " "))
 	}
 	return b.String()
 }

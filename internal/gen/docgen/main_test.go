@@ -64,14 +64,14 @@ func TestRepeatedFieldsAreDescribedOnce(t *testing.T) {
 		got += e.name + "\n" + list(seen.shorten(e.name, e.rows))
 	}
 	want := strings.ReplaceAll(`a
-- ~units~ (integer; **required**): outputs
-- ~bias~ (boolean; default ~true~): adds a bias
-- ~tie~ (text): weight tying
+- ~units~ (integer; **required**): outputs.
+- ~bias~ (boolean; default ~true~): adds a bias.
+- ~tie~ (text): weight tying.
 b
-- ~bias~, ~tie~: as in ~a~
-- ~units~ (integer; **required**): outputs
+- ~bias~, ~tie~: as in ~a~.
+- ~units~ (integer; **required**): outputs.
 c
-- ~bias~ (boolean; default ~false~): as in ~a~
+- ~bias~ (boolean; default ~false~): as in ~a~.
 `, "~", "`")
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

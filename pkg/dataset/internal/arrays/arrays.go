@@ -56,18 +56,21 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    Name,
-			Summary: "named arrays of any rank, whose first axis counts the records: a safetensors or .npz file, or a folder of NAME.npy files. Nothing is rescaled",
+			Summary: "named arrays in a safetensors file, an .npz file or a folder of NAME.npy files. The first axis of each array indexes the records. Values are not normalized",
 			Fields: append(core.FilesFields("path", "stratify", "folds", "fold"),
-				nn.Field{Name: "inputs", Type: nn.TypeTexts, Summary: "the arrays that layers read with `from`; by default all but the target"},
+				nn.Field{Name: "inputs", Type: nn.TypeTexts, Summary: "the arrays that the model gets as inputs, which layers select with `from`. By " +
+					"default, all arrays except the target are inputs"},
 				nn.Field{Name: "target", Type: nn.TypeText, Summary: "the array to predict"},
 				nn.Field{Name: "tokens", Type: nn.TypeWeights, Min: core.Bound(0), Max: core.Bound(math.MaxInt32),
-					Summary: "the size of the vocabulary of each input that holds token ids: `{ids: 5000}`, or a list in the order of inputs, with 0 for numbers. Other inputs become float32"},
+					Summary: "marks inputs that hold token IDs, and gives the vocabulary size of each, as in `{ids: 5000}`. You can also list the sizes in " +
+						"the order of `inputs`, with 0 for an input of plain numbers. All other inputs are converted to float32"},
 				nn.Field{Name: "lengths", Type: nn.TypeWeights, Min: core.Bound(0), Max: core.Bound(maxExact),
-					Summary: "the maximum of each input that holds a length for the layer `pack`: `{length: 512}`"},
+					Summary: "marks inputs that hold sequence lengths for the layer `pack`, and gives the maximum length of each, as in `{length: 512}`"},
 				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxExact),
-					Summary: "the number of classes: the target holds them from 0, for each record, position or pixel. Without it, the target holds numbers"},
+					Summary: "the number of classes, for a classification task. The target then holds a class index, counted from 0, for each record, " +
+						"position or pixel. Without this field, the target is numeric"},
 				nn.Field{Name: "ignore", Type: nn.TypeInteger,
-					Summary: "classes of this value count neither in the loss nor in metrics, like ignore_index of PyTorch"}),
+					Summary: "a target value that is excluded from the loss and the metrics, like `ignore_index` in PyTorch"}),
 		},
 		Decode: decode,
 	}

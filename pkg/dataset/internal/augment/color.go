@@ -14,11 +14,12 @@ func colorKind() augmentKind {
 		return nn.Field{Name: name, Type: "number", Default: 0.0, Min: limit(0), Max: limit(1), Summary: summary}
 	}
 	return augmentKind{
-		Entry: nn.Entry{Name: "colour", Summary: "color jitter: changes brightness, contrast and saturation, each by a random factor from 1-v to 1+v",
+		Entry: nn.Entry{Name: "colour", Summary: "color jitter: multiplies brightness, contrast and saturation by random factors. A strength of 0.2 " +
+			"gives a factor from 0.8 to 1.2",
 			Fields: []nn.Field{
-				field("brightness", "v of the factor for all pixels"),
-				field("contrast", "v of the factor for the distance of pixels from the image's mean"),
-				field("saturation", "v of the factor for the distance of colors from gray; only for images with three channels"),
+				field("brightness", "the strength of the brightness jitter, which scales all pixel values"),
+				field("contrast", "the strength of the contrast jitter, which scales each pixel's distance from the image's mean"),
+				field("saturation", "the strength of the saturation jitter, which scales each color's distance from gray. It requires images with three channels"),
 			}},
 		fit: func(s *augmentSite) augmenter {
 			v := [3]float64{s.Float("brightness"), s.Float("contrast"), s.Float("saturation")}

@@ -42,7 +42,8 @@ func cropKind() augmentKind {
 	return augmentKind{
 		Entry: nn.Entry{Name: "crop", Summary: "random crop: pads the image on all sides, then crops it to its original size",
 			Fields: []nn.Field{
-				{Name: "padding", Type: "integer", Required: true, Short: true, Min: limit(1), Max: limit(maxPadding), Summary: "pixels on each side; the image is shifted by at most this many"},
+				{Name: "padding", Type: "integer", Required: true, Short: true, Min: limit(1), Max: limit(maxPadding), Summary: "the number of pixels to add on each " +
+					"side, which is also the largest shift of the image"},
 				fillField(),
 			}},
 		fit: func(s *augmentSite) augmenter {
@@ -112,7 +113,8 @@ func flipKind() augmentKind {
 	return augmentKind{
 		Entry: nn.Entry{Name: "flip", Summary: "mirrors the image",
 			Fields: []nn.Field{
-				{Name: "axis", Type: "text", Default: "horizontal", Short: true, Values: []string{"horizontal", "vertical"}, Summary: "horizontal swaps left and right, vertical top and bottom"},
+				{Name: "axis", Type: "text", Default: "horizontal", Short: true, Values: []string{"horizontal", "vertical"}, Summary: "`horizontal` swaps left and right, and " +
+					"`vertical` swaps top and bottom"},
 				probabilityField(0.5),
 			}},
 		fit: func(s *augmentSite) augmenter {

@@ -15,10 +15,11 @@ type mixup struct{ alpha float64 }
 
 func mixupKind() augmentKind {
 	return augmentKind{
-		Entry: nn.Entry{Name: mixupName, Summary: "mixes each record and its target with another of the same micro-batch",
+		Entry: nn.Entry{Name: mixupName, Summary: "blends each record and its target with another record from the same lane (slice of the batch)",
 			Fields: []nn.Field{
 				{Name: "alpha", Type: "number", Default: 0.2, Short: true, Above: limit(0), Max: limit(2),
-					Summary: "the weight of the other record, at most 1/2, is drawn from the beta distribution (alpha, alpha): near 0 for a small alpha, uniform for 1"},
+					Summary: "the mixing weight is drawn from the distribution Beta(alpha, alpha), and the other record gets the smaller share. A small " +
+						"alpha mixes only slightly, and 1 gives uniformly distributed weights"},
 			}},
 		fit: func(s *augmentSite) augmenter {
 			s.requireFloats(mixupName)

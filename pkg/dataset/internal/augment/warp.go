@@ -36,7 +36,8 @@ func resizeCropKind() augmentKind {
 		Entry: nn.Entry{Name: "resize_crop", Summary: "random resized crop: crops a region of random size, aspect ratio and position, and resizes it to the image's size",
 			Fields: []nn.Field{
 				{Name: "area", Type: "number", Default: 0.25, Short: true, Above: limit(0), Max: limit(1), Summary: "the smallest fraction of the image's area that a crop may have"},
-				{Name: "ratio", Type: "number", Default: 4.0 / 3, Min: limit(1), Max: limit(100), Summary: "the largest change of the aspect ratio"},
+				{Name: "ratio", Type: "number", Default: 4.0 / 3, Min: limit(1), Max: limit(100), Summary: "the largest factor by which a crop's aspect " +
+					"ratio may differ from the image's"},
 			}},
 		fit: func(s *augmentSite) augmenter {
 			s.requireMovablePixels("resize_crop")

@@ -78,20 +78,22 @@ func FilesFields(keys ...string) []nn.Field {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(aside, key) })
 	fields := []nn.Field{
 		{Name: "name", Type: nn.TypeText,
-			Summary: "the cluster's named dataset that has the files (`lockstep data add`): clothes, or clothes@2 for its second version"},
+			Summary: "the name of a dataset that was added to the cluster with `lockstep data add` and contains the files. For example, write " +
+				"`clothes`, or `clothes@2` for its second version"},
 		{Name: "train", Type: nn.TypeMapping, Required: true, Fields: splitFields(append(slices.Clone(keys), "skip", "take")...),
 			Summary: "the training files"},
 		{Name: "test", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), aside...)...),
-			Summary: "the test files, or fraction to hold out some of the training records"},
+			Summary: "the test files, or a `fraction` of the training records to hold out"},
 		{Name: "validation", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), held...)...),
-			Summary: "files, or a fraction of the remaining training records, to evaluate after every epoch. Early stopping and the learning rate then depend " +
-				"on them, and the test set is measured once, at the end"},
+			Summary: "the validation files, or a `fraction` of the remaining training records to hold out. The validation set is evaluated after every " +
+				"epoch, and drives early stopping and the `plateau` schedule. The test set is then evaluated only once, at the end"},
 	}
 	if !table {
 		return fields
 	}
 	return append(fields, nn.Field{Name: "refit", Type: nn.TypeBoolean, Default: false,
-		Summary: "after the evaluation, trains the model again on all rows of `train`, the held-out ones included, for as many steps. The results stay those of the first training"})
+		Summary: "retrains the model at the end on all rows of `train`, including the held-out rows, for the same number of steps. The reported " +
+			"metrics come from the first training"})
 }
 
 // splitFields returns the schema of the per-split settings whose names are in keys.

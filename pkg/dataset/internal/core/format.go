@@ -67,13 +67,16 @@ func Bound(v float64) *float64 { return &v }
 
 // EncodingField returns the schema of the job field data.encoding, which formats that read text files accept.
 func EncodingField() nn.Field {
-	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "the character encoding, such as windows-1250; utf-8, utf-16 and windows-1252 are detected"}
+	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "the character encoding, such as windows-1250. lockstep detects utf-8, utf-16 " +
+		"and windows-1252 automatically"}
 }
 
 // RulesField returns the schema of the job field data.rules.
 func RulesField() nn.Field {
 	return nn.Field{Name: "rules", Type: nn.TypeInteger, Min: Bound(float64(rules.First)), Max: Bound(float64(rules.Newest)),
-		Summary: "version of the rules for reading; by default 5, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4, 3 as 0.5, 4 as 0.6, 5 as 0.7. An automatic job gets 6 if that gives its JSON files other columns, and a new job 7 if that reads its chats differently"}
+		Summary: "the version of lockstep's parsing rules, which lets a model keep reading files as it did in training. You normally leave this " +
+			"out. A new job gets 5, or 6 or 7 if its JSON files or chats need the newer rules, and a job that continues a model inherits that model's " +
+			"value"}
 }
 
 // CheckEncoding checks that name is a known text encoding, and passes an error to the Reporter if it is not. An empty

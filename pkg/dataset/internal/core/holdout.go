@@ -19,7 +19,7 @@ const (
 // SplitterField returns the schema of the job field that selects the version of the random split.
 func SplitterField() nn.Field {
 	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ExactSplitter),
-		Summary: "version of the random split; 1 draws each record independently, so that a fraction is approximate"}
+		Summary: "the version of the algorithm that splits records at random. Version 1 decides for each record independently, so the held-out fraction is only approximate"}
 }
 
 // Holdout assigns the records of the training file to the training, validation and test splits, with exact sizes. All

@@ -32,11 +32,11 @@ func TokenFields(by string, length int) []nn.Field {
 		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},
 		{Name: "lower", Type: nn.TypeBoolean, Default: by == "word", Summary: "converts text to lower case first"},
 		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: Bound(3), Max: Bound(maxVocabulary),
-			Summary: "size of the vocabulary: the most frequent tokens of the training text; token 0 is padding, 1 any other word"},
+			Summary: "the size of the vocabulary, which consists of the most frequent tokens in the training text. Token 0 is padding, and token 1 stands for all unknown words"},
 		{Name: "length", Type: nn.TypeInteger, Default: length, Min: Bound(1), Max: Bound(1 << 16), Summary: "maximum number of tokens per record; longer texts are truncated"},
 		{Name: "tokenizer", Type: nn.TypeInteger, Default: encoder.NewestSplitter, Min: Bound(encoder.FirstSplitter), Max: Bound(encoder.NewestSplitter),
-			Summary: "version of the tokenizer. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
-				"1: as in the first version"},
+			Summary: "the version of the word tokenizer. Unlike version 1, version 2 treats accents, vowel signs and typographic apostrophes as parts " +
+				"of words, and reads an emoji as one token"},
 	}
 }
 
@@ -101,14 +101,14 @@ type Tokenizer struct {
 // TokenizersField returns the schema of the job field data.tokenizers, for formats that support pretrained tokenizers.
 // The tokenizers are loaded and stored in the manifest before the format's Reader.Fit is called.
 func TokenizersField() nn.Field {
-	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
-		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
+	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of the job's pretrained models. lockstep fills in this field", Fields: []nn.Field{
+		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the name of the input to tokenize, which is one text column or a pair of text columns"},
 		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with the tokenizer's files"},
 		{Name: "size", Type: nn.TypeInteger, Required: true, Min: Bound(1), Max: Bound(1 << 24), Summary: "the number of the model's token embeddings"},
 		{Name: "length", Type: nn.TypeInteger, Required: true, Min: Bound(1), Max: Bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
-		{Name: "prompt", Type: nn.TypeText, Summary: "precedes every text, unless the job has `prompts`; the default prompt of a sentence-transformers model"},
-		{Name: "skip_prompt", Type: nn.TypeBoolean, Summary: "pooling leaves out the tokens of the prompt"},
-		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "a text that is too long loses its beginning, not its end"},
+		{Name: "prompt", Type: nn.TypeText, Summary: "the default prompt of a sentence-transformers model. It is put before every text, unless the job sets `prompts`"},
+		{Name: "skip_prompt", Type: nn.TypeBoolean, Summary: "excludes the prompt's tokens from pooling"},
+		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "truncates long texts at the beginning instead of the end"},
 		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
 	}}
 }

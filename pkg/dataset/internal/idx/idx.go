@@ -40,7 +40,7 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    "idx",
-			Summary: "images and labels in two IDX files of bytes (MNIST and its family); optionally compressed",
+			Summary: "images and labels in two IDX files of bytes, as in MNIST. The files may be compressed",
 			Fields: append(append(core.FilesFields("images", "labels"), images.PixelFields()...),
 				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: core.Bound(1), Max: core.Bound(256), Summary: "number of classes; by default the largest training label plus 1"}),
 		},

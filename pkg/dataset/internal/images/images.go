@@ -62,27 +62,32 @@ func (o *Images) Reader() core.Reader {
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
-			Name:    "images",
-			Summary: "a folder with one subfolder of images per class, or any number of tar archives of such folders, WebDataset archives or Parquet files; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
+			Name: "images",
+			Summary: "a folder with one subfolder of images per class. The data can also be tar archives of such folders, WebDataset archives or " +
+				"Parquet files. Images can be JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
 			Fields: append(append(core.FilesFields("path", "under", "stratify", "folds", "fold"), PixelFields()...),
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: core.Bound(1), Max: core.Bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
 				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
 				nn.Field{Name: "interpolation", Type: nn.TypeText, Default: "bilinear", Values: []string{"bilinear", "bicubic"}, Summary: "the resampling filter, antialiased as in Pillow"},
 				nn.Field{Name: "crop_pct", Type: nn.TypeNumber, Min: core.Bound(0.1), Max: core.Bound(1),
-					Summary: "resizes the image to size/crop_pct first and then crops the center, as timm does; without it, the largest center crop is resized"},
+					Summary: "resizes the image to size/crop_pct and then crops the center, as timm does. Without this field, lockstep takes the largest center crop and resizes it"},
 				nn.Field{Name: "crop_rounding", Type: nn.TypeText, Default: "even", Values: []string{"even", "down"},
-					Summary: "with crop_pct, how an offset of half a pixel is rounded: even as in timm and torchvision, down as in transformers"},
+					Summary: "how the center crop of `crop_pct` rounds an offset of half a pixel. `even` matches timm and torchvision, and `down` matches the transformers library"},
 				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
 				nn.Field{Name: "bit_depth", Type: nn.TypeInteger, Min: core.Bound(8), Max: core.Bound(16),
-					Summary: "the bits that 16-bit images use, such as 12 for values up to 4095; higher values become white. Version 0.9 measures it; otherwise it is 16"},
+					Summary: "the number of bits that 16-bit images actually use, such as 12 for values up to 4095. Higher values become white. From version " +
+						"0.9 on, lockstep estimates this from the training images, and older versions assume 16"},
 				nn.Field{Name: "black_level", Type: nn.TypeInteger, Min: core.Bound(0), Max: core.Bound(65535),
-					Summary: "subtracted from the values of 16-bit images before bit_depth applies; lower values become black. Version 0.10 measures it; otherwise it is 0"},
+					Summary: "an offset that is subtracted from the pixels of 16-bit images before `bit_depth` applies. Lower values become black. From " +
+						"version 0.10 on, lockstep estimates this from the training images, and older versions assume 0"},
 				SkipUnlabeledField(),
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: core.Bound(0), Max: core.Bound(1),
-					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
+					Summary: "the largest fraction of a split's images that may be unreadable. lockstep skips unreadable images up to this limit, and reports an error above it"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: defaultDecoder, Min: core.Bound(FirstDecoder), Max: core.Bound(NewestDecoder),
-					Summary: "version of the image decoder; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes; 3 reads the names of classes in Unicode NFC, and a new job gets it if they need that"},
+					Summary: "the version of the rules for reading image folders, which you normally leave out. Version 1 reads only .jpg, .jpeg and .png " +
+						"files, ignores their EXIF orientation, and treats hidden folders as classes. Version 3 normalizes class names to Unicode NFC, and lockstep " +
+						"chooses it for a new job whose class names need that"},
 				core.SplitterField()),
 		},
 		Decode: Decode,
@@ -92,7 +97,8 @@ func Format() core.Format {
 // SkipUnlabeledField returns the schema of the job field data.skip_unlabeled, which tables support too.
 func SkipUnlabeledField() nn.Field {
 	return nn.Field{Name: "skip_unlabeled", Type: nn.TypeBoolean, Default: false,
-		Summary: "leaves out records whose class is -1 or null; the one-line command sets it for -1 beside classes from 0"}
+		Summary: "skips unlabeled records, whose class is -1 or null. When you train directly from a data file, lockstep turns this on if -1 occurs " +
+			"next to classes that count from 0"}
 }
 
 // Decode converts the job fields of format images to its options.
@@ -289,10 +295,10 @@ type Pixels struct {
 // PixelFields returns the schema of the job fields that control pixel normalization, which all image formats share.
 func PixelFields() []nn.Field {
 	return []nn.Field{
-		{Name: "scale", Type: nn.TypeText, Default: "unit", Values: []string{"unit", "none"}, Summary: "unit: pixels are divided by 255"},
+		{Name: "scale", Type: nn.TypeText, Default: "unit", Values: []string{"unit", "none"}, Summary: "`unit` divides pixel values by 255, and `none` leaves them unchanged"},
 		{Name: "normalise", Type: nn.TypeBoolean, Default: false, Summary: "subtracts the mean and divides by the standard deviation of the training images, per channel"},
-		{Name: "mean", Type: nn.TypeNumbers, Summary: "subtracted after scaling; one number, or one per channel"},
-		{Name: "std", Type: nn.TypeNumbers, Above: core.Bound(0), Summary: "divisor after mean is subtracted; one number, or one per channel"},
+		{Name: "mean", Type: nn.TypeNumbers, Summary: "the mean to subtract from the pixels after scaling. Give one number, or one per channel"},
+		{Name: "std", Type: nn.TypeNumbers, Above: core.Bound(0), Summary: "the standard deviation to divide by after `mean` is subtracted. Give one number, or one per channel"},
 	}
 }
 

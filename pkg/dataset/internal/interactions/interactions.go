@@ -89,23 +89,26 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name: Name,
-			Summary: "a table of users and items, for recommendations: the inputs `items`, `recent` and `owned` of a user predict their next items; " +
-				"a fraction takes the last items of each user, at most 10",
+			Summary: "a table of user-item interactions, for recommendations. The model predicts a user's next items from the inputs `items`, `recent` " +
+				"and `owned`. A split with a `fraction` holds out the last items of each user, at most 10",
 			Fields: append(fields,
 				nn.Field{Name: "user", Type: nn.TypeText, Required: true, Summary: "the column that identifies the user"},
 				nn.Field{Name: "item", Type: nn.TypeText, Required: true, Summary: "the column that identifies the item"},
-				nn.Field{Name: "time", Type: nn.TypeText, Summary: "the column of dates or numbers that orders a user's items; by default rows are taken as they stand"},
+				nn.Field{Name: "time", Type: nn.TypeText, Summary: "the column of dates or numbers by which each user's items are sorted. By default, the order of the rows is used"},
 				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst}, Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 				nn.Field{Name: "rating", Type: nn.TypeText, Summary: "a column of numbers that say how much the user likes the item"},
 				nn.Field{Name: "min_rating", Type: nn.TypeNumber,
-					Summary: "an item with a lower rating is owned, but not liked; by default the middle between the lowest and the highest rating"},
+					Summary: "the lowest rating at which an item counts as liked. The model learns to predict only liked items. The default is halfway " +
+						"between the lowest and the highest rating"},
 				nn.Field{Name: "repeats", Type: nn.TypeBoolean,
-					Summary: "users take items again, as in a supermarket: every row counts, and an item that a user has can be recommended; by default it counts once and never is"},
+					Summary: "allows repeat purchases, as in a supermarket. Every row then counts, and the model can recommend items that the user already " +
+						"has. By default, rows with the same user and item are merged, and a user's own items are never recommended"},
 				nn.Field{Name: "length", Type: nn.TypeInteger, Default: 200, Min: core.Bound(1), Max: core.Bound(1 << 12),
-					Summary: fmt.Sprintf("the number of a user's last liked items in the input `items`; `recent` has the last %d", recentItems)},
-				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "items from one training record of a user to the next"},
+					Summary: fmt.Sprintf("how many of a user's most recently liked items the input `items` holds. The input `recent` always holds the last 5", recentItems)},
+				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "each user's history is cut at several " +
+					"points to make training records. This is the number of liked items between two cuts"},
 				core.EncodingField(),
-				nn.Field{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator of ratings such as 3,125, if no other rating tells; by default a point"},
+				nn.Field{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator for ambiguous ratings such as 3,125. The default is a point"},
 				nn.Field{Name: "sheet", Type: nn.TypeText, Summary: "the sheet of an Excel workbook"}),
 		},
 		Decode: decode,

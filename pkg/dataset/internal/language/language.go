@@ -62,19 +62,25 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name: "language",
-			Summary: "data for a pretrained language model: a text file, or JSON Lines, a JSON array, Parquet, Excel or CSV with `text`, `messages`, `prompt` and `completion`, " +
-				"ShareGPT's `conversations`, or Alpaca's `instruction`; a conversation has a loss only on its answers; optionally compressed",
+			Summary: "data for fine-tuning a language model, optionally compressed. It can be a plain text file, or records in JSON Lines, JSON, " +
+				"Parquet, Excel or CSV. A record has `text`, `messages`, `prompt` and `completion`, ShareGPT's `conversations`, or Alpaca's `instruction`. In " +
+				"a conversation, only the answers count in the loss",
 			Fields: append(core.FilesFields("path"), core.SplitterField(), core.EncodingField(),
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(maxLength),
-					Summary: "maximum number of tokens per record; by default 512 for text, and 1024 for JSON and tables, or up to 4096 if their conversations need it. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
+					Summary: "the maximum number of tokens per record. The default is 512 for plain text and 1024 for JSON and tables, or up to 4096 if the " +
+						"conversations need it. Longer documents are split. A conversation that is too long loses its later turns and then the middle of its prompt, " +
+						"and is skipped if its answer still does not fit"},
 				nn.Field{Name: "prompt", Type: nn.TypeText, Summary: "the key or column with the user's message; by default prompt"},
 				nn.Field{Name: "answer", Type: nn.TypeText, Summary: "the key or column with the answer to learn; by default completion"},
 				nn.Field{Name: "table", Type: nn.TypeBoolean,
-					Summary: "reads a .csv or .tsv file as a table with a record in each row, not as plain text; implied by prompt, by answer, by leaving out format, and by columns such as prompt and completion"},
+					Summary: "reads a .csv or .tsv file as a table with one record per row, instead of as plain text. lockstep does so automatically if you " +
+						"set `prompt` or `answer`, if you leave out `format`, or if the file has columns such as prompt and completion"},
 				nn.Field{Name: "template", Type: nn.TypeText,
-					Summary: "a Jinja chat template instead of the model's own; chatml for the built-in one, which writes tools; or none to let a completion follow its prompt directly"},
+					Summary: "a Jinja chat template to use instead of the model's own. `chatml` selects the built-in template, which supports tool calls. " +
+						"`none` appends each completion directly to its prompt"},
 				nn.Field{Name: "template_arguments", Type: nn.TypeMapping,
-					Summary: "variables of the chat template, in training and generation; a record's `chat_template_kwargs` replace them, and may set any other",
+					Summary: "variables that are passed to the chat template in training and generation. A record's `chat_template_kwargs` override them, " +
+						"and can also set other variables",
 					Fields: []nn.Field{
 						{Name: "enable_thinking", Type: nn.TypeBoolean, Summary: "false turns off the thinking block of Qwen3 and SmolLM3"},
 						{Name: "date_string", Type: nn.TypeText, Summary: "the date in the system message of Llama 3"},

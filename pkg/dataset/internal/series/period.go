@@ -26,11 +26,12 @@ const (
 func periodFields() []nn.Field {
 	return []nn.Field{
 		{Name: "period", Type: nn.TypeText, Values: timeaxis.Periods(),
-			Summary: "makes one row of those that a series has in each period, such as the sales of a day; step is for times that are whole numbers"},
+			Summary: "resamples each series to one row per period, for example to turn single sales into daily totals. Use `step` if the times are integers"},
 		{Name: "combine", Type: nn.TypeMap, Values: []string{timeaxis.Sum, timeaxis.Count, timeaxis.Mean, timeaxis.Min, timeaxis.Max, timeaxis.Last},
-			Summary: "how the values of each column in a `period` are combined; by default targets are summed, other numbers averaged, and a category is the last one"},
+			Summary: "how each column is aggregated over a `period`. By default, targets are summed, other numbers are averaged, and categories take their last value"},
 		{Name: "gaps", Type: nn.TypeText, Values: []string{gapsZero, gapsMissing},
-			Summary: "what a `period` without rows means: its sums and counts are 0, up to the end of the file, or they are missing. By default zero, with a warning"},
+			Summary: "how to fill a `period` in which a series has no rows. With `zero`, its sums and counts are 0, and every series is extended to " +
+				"the end of the data. With `missing`, its values are missing. By default, lockstep uses `zero` and prints a warning"},
 	}
 }
 

@@ -83,13 +83,14 @@ func Format() core.Format {
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
 		case "target":
-			f.Type, f.Summary = nn.TypeTexts, "the column to forecast, or several columns of numbers; classes if its type is category"
+			f.Type, f.Summary = nn.TypeTexts, "the column to forecast, or a list of numeric columns. For a `category` column, the model predicts a class"
 		case "columns":
-			f.Summary = "types of columns; unlisted ones are numbers, but those of `time` and `by` are inputs only if listed. category: one-hot; ignore: not read"
+			f.Summary = "the type of each column. Columns that you do not list are numbers, a `category` is one-hot encoded, and `ignore` skips the " +
+				"column. The columns in `time` and `by` are model inputs only if you list them here"
 		case "missing":
 			f.Values = []string{"error", "drop", "last", "mean", "zero"}
-			f.Summary = "how to handle a missing value or time step: fail, drop the windows that contain it, forward-fill, " +
-				"or impute the training mean or 0. A missing target never counts in the loss"
+			f.Summary = "how to handle a missing value or time step. `error` stops with an error, `drop` skips the windows that contain it, `last` " +
+				"forward-fills, and `mean` and `zero` impute the training mean or 0. A missing target never counts in the loss"
 		}
 	}
 	rows := func(f nn.Field) nn.Field {
@@ -99,31 +100,40 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    "series",
-			Summary: "time series in a table: sliding windows of rows predict columns of later rows; splits take the last rows of each series",
+			Summary: "time series in a table. The model reads a sliding window of rows and predicts later rows. Held-out splits take the last rows of each series",
 			Fields: append(append(fields, periodFields()...),
-				rows(nn.Field{Name: "window", Type: nn.TypeInteger, Required: true, Summary: "rows per window"}),
+				rows(nn.Field{Name: "window", Type: nn.TypeInteger, Required: true, Summary: "the number of past rows that the model reads for each forecast"}),
 				rows(nn.Field{Name: "horizon", Type: nn.TypeIntegers, Default: 1,
-					Summary: "forecast horizon, in rows after the window: 24 is that row alone, [1, 24] all rows from the first to the last"}),
+					Summary: "how far ahead to forecast, in rows after the window. For example, 24 forecasts only the 24th row, and [1, 24] forecasts all of the next 24 rows"}),
 				nn.Field{Name: "time", Type: nn.TypeTexts,
-					Summary: "the column of time, or several such as [date, hour]: rows are sorted by it, and gaps are found. By default rows are taken as they stand"},
+					Summary: "the time column, or several columns such as [date, hour]. lockstep uses the time to sort the rows and to detect gaps. By " +
+						"default, the order of the rows is used"},
 				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 					Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 				nn.Field{Name: "per_year", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(cell.MaxParts),
-					Summary: "how many parts a year has, if `time` is a year and a number: 12 months, 4 quarters, 52 ISO weeks, or equal parts such as 13; by default inferred. 12 also says that 24-Jan is a month"},
+					Summary: "the number of periods in a year, if `time` consists of a year and a period number. Use 12 for months, 4 for quarters, 52 for " +
+						"ISO weeks, or any other number of equal periods. By default, lockstep infers it. With 12, a time such as 24-Jan is read as a year and a " +
+						"month"},
 				nn.Field{Name: "regular", Type: nn.TypeBoolean, Default: true,
-					Summary: "rows are evenly spaced in time, but for gaps; false takes rows as neighbours whatever the time between them"},
-				nn.Field{Name: "by", Type: nn.TypeTexts, Summary: "the columns that identify each of several series in one file; no window spans two series"},
-				nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers in which any other value counts as missing"},
+					Summary: "declares that rows are evenly spaced in time, apart from gaps. With `false`, consecutive rows count as neighbors however much time lies between them"},
+				nn.Field{Name: "by", Type: nn.TypeTexts, Summary: "the columns that identify a series, such as a store ID, if the file holds several " +
+					"series. A window never spans two series"},
+				nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "numeric columns in which a value that cannot be parsed counts as missing"},
 				nn.Field{Name: "known", Type: nn.TypeTexts,
-					Summary: "input columns that are known in advance, such as a planned promotion: each row of a window also has their values of one horizon later"},
+					Summary: "input columns whose future values are known in advance, such as a planned promotion. Each row of the window also gets the " +
+						"values that these columns have one horizon later"},
 				nn.Field{Name: "calendar", Type: nn.TypeTexts, Values: []string{"hour", "weekday", "day", "month"},
-					Summary: "features of the time that is forecast, placed like `known`: the weekday one-hot, the others as sine and cosine"},
+					Summary: "calendar features to add to each row of the window. Like `known`, they describe the time one horizon later. The weekday is " +
+						"one-hot encoded, and the others are encoded as a sine and a cosine"},
 				nn.Field{Name: "scaling", Type: nn.TypeText, Default: core.ScalingAuto, Values: []string{core.ScalingAuto, core.ScalingGlobal, core.ScalingWindow},
-					Summary: "scales numeric targets by `normalise_target`, or by the mean and deviation of each window; auto does the latter if the series have a strong trend or very different sizes"},
-				rows(nn.Field{Name: "season", Type: nn.TypeInteger, Summary: "the rows that the seasonal naive forecast looks back; by default inferred from the frequency and the data"}),
+					Summary: "how numeric targets are scaled. `global` applies `normalise_target` to the whole training set, and `window` standardizes each " +
+						"window by its own mean and standard deviation. `auto` chooses `window` if the series have a strong trend or very different magnitudes"},
+				rows(nn.Field{Name: "season", Type: nn.TypeInteger, Summary: "the length of a season in rows, such as 7 for daily data with a weekly " +
+					"pattern. The seasonal naive baseline looks back this far. By default, lockstep infers it from the data"}),
 				nn.Field{Name: "smoothing", Type: nn.TypeBoolean,
-					Summary: "appends to each window five rows per step, with the forecast of exponential smoothing for each target; `model: auto` starts from it"},
-				rows(nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Summary: "rows from one window to the next, in training and evaluation"}),
+					Summary: "gives the model an exponential smoothing forecast of each target as an extra input, which `model: auto` uses as its starting " +
+						"point. The forecast adds five rows to the window for each forecast step"},
+				rows(nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Summary: "the number of rows between the starts of consecutive windows, in training and evaluation"}),
 			),
 		},
 		Decode: decodeSeries,

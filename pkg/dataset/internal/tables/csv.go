@@ -155,24 +155,24 @@ func Format() core.Format {
 	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
-	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers. Required unless the loss is `contrastive` or the recipe an autoencoder"
+	fields[target].Summary += ". Several columns are either the separate targets of `outputs`, or one numeric vector for a single `loss`. Only autoencoders and the `contrastive` loss need no target"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
-			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, one image column, id columns, or columns of the other types. Other columns are ignored"},
+			Summary: "groups columns into named inputs, which layers select with `from`. An input can be one text column, a pair of text columns for a pretrained model, one image column, several ID columns, or several columns of the remaining types. Columns that belong to no input are ignored"},
 		nn.Field{Name: "other_columns", Type: nn.TypeText,
-			Summary: "the named input that gets the columns that `inputs` does not list, so that a wide table need not name them. Those with another type in `columns` than `other_type` are left out"},
+			Summary: "the name of an input that receives all columns not listed in `inputs`, so that you need not list every column of a wide table. A column is left out if `columns` gives it a type other than `other_type`"},
 		nn.Field{Name: "other_type", Type: nn.TypeText, Values: []string{core.ColNumber, core.ColCategory}, Default: core.ColNumber,
-			Summary: "the type of the columns that `other_columns` stands for"},
+			Summary: "the type of the columns that `other_columns` collects"},
 		nn.Field{Name: "compact", Type: nn.TypeBoolean, Default: false,
-			Summary: "shards store a named input of categories in two bytes for each column, instead of one-hot. That changes the order of records, and so the hash"},
+			Summary: "saves space by storing a named input of categories as two-byte indexes instead of one-hot vectors. This changes the order of the training records, and therefore the trained model"},
 		nn.Field{Name: "zones", Type: nn.TypeMap, Values: []string{NoZone, UTC},
-			Summary: "how the times of date columns are written. none: local times, so a time with a zone counts by its clock; utc: with zones, so a time without one gets a warning. Unlisted columns convert to UTC"},
+			Summary: "how to treat time zones in each date column. `none` keeps the local clock time and ignores any zone. `utc` converts times to UTC, and warns about times without a zone. Columns that you do not list are converted to UTC without a warning"},
 		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"},
 		nn.Field{Name: "missing_indicator", Type: nn.TypeBoolean, Default: false,
-			Summary: "adds a feature that flags missing values to each column that has some in the training set; a missing category becomes its own. In an autoencoder without a target, every column gets one"},
-		nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers or dates in which any other value counts as missing"},
+			Summary: "adds a missing-value indicator to each column that has missing values in the training set. In a category column, a missing value becomes a category of its own. In an autoencoder without a target, every column gets an indicator"},
+		nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "number or date columns in which a value that cannot be parsed counts as missing"},
 		nn.Field{Name: "max_categories", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxCategories),
-			Summary: "the maximum number of features of a category or list input; beyond it, rare and unseen values share the last"},
+			Summary: "the maximum number of features that a `category` or `list` column is encoded into. If the column has more distinct values, the rare and the unseen values share one feature"},
 		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 		imageField(), featuresField(), images.SkipUnlabeledField(), core.SplitterField())
@@ -180,7 +180,7 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    Name,
-			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row: numbers, categories, dates, lists, vectors, ids, texts and images",
+			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row. Columns can hold numbers, categories, dates, lists, vectors, IDs, texts and images",
 			Fields:  append(append(fields, core.TokenFields("word", 64)...), core.TokenizersField()),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
@@ -203,19 +203,17 @@ func extendTableFields(fields []nn.Field) {
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
 		case "target":
-			f.Summary = "the column to predict: classes if its type is category, several labels if it is list, else a number"
+			f.Summary = "the column to predict. A `category` column means classification, a `list` column means multi-label classification, and a numeric column means regression"
 		case "columns":
-			f.Summary = "types of columns; unlisted ones are numbers. category: one-hot; date: calendar features; list: multi-hot; vector: lists of numbers of one length; " +
-				"id: one token, for an embedding; text: tokenized; image: a path relative to the table; ignore: not read"
+			f.Summary = "the type of each column. Columns that you do not list are numbers. A `category` is one-hot encoded, a `list` is multi-hot encoded, a `date` becomes calendar features, and a `text` is tokenized. A `vector` is a fixed-length list of numbers, an `id` is one token for an embedding, an `image` is a path relative to the table, and `ignore` skips the column"
 		case "missing":
 			f.Values = []string{"error", "drop", "mean", "median", "zero"}
-			f.Summary = "how to handle missing values: fail, drop the row, or impute the training mean, its median or 0 and skip only rows without a target"
+			f.Summary = "how to handle missing values. `error` stops with an error, and `drop` skips the row. `mean`, `median` and `zero` impute the training set's mean, its median or 0, and skip only rows without a target"
 		case "normalise":
 			f.Values = []string{"standard", "minmax", "robust", "quantile", encoder.QuantileTails, "none"}
-			f.Summary += "; robust: by median and interquartile range, clipped smoothly to ±3; quantile: to their rank, uniform with variance 1; " +
-				"quantile_tails: to a mix of that and their logarithmic distance from the median, which keeps outliers apart"
+			f.Summary += ". `robust` scales by the median and the interquartile range, and clips smoothly to ±3. `quantile` replaces values with their ranks, scaled to variance 1. `quantile_tails` mixes the rank with the logarithmic distance from the median, so that outliers stay distinguishable"
 		case "unknown":
-			f.Summary += ". In rows that are held out of the training file it is never an error"
+			f.Summary += ". Rows that are held out from the training file never cause this error"
 		}
 	}
 }
@@ -228,23 +226,23 @@ func Fields(types ...string) []nn.Field {
 		{Name: "target", Type: nn.TypeText, Required: true, Summary: "the column to predict; classes if its type is category, else a number"},
 		{Name: "columns", Type: nn.TypeMap, Values: types},
 		{Name: "header", Type: nn.TypeBoolean, Default: true, Summary: "the first line names the columns"},
-		{Name: "names", Type: nn.TypeTexts, Summary: "names of the columns if header is false; otherwise c1, c2, …"},
-		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields; a comma, semicolon, tab or bar is detected from the header"},
-		{Name: "quotes", Type: nn.TypeBoolean, Default: true, Summary: `fields may be quoted, "…"; false treats quotes as text`},
+		{Name: "names", Type: nn.TypeTexts, Summary: "the column names for a file without a header. The default names are c1, c2 and so on"},
+		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields. By default, lockstep detects a comma, semicolon, tab or vertical bar from the header"},
+		{Name: "quotes", Type: nn.TypeBoolean, Default: true, Summary: "allows fields to be enclosed in double quotes. With `false`, quotes are ordinary characters"},
 		core.EncodingField(),
-		{Name: "sheet", Type: nn.TypeText, Summary: "the sheet of an Excel workbook; by default the one named like the split, or the first that has the columns"},
-		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
+		{Name: "sheet", Type: nn.TypeText, Summary: "the sheet to read from an Excel workbook. The default is the sheet named after the split, such as train, or else the first sheet that has the job's columns"},
+		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator. Set it if the numbers are ambiguous, such as 3.527, which could also mean 3527"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
 			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
-		{Name: "missing_words", Type: nn.TypeTexts, Default: cell.DefaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, `\\N`, None, ? and -"},
+		{Name: "missing_words", Type: nn.TypeTexts, Default: cell.DefaultMissing(), Summary: "the strings that mark a missing value. Unless you set this field, numeric columns also accept N/A, NULL, `\\N`, None, ? and a single dash"},
 		{Name: "unknown", Type: nn.TypeText, Default: "error", Values: []string{"error", "zero"},
-			Summary: "how to handle a category or id that the training set lacks: fail, or encode it as all zeros or token 0"},
+			Summary: "how to handle a category or ID that does not occur in the training set. `error` stops with an error, and `zero` encodes a category as all zeros and an ID as token 0"},
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
-			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
-		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
-		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "scales a numeric target"},
+			Summary: "how numeric columns are scaled, using statistics of the training set. `standard` gives mean 0 and standard deviation 1, and `minmax` gives the range 0 to 1"},
+		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for `binary_cross_entropy` and `roc_auc`. The default is the last class in alphabetical order"},
+		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "how a numeric target is scaled for training"},
 		{Name: "totals", Type: nn.TypeText, Values: []string{tablefile.KeepTotals, tablefile.DropTotals},
-			Summary: "how to handle rows that are sums of other rows; by default they are dropped unless they look like records"},
+			Summary: "whether to keep or drop rows of totals, whose numbers are the sums of other rows. By default, lockstep drops such a row unless it looks like an ordinary record, for example because it has its own ID or date"},
 		core.RulesField(),
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 func featuresField() nn.Field {
 	return nn.Field{Name: "hf_features", Type: nn.TypeBoolean, Default: false,
-		Summary: "applies the features that Hugging Face datasets store in Parquet files: a ClassLabel is read as its name, or as missing if it is -1, " +
-			"and an Image is one column. The one-line command sets it"}
+		Summary: "uses the column types that Hugging Face datasets store in Parquet files. A ClassLabel is read as its class name, with -1 as " +
+			"missing, and an Image is read as one image column. lockstep turns this on when you train directly from a data file"}
 }
 
 // Features returns the column types that follow from the Hugging Face feature metadata of a Parquet table. It reads no

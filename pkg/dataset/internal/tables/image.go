@@ -40,7 +40,8 @@ func imageField() nn.Field {
 	size := &fields[slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "size" })]
 	size.Required, size.Default = false, defaultSide
 	return nn.Field{Name: "image", Type: nn.TypeMapping, Fields: fields,
-		Summary: "how the files of image columns become pixels, with the fields of format `images`; by default 64 x 64, from 0 to 1"}
+		Summary: "how the images in `image` columns are resized and scaled. The fields are the same as in the format `images`. By default, images " +
+			"become 64 x 64 pixels with values from 0 to 1"}
 }
 
 func decodeImageField(a nn.Args, bad core.Reporter) *images.Images {

@@ -29,12 +29,13 @@ const defaultNegatives = 7
 
 func retrievalFields() []nn.Field {
 	return []nn.Field{
-		{Name: "prompts", Type: nn.TypeMap, Summary: "texts that a pretrained model reads before each text, by name: `query` for anchors, `document` or `passage` for positives and negatives, " +
-			"`default` for other texts and in place of the first two. They replace those of the model"},
+		{Name: "prompts", Type: nn.TypeMap, Summary: "prefixes that are put before each text, replacing the pretrained model's own prompts. The key " +
+			"`query` applies to anchors, and `document` or `passage` to positives and negatives. The key `default` applies to all texts that no other " +
+			"key covers"},
 		{Name: "max_negatives", Type: nn.TypeInteger, Min: core.Bound(1), Max: core.Bound(64),
-			Summary: fmt.Sprintf("with the contrastive loss: how many texts of a list of hard negatives are used; by default %d", defaultNegatives)},
-		{Name: "negatives", Type: nn.TypeTexts, Summary: "for a reranker: columns of texts, or lists of them, that do not match. Each row becomes pairs, " +
-			"whose target is 0 for these and 1 for the second column of the input; filled in when the job is resolved"},
+			Summary: fmt.Sprintf("the number of hard negatives that the `contrastive` loss uses from each row's list. The default is 7", defaultNegatives)},
+		{Name: "negatives", Type: nn.TypeTexts, Summary: "for a reranker, the columns that hold negative examples, as texts or lists of texts. Each " +
+			"row is expanded into text pairs, with the target 1 for the row's own pair and 0 for each negative. lockstep fills in this field"},
 	}
 }
 

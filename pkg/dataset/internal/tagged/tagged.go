@@ -50,15 +50,19 @@ func (o *Tagged) Reader() core.Reader {
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
-			Name:    Name,
-			Summary: "words with a tag each, for token classification with a pretrained text encoder: CoNLL or CoNLL-U files, or two columns of lists in JSON Lines, Parquet or another table",
+			Name: Name,
+			Summary: "tagged words, for token classification with a pretrained text encoder. The data can be CoNLL or CoNLL-U files, or a table such " +
+				"as JSON Lines or Parquet with a list of words and a list of tags in each row",
 			Fields: append(core.FilesFields("path"), core.EncodingField(),
-				nn.Field{Name: "words", Type: nn.TypeText, Summary: "the column with the words; by default tokens or words, and in CoNLL the first, or FORM"},
-				nn.Field{Name: "target", Type: nn.TypeText, Summary: "the column with the tags; by default ner_tags, tags or labels, and in CoNLL the last, or UPOS. " +
-					`There it is a number from "1", pos or chunk of CoNLL-2003, or a field of CoNLL-U`},
-				nn.Field{Name: "tags", Type: nn.TypeTexts, Summary: "the names of all tags, in the order of their numbers; by default those in the metadata of a Parquet file, or those of the training file"},
+				nn.Field{Name: "words", Type: nn.TypeText, Summary: "the column with the words. The default is `tokens` or `words` in a table, the first " +
+					"column in CoNLL, and FORM in CoNLL-U"},
+				nn.Field{Name: "target", Type: nn.TypeText, Summary: "the column with the tags. The default is `ner_tags`, `tags` or `labels` in a table, " +
+					"the last column in CoNLL, and UPOS in CoNLL-U. For a CoNLL file, give a quoted column number such as \"2\" (counted from 1), `pos` or `chunk` " +
+					"for CoNLL-2003, or the name of a CoNLL-U field"},
+				nn.Field{Name: "tags", Type: nn.TypeTexts, Summary: "the names of all tags, in the order of their numbers. By default, the names come " +
+					"from the metadata of a Parquet file, or else from the training data"},
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(1 << 16),
-					Summary: "maximum number of tokens per record; by default the model's own. A longer sentence is read in overlapping windows"},
+					Summary: "the maximum number of tokens per record. The default is the pretrained model's limit. A longer sentence is read in overlapping windows"},
 				core.TokenizersField()),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {

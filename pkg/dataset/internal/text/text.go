@@ -36,10 +36,12 @@ func Format() core.Format {
 	fields := append(core.FilesFields("path"), core.TokenFields("char", 128)...)
 	return core.Format{
 		Entry: nn.Entry{
-			Name:    "text",
-			Summary: "plain text for a language model: windows of characters or words, each predicting the next; a fraction takes the end; optionally compressed",
+			Name: "text",
+			Summary: "plain text for training a language model from scratch, optionally compressed. The text is cut into windows of characters or " +
+				"words, and the model predicts the next token at each position. A split with a `fraction` holds out the end of the text",
 			Fields: append(fields, core.EncodingField(),
-				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 0, Min: core.Bound(0), Max: core.Bound(1 << 16), Summary: "tokens from one window to the next; 0 is length: no overlap"}),
+				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 0, Min: core.Bound(0), Max: core.Bound(1 << 16), Summary: "the number of tokens between the starts " +
+					"of consecutive windows. 0 uses `length`, so that windows do not overlap"}),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
 			core.CheckEncoding(a.Text("encoding"), bad)

@@ -11,7 +11,7 @@ import (
 
 // groupSettings returns the optimizer fields that a parameter group may override.
 func groupSettings() (fields []schema.Field) {
-	const summary = "replaces the optimizer's"
+	const summary = "overrides the optimizer's field of the same name for this group"
 	for _, name := range []string{"beta1", "beta2", "rho", "momentum"} {
 		fields = append(fields, schema.Field{Name: name, Type: schema.TypeNumber, Summary: summary}.AtLeast(0).Under(1))
 	}

@@ -21,10 +21,13 @@ func LocalStepsFields() []schema.Field { return localStepsEntry().Fields }
 
 func localStepsEntry() schema.Entry {
 	return schema.Entry{Name: "local_steps", Fields: []schema.Field{
-		schema.Integer("steps", 0, "updates that every lane makes by itself before the lanes are combined; an epoch is divided into equal rounds of at most this many").AtLeast(2).AtMost(1e6).Nameless().Needed(),
-		schema.Number("outer_lr", 1, "learning rate of the outer optimizer, which moves the parameters towards the mean of the lanes; 1 without momentum takes the mean itself").Over(0).AtMost(2),
+		schema.Integer("steps", 0, "the maximum number of steps in a round, after which the copies of the model are combined. Each epoch is divided into rounds of equal length").AtLeast(2).AtMost(1e6).Nameless().Needed(),
+		schema.Number("outer_lr", 1, "the learning rate of the outer optimizer, which moves the model towards the average of the copies after each "+
+			"round. A rate of 1 without momentum is plain averaging").Over(0).AtMost(2),
 		schema.Number("outer_momentum", 0, "Nesterov momentum of the outer optimizer").AtLeast(0).Under(1),
-		schema.Word("optimizer_state", "average", []string{"average", "restart"}, "average exchanges the state of the lanes' optimizers; with restart, momentum starts at 0 in every round, and lanes exchange little more than one number per parameter"),
+		schema.Word("optimizer_state", "average", []string{"average", "restart"}, "what happens to each copy's optimizer state after a round. "+
+			"`average` averages the state across the copies. `restart` resets the momentum to 0, so workers exchange little more than one number per "+
+			"parameter"),
 	}}
 }
 

@@ -22,7 +22,7 @@ type scheduleKind struct {
 // given ones.
 func scheduleEntry(name, summary string, fields ...schema.Field) schema.Entry {
 	fields = append(fields, schema.Integer("warmup", 0, "number of updates over which the rate first rises linearly from 0").AtLeast(0),
-		schema.Number("max_warmup", 1, "if below 1, the largest fraction of all updates that the warm-up takes").Over(0).AtMost(1))
+		schema.Number("max_warmup", 1, "caps the warm-up at this fraction of all updates. The default of 1 sets no cap").Over(0).AtMost(1))
 	return schema.Entry{Name: name, Class: schema.ClassSchedule, Summary: summary, Fields: fields}
 }
 
@@ -56,8 +56,8 @@ func constantKind() scheduleKind {
 func stepKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("step", "the rate is multiplied by gamma at regular intervals",
-			schema.Number("every", 1, "epochs from one drop to the next").Over(0).Nameless(),
-			schema.Number("gamma", 0.1, "factor of each drop").Over(0).AtMost(1)),
+			schema.Number("every", 1, "the number of epochs between drops of the learning rate").Over(0).Nameless(),
+			schema.Number("gamma", 0.1, "the factor by which each drop multiplies the learning rate").Over(0).AtMost(1)),
 		fit: func(a schema.Args, stepsPerEpoch int) schedule {
 			every := max(int(a.Float("every")*float64(stepsPerEpoch)), 1)
 			gamma := a.Float("gamma")
@@ -69,7 +69,7 @@ func stepKind() scheduleKind {
 func exponentialKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("exponential", "the rate is multiplied by gamma after every epoch",
-			schema.Number("gamma", 0.9, "factor per epoch").Over(0).AtMost(1).Nameless()),
+			schema.Number("gamma", 0.9, "the factor by which the learning rate is multiplied after each epoch").Over(0).AtMost(1).Nameless()),
 		fit: func(a schema.Args, stepsPerEpoch int) schedule {
 			gamma := a.Float("gamma")
 			return scheduleFunc(func(t, _ int) float64 { return detmath.Power(gamma, t/max(stepsPerEpoch, 1)) })
@@ -80,7 +80,7 @@ func exponentialKind() scheduleKind {
 func linearKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("linear", "the rate falls linearly until the last update",
-			schema.Number("end", 0, "factor at the end").AtLeast(0).AtMost(1)),
+			schema.Number("end", 0, "the final learning rate, as a fraction of `lr`").AtLeast(0).AtMost(1)),
 		fit: func(a schema.Args, _ int) schedule {
 			end := a.Float("end")
 			return scheduleFunc(func(t, total int) float64 {
@@ -92,9 +92,9 @@ func linearKind() scheduleKind {
 
 func cosineKind() scheduleKind {
 	return scheduleKind{
-		Entry: scheduleEntry("cosine", "the rate falls along half a cosine until the last update",
-			schema.Number("end", 0, "factor at the end").AtLeast(0).AtMost(1),
-			schema.Number("hold", 0, "fraction of the updates after the warm-up for which the rate first stays the same").AtLeast(0).Under(1)),
+		Entry: scheduleEntry("cosine", "cosine decay: the rate falls along half a cosine wave until the last update",
+			schema.Number("end", 0, "the final learning rate, as a fraction of `lr`").AtLeast(0).AtMost(1),
+			schema.Number("hold", 0, "holds the rate at its peak for this fraction of the updates after the warm-up, before the decay begins").AtLeast(0).Under(1)),
 		fit: func(a schema.Args, _ int) schedule {
 			end, hold := a.Float("end"), a.Float("hold")
 			return scheduleFunc(func(t, total int) float64 {
@@ -107,10 +107,10 @@ func cosineKind() scheduleKind {
 
 func oneCycleKind() scheduleKind {
 	return scheduleKind{
-		Entry: scheduleEntry("one_cycle", "the factor rises from start to 1 along half a cosine, then falls to end",
+		Entry: scheduleEntry("one_cycle", "the one-cycle policy: the rate rises from `start` to the optimizer's `lr` along half a cosine wave, and then falls to `end`",
 			schema.Number("peak", 0.3, "fraction of the updates after which the rate peaks").Over(0).Under(1),
-			schema.Number("start", 0.04, "factor at the first update").AtLeast(0).AtMost(1),
-			schema.Number("end", 4e-6, "factor at the last update").AtLeast(0).AtMost(1)),
+			schema.Number("start", 0.04, "the learning rate of the first update, as a fraction of `lr`").AtLeast(0).AtMost(1),
+			schema.Number("end", 4e-6, "the learning rate of the last update, as a fraction of `lr`").AtLeast(0).AtMost(1)),
 		fit: func(a schema.Args, _ int) schedule {
 			peak, start, end := a.Float("peak"), a.Float("start"), a.Float("end")
 			return scheduleFunc(func(t, total int) float64 {

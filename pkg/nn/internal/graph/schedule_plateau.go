@@ -12,8 +12,8 @@ type plateau struct {
 
 func plateauKind() scheduleKind {
 	fields := append(watchFields(2, "lowers the rate"),
-		schema.Number("gamma", 0.1, "factor of each drop").Over(0).Under(1),
-		schema.Number("end", 0, "the smallest factor").AtLeast(0).AtMost(1))
+		schema.Number("gamma", 0.1, "the factor by which each drop multiplies the learning rate").Over(0).Under(1),
+		schema.Number("end", 0, "the lowest learning rate, as a fraction of `lr`").AtLeast(0).AtMost(1))
 	return scheduleKind{
 		Entry: scheduleEntry("plateau", "the rate is multiplied by gamma whenever the evaluations stop improving", fields...),
 		fit: func(a schema.Args, _ int) schedule {

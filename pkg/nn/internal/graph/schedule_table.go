@@ -21,11 +21,14 @@ type rateTable struct {
 
 func tableKind() scheduleKind {
 	return scheduleKind{
-		Entry: scheduleEntry("table", "lists the factors of equal parts of the training",
-			schema.Field{Name: "factors", Type: schema.TypeNumbers, Summary: "one for each part"}.AtLeast(0).Needed().Nameless(),
-			schema.Field{Name: "at", Type: schema.TypeIntegers, Summary: "their parts, rising from 0; those in between are interpolated linearly"}.AtLeast(0),
-			schema.Field{Name: "length", Type: schema.TypeInteger, Summary: "number of all parts, if the table repeats"}.AtLeast(1),
-			schema.Field{Name: "momentum", Type: schema.TypeNumbers, Summary: "for each factor, the optimizer's momentum or beta1"}.Over(0).Under(1)),
+		Entry: scheduleEntry("table", "a custom schedule, given as a list of factors for the learning rate. Training is divided into intervals of "+
+			"equal length, by default one for each factor",
+			schema.Field{Name: "factors", Type: schema.TypeNumbers, Summary: "the factors that multiply the learning rate, in order"}.AtLeast(0).Needed().Nameless(),
+			schema.Field{Name: "at", Type: schema.TypeIntegers, Summary: "the index of the interval to which each factor applies. The indexes must " +
+				"start at 0 and increase. Intervals in between get linearly interpolated factors"}.AtLeast(0),
+			schema.Field{Name: "length", Type: schema.TypeInteger, Summary: "the total number of intervals in the training. If there are more " +
+				"intervals than the table covers, the table repeats"}.AtLeast(1),
+			schema.Field{Name: "momentum", Type: schema.TypeNumbers, Summary: "a schedule for the optimizer's `momentum` or `beta1`, with one value for each factor"}.Over(0).Under(1)),
 		check: checkTable,
 		fit: func(a schema.Args, _ int) schedule {
 			t := &rateTable{at: a.Ints("at"), factors: a.Floats("factors"), momentum: a.Floats("momentum")}

@@ -81,9 +81,9 @@ func inGroup(g *schema.Group, name string) bool {
 func GroupFields() []schema.Field {
 	return append([]schema.Field{
 		{Name: "match", Type: schema.TypeTexts, Required: true,
-			Summary: "regular expressions that match whole names of parameters as in a model file, such as stem.weight; a parameter belongs to the first group that matches"},
-		schema.Number("lr_factor", 1, "factor of the learning rate; 0 freezes the parameters, and a layer without trained parameters works as in inference").AtLeast(0),
-		schema.Number("decay_factor", 1, "factor of the optimizer's weight_decay and l1; often 0 for biases and normalization layers").AtLeast(0),
-		{Name: "schedule", Type: schema.TypeSchedule, Summary: "replaces the job's"},
+			Summary: "regular expressions that select the group's parameters by their whole names, such as stem.weight. A parameter belongs to the first group that matches it"},
+		schema.Number("lr_factor", 1, "multiplies the learning rate of the group. 0 freezes the parameters, and a layer whose parameters are all frozen runs in inference mode").AtLeast(0),
+		schema.Number("decay_factor", 1, "multiplies the optimizer's `weight_decay` and `l1` for the group. It is often 0 for biases and normalization layers").AtLeast(0),
+		{Name: "schedule", Type: schema.TypeSchedule, Summary: "a learning rate schedule for this group, instead of the job's schedule"},
 	}, groupSettings()...)
 }

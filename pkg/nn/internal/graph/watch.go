@@ -21,9 +21,10 @@ type watch struct {
 // argument is text for their documentation, and describes what happens when patience runs out.
 func watchFields(patience int, then string) []schema.Field {
 	return []schema.Field{
-		{Name: "metric", Type: schema.TypeText, Default: "loss", Summary: "the metric to watch: the loss or one of the job's metrics, on the validation data or, without them, on the test data"},
+		{Name: "metric", Type: schema.TypeText, Default: "loss", Summary: "the metric to watch, which is `loss` or one of the job's metrics. It is " +
+			"measured on the validation set, or on the test set if there is no validation set"},
 		schema.Integer("patience", patience, "the number of evaluations in a row without improvement that "+then).AtLeast(1),
-		schema.Number("min_delta", 0, "a smaller improvement than this does not count").AtLeast(0),
+		schema.Number("min_delta", 0, "the smallest change in the metric that counts as an improvement").AtLeast(0),
 	}
 }
 
@@ -73,7 +74,7 @@ func EarlyStopFields() []schema.Field { return earlyStopEntry().Fields }
 
 func earlyStopEntry() schema.Entry {
 	return schema.Entry{Name: "early_stop", Fields: append(watchFields(3, "ends the job"),
-		schema.Boolean("restore_best", true, "the model is that of the best evaluation instead of the last"))}
+		schema.Boolean("restore_best", true, "keeps the weights from the best evaluation as the final model, instead of the last weights"))}
 }
 
 // These are the indices into the state of a watch, an int32 array that is saved in checkpoints.

@@ -34,9 +34,10 @@ func batchNormKind() LayerKind {
 			Summary: "batch normalization: normalizes every channel (axis 0 of a record) to mean 0 and variance 1 over the batch, then applies a trained scale and shift",
 			Fields: []schema.Field{
 				schema.Number("epsilon", 1e-5, "added to the variance").Over(0),
-				schema.Number("momentum", 0.1, "weight of a step in the running statistics, which are used in inference").Over(0).AtMost(1),
-				{Name: "over", Type: schema.TypeText, Values: []string{"batch", "lane"}, Summary: "the records that the statistics cover: `batch` is the whole global batch, synchronized by a small " +
-					"all-reduce per layer and step; `lane` is each lane by itself and needs none. The default is `batch`, or `lane` with `workers.records` or `local_steps`"},
+				schema.Number("momentum", 0.1, "the weight of each new batch in the running statistics, which are used in inference").Over(0).AtMost(1),
+				{Name: "over", Type: schema.TypeText, Values: []string{"batch", "lane"}, Summary: "which records the statistics are computed over. " +
+					"`batch` uses the whole global batch, like SyncBatchNorm, and costs a small all-reduce per layer and step. `lane` normalizes each lane (slice " +
+					"of the batch) separately, without communication. The default is `batch`, or `lane` if the job sets `workers.records` or `local_steps`"},
 				affineField(),
 			}},
 		Fit: fitBatchNorm,

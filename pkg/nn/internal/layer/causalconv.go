@@ -18,7 +18,7 @@ const convFeatures = 512
 func causalConvKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "causal_conv", Class: schema.ClassLayer, Shapes: "(t, n) -> (t, n)",
-			Summary: "depthwise causal convolution without a bias: filters each feature of a sequence over the latest positions, as before linear attention",
+			Summary: "depthwise causal convolution without a bias, which filters each feature of a sequence over the most recent positions. It typically precedes linear attention",
 			Fields:  []schema.Field{schema.Integer("kernel", 4, "number of positions that a filter covers").AtLeast(1).AtMost(64).Nameless()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one("causal_conv")

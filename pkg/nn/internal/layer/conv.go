@@ -23,8 +23,8 @@ func conv2dKind() LayerKind {
 			Fields: []schema.Field{
 				schema.Integer("filters", 0, "number of output channels").Needed().AtLeast(1).AtMost(1 << 20).Nameless(),
 				schema.Integers("kernel", 3, "height and width of the filters").AtLeast(1).AtMost(1 << 12),
-				schema.Integers("stride", 1, "step of the filter").AtLeast(1).AtMost(1 << 12),
-				schema.Integers("padding", 0, "zeros around the image").AtLeast(0).AtMost(1 << 12),
+				schema.Integers("stride", 1, "the distance by which the filter moves between outputs").AtLeast(1).AtMost(1 << 12),
+				schema.Integers("padding", 0, "the zero padding on each side of the image").AtLeast(0).AtMost(1 << 12),
 				schema.Boolean("same", false, "chooses the padding that keeps height and width at stride 1"),
 				schema.Integers("dilation", 1, "spacing between the elements of a kernel").AtLeast(1).AtMost(1 << 12),
 				schema.Integer("groups", 1, "number of independent groups that the channels are split into").AtLeast(1),

@@ -23,14 +23,16 @@ type Conv1d struct {
 func conv1dKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "conv1d", Class: schema.ClassLayer, Shapes: "(c, n) -> (filters, n') with n' = (n + 2 padding - dilation (kernel-1) - 1)/stride + 1",
-			Summary: "1-D convolution along a sequence (channels, length), whose padding it reads as zeros; transpose (positions, features) first. A variable length is convolved along its positions even without transpose, and a text shorter than the kernel has one output",
+			Summary: "1-D convolution over a sequence of shape (channels, length). Put `transpose` before it if your sequence has the shape " +
+				"(positions, features), although a variable-length sequence is convolved along its positions either way. Padding is read as zeros, and a text " +
+				"that is shorter than the kernel gives one output",
 			Fields: []schema.Field{
 				schema.Integer("filters", 0, "number of output channels").Needed().AtLeast(1).AtMost(1 << 20).Nameless(),
 				schema.Integer("kernel", 3, "length of the filters").AtLeast(1).AtMost(1 << 12),
-				schema.Integer("stride", 1, "step of the filter").AtLeast(1).AtMost(1 << 12),
-				schema.Integer("padding", 0, "zeros at both ends").AtLeast(0).AtMost(1 << 12),
+				schema.Integer("stride", 1, "the distance by which the filter moves between outputs").AtLeast(1).AtMost(1 << 12),
+				schema.Integer("padding", 0, "the zero padding at each end of the sequence").AtLeast(0).AtMost(1 << 12),
 				schema.Boolean("same", false, "chooses the padding that keeps the length at stride 1"),
-				schema.Boolean("causal", false, "puts dilation (kernel-1) zeros before the sequence and none behind it, so that no output reads a later position"),
+				schema.Boolean("causal", false, "pads only the start of the sequence, with dilation * (kernel-1) zeros, so that no output depends on a later position"),
 				schema.Integer("dilation", 1, "spacing between the elements of a kernel").AtLeast(1).AtMost(1 << 12),
 				schema.Integer("groups", 1, "number of independent groups that the channels are split into").AtLeast(1),
 				schema.Boolean("bias", true, "adds a trained bias to each channel"),

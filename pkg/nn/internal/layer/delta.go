@@ -41,12 +41,12 @@ const (
 func deltaRuleKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "gated_delta_rule", Class: schema.ClassLayer, Shapes: "(t, 2k + v), (t, heads), (t, heads) -> (t, v)",
-			Summary: "causal linear attention of Gated DeltaNet and Qwen3.5, without projections: " +
-				"from: [queries, keys and values side by side, logits of the decay, logits of the update]",
+			Summary: "the causal linear attention of Gated DeltaNet and Qwen3.5, without projections. It takes three inputs: the concatenated queries, " +
+				"keys and values, the logits of the decay gate, and the logits of the update gate",
 			Fields: []schema.Field{
 				schema.Integer("heads", 1, "number of value heads").AtLeast(1).AtMost(1 << 12).Nameless(),
 				schema.Integer("key_heads", 0, "number of query and key heads; 0 means as many as heads").AtLeast(0).AtMost(1 << 12),
-				schema.Integer("key_width", 0, "width of a query or key head; 0 means that of a value head").AtLeast(0).AtMost(maxDeltaWidth),
+				schema.Integer("key_width", 0, "the size of a query or key head. 0 uses the size of a value head").AtLeast(0).AtMost(maxDeltaWidth),
 			}},
 		Fit: fitDeltaRule,
 	}

@@ -25,7 +25,7 @@ func denseKind() LayerKind {
 		Entry: schema.Entry{Name: "dense", Class: schema.ClassLayer, Shapes: "(…, n) -> (…, units)",
 			Summary: "a fully connected layer over the last axis: each output is a weighted sum of all inputs",
 			Fields: append([]schema.Field{
-				schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.AtLeast(1).AtMost(1 << 24).Nameless(),
+				schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "the number of outputs. You can omit it in the last layer, where lockstep infers it from the target"}.AtLeast(1).AtMost(1 << 24).Nameless(),
 				schema.Boolean("bias", true, "adds a trained bias to each output"),
 				initField("uniform_fan_in"),
 				schema.Field{Name: "softcap", Type: schema.TypeNumber, Summary: "soft-capping, as of Gemma's logits: an output z becomes softcap * tanh(z / softcap)"}.AtLeast(1e-6).AtMost(1e6),

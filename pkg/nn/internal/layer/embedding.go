@@ -30,11 +30,11 @@ func embeddingKind() LayerKind {
 		Entry: schema.Entry{Name: "embedding", Class: schema.ClassLayer, Shapes: "tokens (t) -> (t, dim); (dim) of one column", Summary: "a trained vector for each token of the input",
 			Fields: []schema.Field{
 				schema.Integer("dim", 0, "length of the vectors").Needed().AtLeast(1).AtMost(1 << 20).Nameless(),
-				schema.Integer("column", -1, "reads one column of the tokens, such as the user of (user, film); -1 reads all").AtLeast(-1),
-				schema.Integer("tokens", 0, "number of vectors, if that is more than the vocabulary has tokens. "+
-					"With this field the input may also be numbers that other layers computed; one that is not an id is an error").AtLeast(0).AtMost(1 << 26),
-				schema.Field{Name: "deviation", Type: schema.TypeNumber, Summary: "standard deviation of the initial vectors; the default is 1 for up to 256 tokens, such as characters, " +
-					"and 0.1 for more, such as words, most of which are rare"}.Over(0),
+				schema.Integer("column", -1, "the index of the ID column to embed, such as 0 for the user in (user, film). -1 embeds all columns").AtLeast(-1),
+				schema.Integer("tokens", 0, "the number of rows in the embedding, if you need more than the vocabulary has. With this field, the input "+
+					"may also be numbers that other layers computed, as long as they are valid token IDs").AtLeast(0).AtMost(1 << 26),
+				schema.Field{Name: "deviation", Type: schema.TypeNumber, Summary: "the standard deviation of the initial vectors. The default is 1 for a " +
+					"vocabulary of up to 256 tokens, such as characters, and 0.1 for a larger one"}.Over(0),
 			}},
 		Fit: fitEmbedding,
 	}
@@ -111,7 +111,7 @@ func tokenTypesKind() LayerKind {
 			Summary: "segment embeddings, as in BERT: a trained vector for the first and for the second text of a pair",
 			Fields: []schema.Field{
 				schema.Integer("dim", 0, "length of the vectors").Needed().AtLeast(1).AtMost(1 << 20).Nameless(),
-				schema.Integer("types", 2, "number of vectors; higher types get the last").AtLeast(1).AtMost(1 << 10),
+				schema.Integer("types", 2, "the number of segment types. Any higher type uses the last vector").AtLeast(1).AtMost(1 << 10),
 			}},
 		Fit: func(s *Site) Fitted {
 			in := s.In[0]

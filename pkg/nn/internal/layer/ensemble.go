@@ -13,8 +13,9 @@ import (
 func ensembleKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "ensemble", Class: schema.ClassLayer, Shapes: "(n) -> (members, n)",
-			Summary: "begins an ensemble, as in TabM: each member gets the input times trained scales of its own, and shares the layers up to `ensemble_head`",
-			Fields:  []schema.Field{schema.Integer("members", 8, "size of the ensemble").AtLeast(1).AtMost(1 << 10).Nameless()}},
+			Summary: "begins an ensemble whose members share weights, as in TabM. Each member multiplies the input by its own trained scales, and all " +
+				"members share the following layers up to `ensemble_head`",
+			Fields: []schema.Field{schema.Integer("members", 8, "size of the ensemble").AtLeast(1).AtMost(1 << 10).Nameless()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one("ensemble")
 			if !ok {
@@ -50,8 +51,10 @@ const (
 func ensembleHeadKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "ensemble_head", Class: schema.ClassLayer, Shapes: "(members, n) -> (units)",
-			Summary: "ends an ensemble with a dense layer for each member, and averages their outputs. If the loss reads it, each member is trained on a loss of its own",
-			Fields:  []schema.Field{schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.AtLeast(1).AtMost(1 << 24).Nameless()}},
+			Summary: "ends an ensemble with a separate dense layer for each member, and averages their outputs. If this is the model's output layer, " +
+				"each member is trained on its own loss",
+			Fields: []schema.Field{schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "the number of outputs. You can omit it in the last " +
+				"layer, where lockstep infers it from the target"}.AtLeast(1).AtMost(1 << 24).Nameless()}},
 		Fit: fitEnsembleHead,
 	}
 }

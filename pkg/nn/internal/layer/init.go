@@ -40,7 +40,9 @@ func initNames() []string {
 
 // initField returns the field that chooses the initial weights of a layer.
 func initField(def string) schema.Field {
-	return schema.Word("init", def, initNames(), "initial weights; uniform_fan_in is uniform within 1/sqrt(inputs), also for the bias, which otherwise starts at 0; glorot is Xavier, he is Kaiming")
+	return schema.Word("init", def, initNames(), "how the weights are initialized. `uniform_fan_in` draws the weights and the bias uniformly "+
+		"from ±1/sqrt(inputs), and the other methods start the bias at 0. Glorot is also known as Xavier initialization, and He as Kaiming "+
+		"initialization")
 }
 
 // biasInit returns the initializer for a bias whose weights use the initializer w. With uniform_fan_in, the bias is

@@ -62,9 +62,10 @@ const TensorsField = "tensors"
 func trained(kinds ...LayerKind) []LayerKind {
 	for i := range kinds {
 		kinds[i].Fields = append(kinds[i].Fields, schema.Number(LRFactor, 1,
-			"factor of the learning rate; 0 freezes the layer, which then works as in inference").AtLeast(0),
+			"multiplies the learning rate of this layer. 0 freezes the layer, which then runs in inference mode").AtLeast(0),
 			schema.Field{Name: TieField, Type: schema.TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"},
-			schema.Field{Name: TensorsField, Type: schema.TypeMap, Summary: "the full names of the layer's tensors, such as {weight: encoder.w}; layers that give the same name share that parameter"})
+			schema.Field{Name: TensorsField, Type: schema.TypeMap, Summary: "renames the layer's tensors, as in {weight: encoder.w}. Layers that use " +
+				"the same name share that parameter"})
 	}
 	return kinds
 }

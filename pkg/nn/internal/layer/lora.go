@@ -22,9 +22,9 @@ type LoRA struct {
 
 func loraFields() []schema.Field {
 	return []schema.Field{
-		schema.Integer("lora_rank", 0, "LoRA: freezes the layer and trains an update of this rank; 0 disables it").AtLeast(0).AtMost(1 << 12),
-		schema.Field{Name: "lora_alpha", Type: schema.TypeNumber, Summary: "the update is multiplied by lora_alpha/lora_rank; by default 1"}.Over(0),
-		schema.Field{Name: "lora_dropout", Type: schema.TypeNumber, Summary: "dropout rate of the input of the update; by default 0"}.AtLeast(0).Under(1),
+		schema.Integer("lora_rank", 0, "the rank of a LoRA adapter, which is trained while the layer's own weights stay frozen. 0 disables LoRA").AtLeast(0).AtMost(1 << 12),
+		schema.Field{Name: "lora_alpha", Type: schema.TypeNumber, Summary: "scales the LoRA adapter's output by lora_alpha/lora_rank. By default, that factor is 1"}.Over(0),
+		schema.Field{Name: "lora_dropout", Type: schema.TypeNumber, Summary: "the dropout rate for the input of the LoRA adapter. The default is 0"}.AtLeast(0).Under(1),
 	}
 }
 

@@ -14,8 +14,8 @@ type Add struct{ Act Activation }
 
 func addKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "add", Class: schema.ClassLayer, Shapes: "(…), (…), … -> (…)", Summary: "the sum of inputs of the same shape: from: [a, b]",
-			Fields: []schema.Field{valueField(), schema.Boolean("broadcast", false, "allows two inputs whose shapes differ by axes of length 1, which are repeated")}},
+		Entry: schema.Entry{Name: "add", Class: schema.ClassLayer, Shapes: "(…), (…), … -> (…)", Summary: "adds inputs of the same shape, which you list as in `from: [a, b]`",
+			Fields: []schema.Field{valueField(), schema.Boolean("broadcast", false, "broadcasts axes of length 1, so that two inputs may have different shapes")}},
 		Fit: func(s *Site) Fitted {
 			if s.Has("value") || s.Bool("broadcast") && (len(s.In) != 2 || !slices.Equal(s.In[0].Shape, s.In[1].Shape)) {
 				return s.fitBinary("add", autodiff.Value.Add)
@@ -83,7 +83,8 @@ func (l Add) Adds() bool { return true }
 
 func concatKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "concat", Class: schema.ClassLayer, Shapes: "(…, n, …), (…, m, …), … -> (…, n + m + …, …)", Summary: "concatenates its inputs along one axis: from: [a, b]",
+		Entry: schema.Entry{Name: "concat", Class: schema.ClassLayer, Shapes: "(…, n, …), (…, m, …), … -> (…, n + m + …, …)", Summary: "concatenates its inputs along one axis. " +
+			"List them as in `from: [a, b]`",
 			Fields: []schema.Field{axisField(0, "to join along").Nameless()}},
 		Fit: fitConcat,
 	}

@@ -67,8 +67,9 @@ const SampleName = "gaussian_sample"
 func sampleKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: SampleName, Class: schema.ClassLayer, Shapes: "(2 n) -> (n)",
-			Summary: "samples the latent vector of a variational autoencoder: n of the 2n inputs are its means, the others, after softplus, its standard deviations",
-			Fields:  []schema.Field{schema.Number("beta", 1, "weight in the loss of the KL divergence between the latent distribution and the standard normal distribution").AtLeast(0).Nameless()}},
+			Summary: "samples the latent vector of a variational autoencoder. The first half of the input holds the means, and softplus turns the " +
+				"second half into the standard deviations",
+			Fields: []schema.Field{schema.Number("beta", 1, "weight in the loss of the KL divergence between the latent distribution and the standard normal distribution").AtLeast(0).Nameless()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one(SampleName)
 			if !ok {

@@ -19,8 +19,8 @@ type layerNorm struct {
 func layerNormKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "layer_norm", Class: schema.ClassLayer, Shapes: "(…, n) -> (…, n)",
-			Summary: "layer normalization: the last axis gets mean 0 and variance 1, then a trained scale and shift",
-			Fields:  []schema.Field{schema.Number("epsilon", 1e-5, "added to the variance").Over(0), schema.Boolean("bias", true, "false leaves out the shift"), affineField()}},
+			Summary: "layer normalization: normalizes the last axis to mean 0 and variance 1, then applies a trained scale and shift",
+			Fields:  []schema.Field{schema.Number("epsilon", 1e-5, "added to the variance").Over(0), schema.Boolean("bias", true, "adds a trained shift after scaling"), affineField()}},
 		Fit: fitLayerNorm,
 	}
 }
@@ -49,7 +49,7 @@ func fitLayerNorm(s *Site) Fitted {
 }
 
 func affineField() schema.Field {
-	return schema.Boolean("affine", true, "false only normalizes, without parameters")
+	return schema.Boolean("affine", true, "with `false`, the layer only normalizes, and has no trained parameters")
 }
 
 // normParams returns the weight and bias parameters of a normalization layer with n channels, or nil if the field
@@ -137,7 +137,7 @@ type groupNorm struct {
 func groupNormKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "group_norm", Class: schema.ClassLayer, Shapes: "(c, …) -> (c, …)",
-			Summary: "group normalization: groups of channels of each record get mean 0 and variance 1, then each channel a trained scale and shift",
+			Summary: "group normalization: normalizes each group of channels in a record to mean 0 and variance 1, then applies a trained scale and shift to each channel",
 			Fields: []schema.Field{
 				schema.Integer("groups", 8, "number of groups; 1 takes all channels together").AtLeast(1).Nameless(),
 				schema.Number("epsilon", 1e-5, "added to the variance").Over(0),

@@ -44,7 +44,7 @@ func unaryOperation(name, summary string, f func(autodiff.Value) autodiff.Value)
 func powKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "pow", Class: schema.ClassLayer, Shapes: schema.SameShape, Summary: "raises every element to a power",
-			Fields: []schema.Field{schema.Number("exponent", 0, "unless it is an integer, the input must not be negative").AtLeast(-64).AtMost(64).Needed().Nameless()}},
+			Fields: []schema.Field{schema.Number("exponent", 0, "the exponent, which must be an integer if the input can be negative").AtLeast(-64).AtMost(64).Needed().Nameless()}},
 		Fit: func(s *Site) Fitted {
 			s.one("pow")
 			return s.compose(s.operand().Pow(s.Float("exponent")))
@@ -55,13 +55,13 @@ func powKind() LayerKind {
 // valueField returns the schema of the "value" field, which supplies a constant as the second operand of a binary
 // operation.
 func valueField() schema.Field {
-	return schema.Field{Name: "value", Type: schema.TypeNumber, Summary: "a constant that takes the place of the second input"}.Nameless()
+	return schema.Field{Name: "value", Type: schema.TypeNumber, Summary: "a constant to use instead of a second input"}.Nameless()
 }
 
 func binaryOperation(name, summary string, f func(a, b autodiff.Value) autodiff.Value) LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: name, Class: schema.ClassLayer, Shapes: "(…), (…) -> (…)", Fields: []schema.Field{valueField()},
-			Summary: summary + ", element by element and with broadcasting: from: [a, b]"},
+			Summary: summary + ", elementwise and with broadcasting. It takes `from: [a, b]`"},
 		Fit: func(s *Site) Fitted { return s.fitBinary(name, f) },
 	}
 }
@@ -94,7 +94,7 @@ func (s *Site) several(kind string, n int, usage string) bool {
 func whereKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "where", Class: schema.ClassLayer, Shapes: "(…), (…), (…) -> (…)",
-			Summary: "takes a where the condition is not 0 and b elsewhere, with broadcasting: from: [condition, a, b]"},
+			Summary: "takes `from: [condition, a, b]`, and returns `a` where the condition is not 0 and `b` elsewhere. The inputs are broadcast"},
 		Fit: func(s *Site) Fitted {
 			x := s.operands()
 			if !s.several("where", 3, "three inputs: from: [condition, a, b]") || !s.broadcasts("where", x...) {
@@ -128,7 +128,8 @@ const maxIndices = 1 << 24
 func gatherKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "gather", Class: schema.ClassLayer, Shapes: "(…, n), (…, m) -> (…, m)",
-			Summary: "picks elements of the last axis, such as that of the target class in a loss: from: [x, index]; the other axes broadcast, and an index beyond the axis gives 0"},
+			Summary: "selects elements of the last axis by index, such as the score of the target class in a loss. It takes `from: [x, index]`. The " +
+				"other axes are broadcast, and an index that is out of range gives 0"},
 		Fit: fitGather,
 	}
 }
@@ -152,7 +153,8 @@ func fitGather(s *Site) Fitted {
 
 func dotKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "dot", Class: schema.ClassLayer, Shapes: "(…, n), (…, n) -> (…, 1)", Summary: "the inner product of two inputs along the last axis: from: [a, b]"},
+		Entry: schema.Entry{Name: "dot", Class: schema.ClassLayer, Shapes: "(…, n), (…, n) -> (…, 1)", Summary: "the inner product of two inputs along " +
+			"the last axis. It takes `from: [a, b]`"},
 		Fit: func(s *Site) Fitted {
 			switch x := s.operands(); {
 			case len(x) != 2 || !slices.Equal(x[0].Shape, x[1].Shape):
@@ -171,8 +173,8 @@ func dotKind() LayerKind {
 func matMulKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "matmul", Class: schema.ClassLayer, Shapes: "(…, m, k), (…, k, n) -> (…, m, n)",
-			Summary: "the matrix product of two inputs: from: [a, b]; to multiply by trained weights, use dense",
-			Fields:  []schema.Field{schema.Boolean("transposed", false, "the second input is (…, n, k)")}},
+			Summary: "the matrix product of two inputs, given as `from: [a, b]`. To multiply by trained weights, use `dense`",
+			Fields:  []schema.Field{schema.Boolean("transposed", false, "transposes the second input, which then has the shape (…, n, k)")}},
 		Fit: fitMatMul,
 	}
 }
@@ -202,11 +204,13 @@ func fitMatMul(s *Site) Fitted {
 
 func constantValueKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "values", Class: schema.ClassLayer, Shapes: "(…) -> (n)", Summary: "a constant vector for each record or position of its input, whose elements it does not read",
+		Entry: schema.Entry{Name: "values", Class: schema.ClassLayer, Shapes: "(…) -> (n)", Summary: "outputs a constant vector for each record or " +
+			"position of its input. The input's values are ignored",
 			Fields: []schema.Field{
-				schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements"}.Needed().Nameless(),
-				schema.Field{Name: "runs", Type: schema.TypeIntegers, Summary: "for each element, the length of a run that it begins"}.AtLeast(1),
-				{Name: "step", Type: schema.TypeNumber, Summary: "the increment within runs"},
+				schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements of the vector"}.Needed().Nameless(),
+				schema.Field{Name: "runs", Type: schema.TypeIntegers, Summary: "run-length encodes a long vector. Each element of `of` starts a run, and " +
+					"this list gives the length of each run"}.AtLeast(1),
+				{Name: "step", Type: schema.TypeNumber, Summary: "the difference between consecutive elements of a run. By default, a run repeats its first element"},
 			}},
 		Fit: func(s *Site) Fitted {
 			values := s.Floats("of")
@@ -246,11 +250,13 @@ func (s *Site) expandRuns(starts []float64) (values []float64) {
 func parameterKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "parameter", Class: schema.ClassLayer, Shapes: "(…) -> shape",
-			Summary: "a trained tensor for each record or position of its input, whose elements it does not read; it is copied for each, so use dense for large matrices",
+			Summary: "outputs a trainable tensor for each record or position of its input. The input's values are ignored. The tensor is copied for " +
+				"every record, so use `dense` for large matrices",
 			Fields: []schema.Field{
-				schema.Field{Name: "shape", Type: schema.TypeIntegers, Summary: "by default a vector as long as the last axis of the input"}.AtLeast(1).Nameless(),
+				schema.Field{Name: "shape", Type: schema.TypeIntegers, Summary: "the shape of the tensor. The default is a vector as long as the input's last axis"}.AtLeast(1).Nameless(),
 				schema.Number("initial", 0, "initial value of all elements"),
-				schema.Number("deviation", 0, "if above 0, the initial values are drawn instead, from a normal distribution around 0 with this standard deviation").AtLeast(0),
+				schema.Number("deviation", 0, "if above 0, the tensor is initialized from a normal distribution with mean 0 and this standard deviation. "+
+					"It cannot be combined with `initial`").AtLeast(0),
 			}},
 		Fit: fitParameter,
 	}

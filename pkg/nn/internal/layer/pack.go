@@ -42,7 +42,7 @@ type packLayer struct{ packing }
 func packKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "pack", Class: schema.ClassLayer, Shapes: "length, (t, …) -> (up to t, …)",
-			Summary: "cuts the padding off a sequence, so that later layers skip it: from: [an input of data.lengths, x]"},
+			Summary: "removes the padding from a sequence, so that later layers skip it. It takes `from: [length, x]`, where `length` is an input that `data.lengths` lists"},
 		Fit: func(s *Site) Fitted {
 			if len(s.In) != 2 || !s.In[0].Variable || s.In[0].Tokens != 1 {
 				s.Fail("from", "pack needs from: [length, x], where data.lengths names the input length")
@@ -70,7 +70,8 @@ type unpackLayer struct{ packing }
 
 func unpackKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "unpack", Class: schema.ClassLayer, Shapes: "length, (up to t, …) -> (t, …)", Summary: "undoes pack, with zeros as padding: from: [length, x]"},
+		Entry: schema.Entry{Name: "unpack", Class: schema.ClassLayer, Shapes: "length, (up to t, …) -> (t, …)", Summary: "undoes `pack` by padding a sequence with " +
+			"zeros. It takes `from: [length, x]`"},
 		Fit: func(s *Site) Fitted {
 			if len(s.In) != 2 || !s.In[0].Variable || s.In[0].Tokens != 1 || !s.In[1].Variable || s.In[1].Tokens > 0 {
 				s.Fail("from", "unpack needs from: [length, x], where x is computed from the result of pack with that length")

@@ -4,7 +4,8 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 
 func padKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "pad", Class: schema.ClassLayer, Shapes: "(…, n, …) -> (…, before + n + after, …)", Summary: "adds zeros along one axis: whole channels on axis 0 of an image",
+		Entry: schema.Entry{Name: "pad", Class: schema.ClassLayer, Shapes: "(…, n, …) -> (…, before + n + after, …)", Summary: "pads one axis with zeros. For example, " +
+			"padding axis 0 of an image adds channels",
 			Fields: []schema.Field{
 				schema.Integer("before", 0, "zeros before the first element of the axis").AtLeast(0).AtMost(1 << 20),
 				schema.Integer("after", 0, "zeros after the last element").AtLeast(0).AtMost(1 << 20),

@@ -18,7 +18,8 @@ import (
 
 // paddingField returns the schema of the "padding" field, which selects the token whose positions a layer skips.
 func paddingField() schema.Field {
-	return schema.Integer("padding", -1, "the padding token of the input, whose positions are skipped; -1 skips what the data mark as padding, as text columns do").AtLeast(-1)
+	return schema.Integer("padding", -1, "the ID of the padding token, whose positions are skipped. With -1, the layer skips the positions that "+
+		"the data mark as padding, as text columns do").AtLeast(-1)
 }
 
 // mask determines which positions of a layer's first input are real and which are padding.

@@ -11,8 +11,8 @@ import (
 func patchPositionsKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "patch_positions", Class: schema.ClassLayer, Shapes: "(n, h, w) -> (1 + h * w, n)",
-			Summary: "trained position vectors for a class token and the patches of a feature map, whose elements it does not read; " +
-				"as in DINOv2, they are resized bicubically from a square grid",
+			Summary: "trained position embeddings for a class token and the patches of a feature map. As in DINOv2, a square grid of embeddings is " +
+				"resized bicubically to fit the input. Only the input's shape is used",
 			Fields: []schema.Field{schema.Integer("grid", 0, "height and width of the trained grid").AtLeast(1).AtMost(1 << 10).Needed().Nameless(), deviationField(usualDeviation)}},
 		Fit: fitPatchPositions,
 	}

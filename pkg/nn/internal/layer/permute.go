@@ -11,7 +11,7 @@ import (
 func permuteKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "permute", Class: schema.ClassLayer, Shapes: "(a, b, c) -> (c, a, b) for the order [2, 0, 1]", Summary: "reorders the axes of a record",
-			Fields: []schema.Field{schema.Integers("order", 0, "for each axis of the output, the axis of the input that it is").Needed().AtLeast(0).Nameless()}},
+			Fields: []schema.Field{schema.Integers("order", 0, "the axes of the input, in their new order").Needed().AtLeast(0).Nameless()}},
 		Fit: func(s *Site) Fitted {
 			order, ok := s.perAxis("permute", "order")
 			if !ok {
@@ -33,7 +33,7 @@ func permuteKind() LayerKind {
 
 func expandKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "expand", Class: schema.ClassLayer, Shapes: "(…, 1, …) -> shape", Summary: "repeats the axes of length 1",
+		Entry: schema.Entry{Name: "expand", Class: schema.ClassLayer, Shapes: "(…, 1, …) -> shape", Summary: "broadcasts axes of length 1 to a larger shape",
 			Fields: []schema.Field{schema.Integers("shape", 0, "the new shape, with as many axes as the input; 0 keeps the length of that axis").Needed().AtLeast(0).Nameless()}},
 		Fit: func(s *Site) Fitted {
 			shape, ok := s.perAxis("expand", "shape")

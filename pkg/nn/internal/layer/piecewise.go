@@ -21,9 +21,10 @@ type piecewise struct {
 func piecewiseKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "piecewise_linear", Class: schema.ClassLayer, Shapes: "(n) -> (n*dim)",
-			Summary: "numeric embeddings: a trained piecewise-linear function makes a vector of each number. With `normalise: quantile`, its bins are quantiles",
+			Summary: "embeds each numeric feature as a vector, using a trained piecewise-linear function. If the data have `normalise: quantile`, the " +
+				"bins are quantiles of the feature",
 			Fields: []schema.Field{
-				schema.Integer("dim", 8, "length of the vector of one number").AtLeast(1).AtMost(1 << 12).Nameless(),
+				schema.Integer("dim", 8, "the size of each feature's embedding").AtLeast(1).AtMost(1 << 12).Nameless(),
 				schema.Integer("bins", 32, "number of linear pieces, of equal width").AtLeast(1).AtMost(1 << 12),
 				schema.Number("limit", 1.75, "the bins cover the numbers from -limit to limit; beyond them, the function is linear").AtLeast(1e-6).AtMost(1e9),
 			}},

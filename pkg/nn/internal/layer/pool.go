@@ -22,8 +22,8 @@ type pool struct {
 func poolFields(more ...schema.Field) []schema.Field {
 	return append([]schema.Field{
 		schema.Integers("size", 2, "height and width of a window").AtLeast(1).AtMost(1 << 12).Nameless(),
-		schema.Integers("stride", 0, "step of the window; 0 stands for its size").AtLeast(0).AtMost(1 << 12),
-		schema.Integers("padding", 0, "border around the image; at most half the window").AtLeast(0).AtMost(1 << 11),
+		schema.Integers("stride", 0, "the distance by which the window moves between outputs. 0 uses the window's size").AtLeast(0).AtMost(1 << 12),
+		schema.Integers("padding", 0, "the padding on each side of the image, which can be at most half of the window's size").AtLeast(0).AtMost(1 << 11),
 		schema.Boolean("ceil_mode", false, "adds a partial window at the right and lower edge for pixels that no full window covers"),
 	}, more...)
 }
@@ -39,7 +39,7 @@ func maxPoolKind() LayerKind {
 func avgPoolKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "avg_pool", Class: schema.ClassLayer, Shapes: "(c, h, w) -> (c, h', w') with h' = (h + 2 padding - size)/stride + 1",
-			Fields:  poolFields(schema.Boolean("count_include_pad", true, "includes the padding, as zeros, in the mean; false takes the mean of the image's own pixels")),
+			Fields:  poolFields(schema.Boolean("count_include_pad", true, "counts the padding as zeros in the mean. With `false`, only the image's own pixels are averaged")),
 			Summary: "the mean of each window of an image"},
 		Fit: func(s *Site) Fitted { return fitPool(s, "avg_pool", false) },
 	}
@@ -48,7 +48,7 @@ func avgPoolKind() LayerKind {
 func globalAvgPoolKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "global_avg_pool", Class: schema.ClassLayer, Shapes: "(c, …) -> (c)",
-			Summary: "the mean of each channel (axis 0 of a record), without the padding of a text"},
+			Summary: "global average pooling: the mean of each channel (axis 0 of a record). The padding of a text is ignored"},
 		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_avg_pool", false) },
 	}
 }
@@ -56,7 +56,7 @@ func globalAvgPoolKind() LayerKind {
 func globalMaxPoolKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "global_max_pool", Class: schema.ClassLayer, Shapes: "(c, …) -> (c)",
-			Summary: "the maximum of each channel (axis 0 of a record), without the padding of a text"},
+			Summary: "global max pooling: the maximum of each channel (axis 0 of a record). The padding of a text is ignored"},
 		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_max_pool", true) },
 	}
 }

@@ -22,11 +22,12 @@ func positionsKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "positions", Class: schema.ClassLayer, Shapes: "(t, n) -> (t, n)", Summary: "positional encoding: adds a vector to each position of a sequence (positions, features)",
 			Fields: []schema.Field{
-				schema.Word("kind", "learned", []string{"learned", "sinusoidal"}, "learned trains the vectors; sinusoidal fixes them").Nameless(),
+				schema.Word("kind", "learned", []string{"learned", "sinusoidal"}, "`learned` trains the position vectors, and `sinusoidal` uses fixed sine and cosine waves").Nameless(),
 				deviationField(usualDeviation),
-				schema.Integer("size", 0, "number of vectors; by default just enough for the longest input").AtLeast(0).AtMost(1 << 24),
-				schema.Integer("offset", 0, "the vector of the first position").AtLeast(0).AtMost(1 << 24),
-				schema.Field{Name: "skip_token", Type: schema.TypeInteger, Summary: "an id that is not counted and gets the vector before offset: from: [x, tokens]"}.AtLeast(0).AtMost(1 << 26),
+				schema.Integer("size", 0, "the number of position vectors. By default, there are just enough for the longest input").AtLeast(0).AtMost(1 << 24),
+				schema.Integer("offset", 0, "the index of the vector that the first position gets").AtLeast(0).AtMost(1 << 24),
+				schema.Field{Name: "skip_token", Type: schema.TypeInteger, Summary: "a token ID, usually padding, that is skipped when positions are " +
+					"counted, as in RoBERTa. That token gets the vector at index `offset` - 1. The layer then takes `from: [x, tokens]`"}.AtLeast(0).AtMost(1 << 26),
 			}},
 		Fit: fitPositions,
 	}

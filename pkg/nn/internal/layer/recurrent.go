@@ -73,11 +73,13 @@ func recurrentKind(name, summary string, c cell) LayerKind {
 			Fields: []schema.Field{
 				schema.Integer("units", 0, "hidden size").Needed().AtLeast(1).AtMost(1 << 16).Nameless(),
 				schema.Word("output", "all", []string{"all", "last"}, "the output at all positions, or at the last one only"),
-				schema.Boolean("bidirectional", false, "a second state runs backwards; the two outputs are concatenated"),
+				schema.Boolean("bidirectional", false, "also reads the sequence backwards, and concatenates the outputs of both directions"),
 				paddingField(),
-				schema.Integer("truncate", 0, "truncated backpropagation: gradients flow back over at most this many positions, not counting padding, while the state continues; 0 does not truncate").AtLeast(0),
-				schema.Word("init", "uniform_fan_in", initNames(), "initial weights of the input; uniform_fan_in is uniform within 1/sqrt(units), also for the bias, which otherwise starts at 0"),
-				schema.Word("state_init", "uniform_fan_in", initNames(), "the same for the recurrent weights, often orthogonal"),
+				schema.Integer("truncate", 0, "truncated backpropagation through time: gradients flow back over at most this many positions, not counting "+
+					"padding. The hidden state itself is not reset. 0 disables truncation").AtLeast(0),
+				schema.Word("init", "uniform_fan_in", initNames(), "how the input weights are initialized. `uniform_fan_in` draws the weights and the "+
+					"bias uniformly from ±1/sqrt(units), and the other methods start the bias at 0"),
+				schema.Word("state_init", "uniform_fan_in", initNames(), "how the recurrent weights are initialized. `orthogonal` is a common choice"),
 			}},
 		Fit: func(s *Site) Fitted { return fitRecurrent(s, name, c) },
 	})

@@ -21,12 +21,12 @@ type relativeBias struct {
 func relativeBiasKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "relative_bias", Class: schema.ClassLayer, Shapes: "(t, n) -> (t, 2 * heads)",
-			Summary: "a trained bias for each head and distance between a query and a key, as in T5 and MPNet: the fourth input of dot_product_attention. " +
-				"It reads only the length of its input",
+			Summary: "relative position bias, as in T5 and MPNet: a trained bias for each head and each distance between a query and a key. Pass it to " +
+				"`dot_product_attention` as the fourth input. Only the input's length is used",
 			Fields: []schema.Field{
 				schema.Integer("heads", 1, "number of query heads").AtLeast(1).AtMost(1 << 12).Nameless(),
-				schema.Integer("buckets", 32, "number of groups of distances, half of them for each direction").AtLeast(4).AtMost(1 << 12),
-				schema.Integer("max_distance", 128, "the groups grow logarithmically up to this distance").AtLeast(2),
+				schema.Integer("buckets", 32, "the number of buckets that distances are grouped into, half of them for each direction").AtLeast(4).AtMost(1 << 12),
+				schema.Integer("max_distance", 128, "the buckets grow logarithmically up to this distance").AtLeast(2),
 			}},
 		Fit: fitRelativeBias,
 	}

@@ -42,18 +42,20 @@ type SDPA struct {
 func sdpaKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "dot_product_attention", Class: schema.ClassLayer, Shapes: "(t, n), (s, m), (s, m) -> (t, n)",
-			Summary: "scaled dot-product attention without projections: from: [queries, keys, values], or one input with all three side by side. " +
-				"A fourth input, from relative_bias, is added to the scores. For cross-attention, s may differ from t",
+			Summary: "scaled dot-product attention without projections. It takes `from: [queries, keys, values]`, or one input in which all three are " +
+				"concatenated. An optional fourth input from `relative_bias` is added to the scores. In cross-attention, the number of keys (s) may differ " +
+				"from the number of queries (t)",
 			Fields: []schema.Field{
 				schema.Integer("heads", 1, "number of query heads").AtLeast(1).AtMost(1 << 12).Nameless(),
 				schema.Integer("kv_heads", 0, "number of key and value heads, for grouped-query attention; 0 means as many as heads").AtLeast(0),
 				schema.Boolean("causal", false, "a position attends only to itself and to earlier ones"),
-				schema.Boolean("mask", false, "one more input, the last, is added to the scores: (1 or heads, 1 or t, s), with -inf for hidden keys. A query that sees no key gives zeros"),
-				schema.Integer("window", 0, "sliding window: a position attends only to those less than this far away; 0 means all").AtLeast(0),
-				schema.Number("scale", 0, "factor of the scores before the softmax; 0 means 1/sqrt(width of a head)").AtLeast(0),
+				schema.Boolean("mask", false, "takes an additive attention mask as the last input. The mask has the shape (1 or heads, 1 or t, s), and "+
+					"holds -inf for hidden keys. A query whose keys are all hidden gives zeros"),
+				schema.Integer("window", 0, "sliding-window attention: a position attends only to positions that are less than this far away. 0 sets no limit").AtLeast(0),
+				schema.Number("scale", 0, "multiplies the scores before the softmax. 0 uses the usual 1/sqrt(head size)").AtLeast(0),
 				schema.Number("dropout", 0, "probability that an attention weight is dropped in training").AtLeast(0).Under(1),
 				schema.Number("rope_theta", 0, "base of rotary position embeddings (RoPE), such as 10000; 0 disables them").AtLeast(0),
-				schema.Field{Name: "rope_divisors", Type: schema.TypeNumbers, Summary: "for scaled RoPE: divides each of the frequencies"}.Over(0),
+				schema.Field{Name: "rope_divisors", Type: schema.TypeNumbers, Summary: "for RoPE scaling, a divisor for each rotation frequency"}.Over(0),
 				schema.Field{Name: "rope_width", Type: schema.TypeInteger, Summary: "for partial RoPE: the number of leading elements of a head that are rotated; by default all"}.AtLeast(2),
 				schema.Field{Name: "rope_scale", Type: schema.TypeNumber, Summary: "multiplies the rotated elements of queries and keys; by default 1"}.Over(0),
 			}},

@@ -17,7 +17,7 @@ type sequencePool struct {
 func sequencePoolKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "sequence_pool", Class: schema.ClassLayer, Shapes: "(t, n) -> (n)",
-			Summary: "pools the positions of a sequence (positions, features) into one vector, without its padding; an empty sequence gives zeros",
+			Summary: "pools a sequence (positions, features) into one vector, ignoring the padding. An empty sequence gives zeros",
 			Fields:  []schema.Field{schema.Word("kind", "mean", []string{"mean", "max", "first", "last"}, "the mean or the maximum of each feature, or the first or the last position").Nameless()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.sequence("sequence_pool")

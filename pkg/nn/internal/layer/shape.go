@@ -22,8 +22,8 @@ func reshapeKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "reshape", Class: schema.ClassLayer, Shapes: "(…) -> shape", Summary: "gives a record another shape with the same number of elements",
 			Fields: []schema.Field{
-				schema.Integers("shape", 0, "the new shape; 0 keeps the length of that axis, and one axis may be -1 and then follows from the others. "+
-					"A variable length must stay the first axis: [0, heads, -1]").Needed().AtLeast(-1).Nameless(),
+				schema.Integers("shape", 0, "the new shape. A 0 keeps the length of that axis, and one axis may be -1 to have its length inferred. In a "+
+					"variable-length sequence, the positions must remain the first axis, as in [0, heads, -1]").Needed().AtLeast(-1).Nameless(),
 			}},
 		Fit: fitReshape,
 	}

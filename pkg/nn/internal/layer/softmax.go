@@ -12,7 +12,7 @@ type softmax struct{ composition }
 func softmaxKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "softmax", Class: schema.ClassActivation, Shapes: schema.SameShape,
-			Summary: "probabilities over the last axis; cross_entropy also works without it"},
+			Summary: "converts the last axis to probabilities. You do not need it before the `cross_entropy` loss"},
 		Fit: func(s *Site) Fitted {
 			if in, _, _ := s.lastAxis("softmax"); in == nil {
 				return Fitted{}
@@ -44,7 +44,7 @@ func IsSoftmax(l Layer) bool { _, ok := l.(softmax); return ok }
 func logSoftmaxKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "log_softmax", Class: schema.ClassActivation, Shapes: schema.SameShape,
-			Summary: "the logarithm of softmax; cross_entropy also works without it"},
+			Summary: "the logarithm of softmax. You do not need it before the `cross_entropy` loss"},
 		Fit: func(s *Site) Fitted {
 			if in, _, _ := s.lastAxis("log_softmax"); in == nil {
 				return Fitted{}

@@ -15,7 +15,8 @@ type toNumbers struct{}
 
 func toNumbersKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "to_numbers", Class: schema.ClassLayer, Shapes: "tokens (…) -> (…)", Summary: "the ids of tokens as numbers, for example to compute a mask; numbers stay as they are"},
+		Entry: schema.Entry{Name: "to_numbers", Class: schema.ClassLayer, Shapes: "tokens (…) -> (…)", Summary: "converts token IDs to numbers, for " +
+			"example to compute a mask. A numeric input is unchanged"},
 		Fit: func(s *Site) Fitted {
 			in, _ := s.single("to_numbers")
 			switch n := s.In[0].Tokens; {

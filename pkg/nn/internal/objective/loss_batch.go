@@ -44,12 +44,14 @@ const (
 
 func batchSchema() schema.Field {
 	return schema.Field{Name: batchField, Type: schema.TypeMappings,
-		Summary: "with `like: raw`: a function of the whole global batch, such as Dice. `layers` then gives n numbers per record, gathered lane by lane, even with `shuffle: none`. " +
-			"Training needs an entry for each batch size. Evaluation batches mix distant records; those without an entry are left out of the loss",
+		Summary: "for a loss with `like: raw` that depends on the whole global batch, such as Dice. The loss's `layers` then compute n numbers for " +
+			"each record, and an entry of this list combines them into the loss of the batch. Every batch size that occurs in training needs an entry. " +
+			"Evaluation batches whose size has no entry are left out of the reported loss",
 		Fields: []schema.Field{
-			schema.Integer("records", anySize, "the size of the batch; 0 is any other").AtLeast(0),
-			schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations that give the loss. They read `records`, the size, and `output`: " +
-				"the gathered (records, n), or with `records: 0` their sum (n)"}.Needed(),
+			schema.Integer("records", anySize, "the batch size that this entry handles. An entry with 0 handles all other sizes").AtLeast(0),
+			schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "the operations that compute the loss of the batch from `output` and from " +
+				"`records`, the batch size. `output` has the shape (records, n), and its rows are ordered by lane (slice of the batch), even with `shuffle: " +
+				"none`. In an entry with `records: 0`, `output` is the sum of those rows, of shape (n)"}.Needed(),
 		}}
 }
 

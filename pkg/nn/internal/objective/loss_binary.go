@@ -14,9 +14,9 @@ import (
 func BinaryKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "binary_cross_entropy", Class: schema.ClassLoss,
-			Summary: "cross-entropy between sigmoid of the output and the target, one of two classes or numbers from 0 to 1",
-			Fields: []schema.Field{schema.Number("positive_weight", 1, "weight of the positive class in the loss; more than 1 if it is rare. It is the last class that "+
-				"`lockstep validate` lists, or the one that `positive` in the data section names").Over(0)}},
+			Summary: "sigmoid cross-entropy, for a target that is one of two classes or consists of numbers from 0 to 1",
+			Fields: []schema.Field{schema.Number("positive_weight", 1, "the weight of the positive class in the loss. Use more than 1 if that class is "+
+				"rare. The positive class is the one that `data.positive` names, or else the last class that `lockstep validate` lists").Over(0)}},
 		Contains: func(l layer.Layer) bool { a, ok := l.(layer.Activation); return ok && a.Act == tensor.ActSigmoid },
 		Mixes:    true,
 		Fit:      fitBinary,

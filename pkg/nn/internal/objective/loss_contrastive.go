@@ -40,10 +40,11 @@ type Contrastive struct {
 func ContrastiveKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "contrastive", Class: schema.ClassLoss,
-			Summary: "InfoNCE on cosine similarities, for embeddings. The model is applied to every input of a record, with shared weights; each anchor must be closer to " +
-				"its positive than to the other positives and the hard negatives (all further inputs) of the global batch. There is no target",
+			Summary: "InfoNCE loss on cosine similarities, for training embeddings without a target. The same model embeds each input of a record: the " +
+				"anchor, the positive, and any further inputs as hard negatives. Each anchor must be closer to its own positive than to all other positives " +
+				"and hard negatives in the global batch",
 			Fields: []schema.Field{
-				schema.Number("scale", 20, "factor of the cosine similarities; the inverse of the temperature").Over(0).AtMost(1000).Nameless(),
+				schema.Number("scale", 20, "multiplies the cosine similarities. It is the inverse of the temperature").Over(0).AtMost(1000).Nameless(),
 				{Name: "anchor", Type: schema.TypeText, Default: "anchor", Summary: "the input with the query"},
 				{Name: "positive", Type: schema.TypeText, Default: "positive", Summary: "the input that matches the anchor"},
 			}},
@@ -63,7 +64,7 @@ func retrievalKind() metricKind {
 	return metricKind{
 		higher: true,
 		Entry: metricEntry("retrieval_accuracy", "with the contrastive loss: fraction of anchors whose positive is among the k most similar candidates of its global batch",
-			schema.Integer("k", 1, "number of candidates that count").AtLeast(1).Nameless()),
+			schema.Integer("k", 1, "the number of most similar candidates that count as a hit").AtLeast(1).Nameless()),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			if _, ok := loss.(Contrastive); !ok {
 				s.Fail("retrieval_accuracy needs the contrastive loss; use accuracy for classes")

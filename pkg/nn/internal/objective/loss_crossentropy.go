@@ -23,12 +23,13 @@ type CrossEntropy struct {
 func crossEntropyKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "cross_entropy", Class: schema.ClassLoss,
-			Summary: "cross-entropy between softmax of the output and the target, a class",
+			Summary: "softmax cross-entropy, for a target that is a class",
 			Fields: []schema.Field{
 				schema.Number("label_smoothing", 0, "fraction of the target to spread evenly over all classes").AtLeast(0).Under(1),
-				schema.Field{Name: "class_weights", Type: schema.TypeWeights, Summary: "weights of the classes in the loss, for example larger for rare classes: `{spam: 5}` by name, " +
-					"where the others have 1, or a list in the order of the classes; metrics ignore them"}.AtLeast(0),
-				schema.Integer("ignore", -1, "a class whose records or positions are ignored, such as padding; -1 if there is none").AtLeast(-1),
+				schema.Field{Name: "class_weights", Type: schema.TypeWeights, Summary: "the weight of each class in the loss, for example to give rare " +
+					"classes more weight. Give weights by name, as in `{spam: 5}`, where all other classes get 1, or as a list in the order of the classes. " +
+					"Metrics ignore the weights"}.AtLeast(0),
+				schema.Integer("ignore", -1, "the index of a class to ignore, such as padding. -1 ignores no class").AtLeast(-1),
 			}},
 		Contains: layer.IsSoftmax,
 		Mixes:    true,

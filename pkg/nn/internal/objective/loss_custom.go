@@ -15,14 +15,17 @@ const CustomLoss = "composed"
 
 func customLossKind() lossKind {
 	return lossKind{
-		Entry: schema.Entry{Name: CustomLoss, Class: schema.ClassLoss, Summary: "a loss of your own, composed of operations; training minimizes the mean of what the last one returns",
+		Entry: schema.Entry{Name: CustomLoss, Class: schema.ClassLoss, Summary: "a custom loss that you build from operations. Training minimizes " +
+			"the mean of the last operation's output",
 			Fields: append([]schema.Field{
 				schema.Field{Name: "name", Type: schema.TypeText, Summary: "the name under which the loss is reported"}.Needed(),
-				schema.Word("like", "", []string{"cross_entropy", "binary_cross_entropy", "mse", raw}, "the loss that it takes the place of. That decides what the target is, "+
-					"how many outputs the model has, and how they become predictions; the first two read logits. `raw` reads a whole record's output and its unscaled numeric target, in any shapes, "+
-					"and gives one number").Needed(),
-				schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations without parameters. They read `output`, which is the input of the first, and `target`, " +
-					"for one record or position; a class is a number of shape (1)"}.Needed(),
+				schema.Word("like", "", []string{"cross_entropy", "binary_cross_entropy", "mse", raw}, "the built-in loss that yours replaces, which "+
+					"determines the type of the target, the number of model outputs and how they become predictions. With `cross_entropy` and "+
+					"`binary_cross_entropy`, your loss gets logits. With `raw`, it gets a record's whole output and unscaled numeric target in any shapes, and "+
+					"must return one number").Needed(),
+				schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "the operations that compute the loss of one record or position. They can " +
+					"read `output` and `target`, and cannot have parameters. The first operation reads `output` by default, and a class target is a class index " +
+					"of shape (1)"}.Needed(),
 				predictsSchema(),
 			}, rawFields()...)},
 		Mixes: true,

@@ -22,17 +22,17 @@ func elementwiseKind(e schema.Entry, term func(a schema.Args, d autodiff.Value) 
 }
 
 func mseKind() lossKind {
-	return elementwiseKind(schema.Entry{Name: "mse", Summary: "mean squared error; the target is numeric, or is the record itself"},
+	return elementwiseKind(schema.Entry{Name: "mse", Summary: "mean squared error, for a numeric target or an autoencoder"},
 		func(_ schema.Args, d autodiff.Value) autodiff.Value { return d.Mul(d) })
 }
 
 func maeLossKind() lossKind {
-	return elementwiseKind(schema.Entry{Name: "mae", Summary: "mean absolute error; the target is numeric, or is the record itself"},
+	return elementwiseKind(schema.Entry{Name: "mae", Summary: "mean absolute error, for a numeric target or an autoencoder"},
 		func(_ schema.Args, d autodiff.Value) autodiff.Value { return d.Abs() })
 }
 
 func huberKind() lossKind {
-	return elementwiseKind(schema.Entry{Name: "huber", Summary: "squared for small errors, absolute for large ones; the target is numeric",
+	return elementwiseKind(schema.Entry{Name: "huber", Summary: "Huber loss, for a numeric target. It is quadratic for small errors and linear for large ones",
 		Fields: []schema.Field{schema.Number("delta", 1, "error above which the loss is linear").Over(0).Nameless()}},
 		// The Huber loss is d²/2 for |d| <= delta, and delta*(|d| - delta/2) beyond that.
 		func(a schema.Args, d autodiff.Value) autodiff.Value {

@@ -11,8 +11,8 @@ import (
 func hingeKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "hinge", Class: schema.ClassLoss,
-			Summary: "multi-class hinge loss: the amount by which the right class fails to lead the others by a margin; the target is a class",
-			Fields:  []schema.Field{schema.Number("margin", 1, "the required lead").Over(0).Nameless()}},
+			Summary: "multi-class hinge loss, for a target that is a class. It penalizes the model unless the correct class scores higher than the others by a margin",
+			Fields:  []schema.Field{schema.Number("margin", 1, "how much higher the correct class must score than the others").Over(0).Nameless()}},
 		Fit: func(s *LossSite) Loss {
 			if !s.classes("hinge", s.Target.Classes) {
 				return nil

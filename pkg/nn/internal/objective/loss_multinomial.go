@@ -33,9 +33,9 @@ const excluded = -1e30
 func multinomialKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "multinomial", Class: schema.ClassLoss,
-			Summary: "for recommendations: the mean cross-entropy between one softmax of the output and each of several classes, the next items",
+			Summary: "softmax cross-entropy for recommendations, where the target is a set of next items. The loss is the mean over those items",
 			Fields: []schema.Field{
-				{Name: ExcludeField, Type: schema.TypeText, Summary: "an input whose tokens are classes that the softmax and the metrics leave out: `owned`"},
+				{Name: ExcludeField, Type: schema.TypeText, Summary: "the name of an input that lists items to exclude from the softmax and the metrics, usually `owned`"},
 			}},
 		Fit: fitMultinomial,
 	}
@@ -112,8 +112,8 @@ func topListKinds() []metricKind {
 		}}
 	}
 	return []metricKind{
-		kind("recall_at_10", "for recommendations, the fraction of a user's next items that are among the ten best", false),
-		kind("ndcg_at_10", "for recommendations, the normalized discounted cumulative gain of the ten best items; 1 if the user's next items come first", true),
+		kind("recall_at_10", "for recommendations, the fraction of a user's held-out items that are among the top ten recommendations", false),
+		kind("ndcg_at_10", "for recommendations, the normalized discounted cumulative gain of the top ten recommendations. It is 1 if the user's held-out items rank first", true),
 	}
 }
 

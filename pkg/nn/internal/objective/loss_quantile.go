@@ -30,10 +30,11 @@ const meanWeight = 0.1
 func quantileKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: quantileLoss, Class: schema.ClassLoss,
-			Summary: "pinball loss: the network predicts each of the quantiles, in a row, for every number of the target. Metrics read the one nearest to the median",
+			Summary: "pinball loss, for quantile regression. The network has one output per quantile for each target value. Metrics use the quantile that is closest to the median",
 			Fields: []schema.Field{
-				schema.Field{Name: "quantiles", Type: schema.TypeNumbers, Summary: "the levels, ascending, such as [0.1, 0.5, 0.9]"}.Over(0).Under(1).Needed().Nameless(),
-				{Name: "mean", Type: schema.TypeBoolean, Summary: "also predicts the mean, in one more output after the quantiles of each number; its loss is a tenth of the squared error"},
+				schema.Field{Name: "quantiles", Type: schema.TypeNumbers, Summary: "the quantiles to predict, in ascending order, such as [0.1, 0.5, 0.9]"}.Over(0).Under(1).Needed().Nameless(),
+				{Name: "mean", Type: schema.TypeBoolean, Summary: "also predicts the mean of each target value, in an extra output after its quantiles. " +
+					"The loss of that output is a tenth of the squared error"},
 			}},
 		Fit: fitPinball,
 	}

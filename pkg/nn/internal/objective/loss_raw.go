@@ -34,10 +34,11 @@ const (
 
 func rawFields() []schema.Field {
 	return []schema.Field{
-		{Name: divisorField, Type: schema.TypeText, Summary: "with `like: raw`: the name of a layer that gives one number of at least 0, without a gradient. " +
-			"The loss of a batch is the sum of the last layer over the sum of this one; by default every record counts 1"},
+		{Name: divisorField, Type: schema.TypeText, Summary: "for a loss with `like: raw`, the name of an operation that computes each record's " +
+			"part of the denominator, such as its number of unmasked targets. The loss of a batch is the sum of the records' losses divided by the sum of " +
+			"these numbers. They must not be negative, and get no gradient"},
 		{Name: reductionField, Type: schema.TypeText, Values: []string{"mean", "sum"},
-			Summary: "with `like: raw`: `sum` minimizes the sum over the global batch instead of the mean; the loss is still reported per record"},
+			Summary: "for a loss with `like: raw`, whether training minimizes the mean or the sum over the global batch. The reported loss is a mean in both cases"},
 		batchSchema(),
 	}
 }

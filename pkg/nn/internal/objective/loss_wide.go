@@ -30,7 +30,8 @@ const (
 
 func predictsSchema() schema.Field {
 	return schema.Field{Name: predictsField, Type: schema.TypeTexts, Values: []string{estimate, "value", "scale", "log_scale", "log_variance", raw},
-		Summary: "with `like: mse`: what each of several outputs for a number of the target is, so that predictions convert it to the units of the data. Metrics read the `estimate`"}
+		Summary: "for a loss with `like: mse` that has several outputs per target value, says what each output means. lockstep uses this to convert " +
+			"predictions to the units of your data. Metrics use the output that is marked `estimate`"}
 }
 
 // declaredOutputs returns the "predicts" field of a custom loss, or nil for any other loss.

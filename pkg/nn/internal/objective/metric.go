@@ -104,7 +104,7 @@ func topKKind() metricKind {
 	return metricKind{
 		higher: true,
 		Entry: metricEntry("top_k", "fraction of targets whose class is among the k largest outputs",
-			schema.Integer("k", 5, "number of outputs that count").AtLeast(1).Nameless()),
+			schema.Integer("k", 5, "the number of highest-scoring classes that count as a hit").AtLeast(1).Nameless()),
 		Fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses("top_k")
 			if want := s.Target.Size() * s.Target.Classes; s.Target.Kind == record.TargetClass && shapes.Size(s.Out) != want {
@@ -118,7 +118,7 @@ func topKKind() metricKind {
 func classScoreKind(name, summary string, of func(metric.Counts) float64) metricKind {
 	return metricKind{
 		higher: true,
-		Entry:  metricEntry(name, summary, schema.Integer("class", -1, "the class to measure; -1 gives the macro average").AtLeast(-1).Nameless()),
+		Entry:  metricEntry(name, summary, schema.Integer("class", -1, "the index of the class to measure, or -1 for the macro average over all classes").AtLeast(-1).Nameless()),
 		Fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses(name)
 			class := s.Int("class")

@@ -7,8 +7,8 @@ import (
 
 func entityKinds() []metricKind {
 	return []metricKind{
-		entityKind("entity_precision", "for tagged words, fraction of the predicted entities whose type and extent are correct", metric.Counts.Precision),
-		entityKind("entity_recall", "for tagged words, fraction of the entities that are predicted with their type and extent", metric.Counts.Recall),
+		entityKind("entity_precision", "for token classification, the fraction of predicted entities whose type and span are correct", metric.Counts.Precision),
+		entityKind("entity_recall", "for token classification, the fraction of true entities that are predicted with the correct type and span", metric.Counts.Recall),
 		entityKind("entity_f1", "harmonic mean of entity_precision and entity_recall, as seqeval computes it", metric.Counts.F1),
 	}
 }

@@ -9,7 +9,7 @@ type microF1 struct{}
 func microF1Kind() metricKind {
 	return metricKind{
 		higher: true,
-		Entry:  metricEntry("micro_f1", "for a multi-label target, F1 over all labels; one is predicted if its probability is above one half"),
+		Entry:  metricEntry("micro_f1", "micro-averaged F1 for a multi-label target. A label counts as predicted if its probability is above 0.5"),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			if l, ok := loss.(composedLoss); !ok || !l.labels {
 				s.Fail("micro_f1 needs labels as target, and binary_cross_entropy; for classes use f1")

@@ -28,13 +28,14 @@ func Blocks() []Entry {
 	return []Entry{
 		{Name: kindResidual, Class: classBlock, Summary: "residual connection: adds the block's input to the output of its layers", Fields: []Field{
 			{Name: "layers", Type: TypeLayers, Required: true, Short: true, Summary: "the residual branch"},
-			{Name: "shortcut", Type: TypeLayers, Summary: "layers that give the input the shape of the branch's output; by default the identity"},
+			{Name: "shortcut", Type: TypeLayers, Summary: "layers for the skip connection, which you need if the branch changes the shape. The default is the identity"},
 		}},
 		{Name: kindRepeat, Class: classBlock, Summary: "repeats layers, each time with parameters of their own", Fields: []Field{
 			{Name: "layers", Type: TypeLayers, Required: true, Summary: "the layers of one repetition"},
 			timesField(),
 			{Name: "stages", Type: typeStages,
-				Summary: "runs of repetitions that differ: each has its own name, times, and values for the variables that the layers use as $NAME"},
+				Summary: "divides the repetitions into stages with different settings. Each stage can have its own `name` and `times`, and sets variables " +
+					"that the layers refer to as $NAME"},
 		}},
 	}
 }

@@ -12,8 +12,9 @@ import (
 // LayerFields returns the fields that all layers have.
 func LayerFields() []Field {
 	return []Field{
-		{Name: "name", Type: TypeText, Summary: "lets other layers refer to this one; it is also the prefix of its tensor names"},
-		{Name: "from", Type: TypeTexts, Summary: `the inputs: one name or a list of names; "input" is the record; by default the layer before`},
+		{Name: "name", Type: TypeText, Summary: "a name by which other layers can refer to this layer. It is also the prefix of the layer's tensor names"},
+		{Name: "from", Type: TypeTexts, Summary: "the name of the layer to read from, or a list of names. The name `input` stands for the model's " +
+			"input. The default is the previous layer"},
 	}
 }
 
