@@ -1,6 +1,7 @@
 package resolve_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,6 +44,7 @@ func allJobs(t *testing.T) map[string]string {
 		t.Fatal("no examples: ", err)
 	}
 	local := strings.NewReplacer("-ubyte.gz", "-ubyte", "hf://timm/resnet18.a1_in1k", "resnet",
+		", intent: ignore", "", // The pairs of newRoot, from which the digests were recorded, have no such column.
 		"hf://sentence-transformers/all-MiniLM-L6-v2", "bert", "hf://HuggingFaceTB/SmolLM2-135M-Instruct", "llama")
 	photos := []string{"data.train=photos", "data.test=photos", "start=null"}
 	overrides := map[string][]string{
@@ -61,6 +63,22 @@ func allJobs(t *testing.T) map[string]string {
 		jobs["examples/"+name] = string(decode(t, local.Replace(string(text)), append(overrides[name], "version=null")...).Canonical())
 	}
 	return jobs
+}
+
+func TestEmbeddingsExampleDoesNotWarnAboutItsColumns(t *testing.T) {
+	text, err := os.ReadFile("../../examples/embeddings/job.yaml")
+	noError(t, err)
+	root, pairs := newRoot(t), "question,similar,intent\n"
+	for i := range 100 {
+		pairs += fmt.Sprintf("question %d,answer %d,topic_%d\n", i, i, i%5)
+	}
+	noError(t, os.WriteFile(filepath.Join(root, "intents.csv"), []byte(pairs), 0o600))
+
+	for _, w := range resolved(t, root, string(text), "model=bert", "data.train=intents.csv", "data.test=null").Warnings() {
+		if w.Field == "data.columns.intent" {
+			t.Error(w)
+		}
+	}
 }
 
 func decode(t *testing.T, text string, overrides ...string) *job.Spec {
