@@ -167,7 +167,7 @@ func TestHistoryOfAnotherFrequency(t *testing.T) {
 		{"", spaced(12, 1), spaced(12, 24), "the rows are 1 day apart, but those that the model was trained on 1 hour; give one row every 1 hour"},
 		{"", spaced(12, 24), spaced(48, 1), "are 1 hour apart, but those that the model was trained on 1 day; give one row every 1 day, or train with `--set data.period=day`"},
 		{"", workdays, spaced(14, 24), "the rows include weekends, but the model was trained on workdays"},
-		{"", spaced(12, 24), gappy, "4 of the 8 rows in the window are missing and were filled in"},
+		{"", spaced(12, 24), gappy, "the window lacks 4 of its 8 rows, so the forecast relies on filled-in values"},
 		{"", spaced(12, 24), strings.Replace(counting(1, 12), "2024-01-09,9\n", "", 1), ""},
 		{"day", spaced(12, 24), spaced(10*24, 1), ""},
 		{"day", spaced(12, 24), gappy, ""},

@@ -53,8 +53,8 @@ func trainedOnArrays(t *testing.T, ids, y string, set ...string) {
 // predictedArray returns the file that predict writes for new.npy.
 func predictedArray(t *testing.T, flags ...string) string {
 	t.Helper()
-	if _, err := typed(t, append([]string{"predict", "m.safetensors", "--records", "new.npy", "--out", "y.npy"}, flags...)...); err != nil {
-		t.Fatal(err)
+	if out, err := typed(t, append([]string{"predict", "m.safetensors", "--records", "new.npy", "--out", "y.npy"}, flags...)...); err != nil || !strings.HasSuffix(out, " to y.npy\n") {
+		t.Fatalf("%v\n%s", err, out)
 	}
 	return readText(t, "y.npy")
 }

@@ -59,7 +59,7 @@ func TestEvalOnACorpus(t *testing.T) {
 	write(t, "same.tsv", "1\ta\t1\n")
 	write(t, "other.tsv", "1 0 b 1\n")
 	for _, c := range [][3]string{
-		{embedder, "--corpus . --qrels same.tsv", `^retrieval: 1 queries, 3 documents\nndcg@10 +1.0000`},
+		{embedder, "--corpus . --qrels same.tsv", `^retrieval: 1 query, 3 documents\nndcg@10 +1.0000`},
 		{".", "--corpus . --qrels same.tsv --json", `"metrics":{"mrr@10":1,`},
 		{reranker, "--corpus . --qrels other.tsv --retriever .", `recall@10 +1.0000`},
 		{reranker, "--corpus . --qrels other.tsv --retriever m.safetensors --candidates 1", `recall@10 +0.0000`},

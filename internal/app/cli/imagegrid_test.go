@@ -121,8 +121,8 @@ func TestPredictDraws(t *testing.T) {
 	for model, rows := range map[string]int{smallVariational: 2, smallDenoising: 3} {
 		dir, job, path := pictures(t, model)
 		out := filepath.Join(dir, "p.png")
-		if _, err := typed(t, "predict", path, "--job", job, "--out", out, "--grid", "4x6"); err != nil {
-			t.Fatal(err)
+		if log, err := typed(t, "predict", path, "--job", job, "--out", out, "--grid", "4x6"); err != nil || !strings.Contains(log, " reconstructions to "+out) {
+			t.Fatalf("%v\n%s", err, log)
 		}
 		again := filepath.Join(dir, "new.png")
 		if _, err := typed(t, "predict", path, "--job", job, "--records", filepath.Join(dir, "images"), "--out", again, "--grid", "4x6"); err != nil {

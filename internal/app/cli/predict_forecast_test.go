@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -238,5 +239,21 @@ func TestForecastFlags(t *testing.T) {
 		if got := fmt.Sprint(out, err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s\nwant %s", flags, got, want)
 		}
+	}
+}
+
+func TestForecastOutputForPeople(t *testing.T) {
+	const rest = "model: [flatten, dense]\nloss: mse\noptimizer: adam\nepochs: 1\nglobal_batch: 32\n"
+	job, path := forecaster(t, "target: sales, window: 7, horizon: [1, 3]", rest, shopDays("kiosk", 100, 10, 0, 0.3)+shopDays("market", 100, 20, 0, 0.3))
+	t.Chdir(filepath.Dir(job))
+
+	// Each step of each series counts as a prediction.
+	if out, err := typed(t, "predict", path, "t.csv", "--out", "f.csv"); err != nil || out != "wrote 6 predictions to f.csv\n" {
+		t.Errorf("predict: %v\n%s", err, out)
+	}
+
+	out := typedLine(t, "init t.csv --target sales --time day --by shop --horizon 3 --out auto.yaml")
+	if !regexp.MustCompile(`\nday +time .*\nshop +series `).MatchString(out) || !strings.Contains(readText(t, "auto.yaml"), "day: ignore") {
+		t.Errorf("init should print the roles of day and shop, and leave them out of the job's inputs:\n%s", out)
 	}
 }

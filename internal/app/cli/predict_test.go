@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -189,6 +190,18 @@ func TestPredictFormats(t *testing.T) {
 	file := filepath.Join(dir, "out", "p.jsonl")
 	if _, err := typed(t, "predict", path, "--records", filepath.Join(dir, "new.csv"), "--keep", "id", "--out", file); err != nil || readText(t, file) != first+"\n"+second+"\n"+last+"\n" {
 		t.Errorf("to a file: %v\n%s", err, readText(t, file))
+	}
+	t.Chdir(dir)
+	write(t, "one.csv", "weight,kind\n150,apple\n")
+	for args, want := range map[string]string{
+		"predict new.csv --out p.csv":                  "could not be predicted\nwrote 2 predictions to p.csv\n",
+		"predict one.csv --out p.csv":                  "wrote 1 prediction to p.csv\n",
+		"predict one.csv --tally --json --out t.jsonl": "wrote the tally of 1 prediction to t.jsonl\n",
+		"eval one.csv":                                 "1 new record\n",
+	} {
+		if got, err := typed(t, slices.Insert(strings.Fields(args), 1, path)...); err != nil || !strings.Contains(got, want) {
+			t.Errorf("%s: %v\n%s\nwant %q", args, err, got, want)
+		}
 	}
 	for args, want := range map[string]string{
 		"--keep name":         `new.csv: has no column "name" to keep; its columns are weight, id`,

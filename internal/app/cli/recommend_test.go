@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -121,6 +122,12 @@ func TestRecommendations(t *testing.T) {
 			t.Errorf("a new user gets %v", all[1])
 		}
 	})
+	t.Run("text has labels", func(t *testing.T) {
+		want := `^line 2  user C0  items \(scores\):(  SKU\d+ \(0\.\d+\)){2}\nline 3  user nobody  popular items \(scores\):  SKU`
+		if out := typedLine(t, "predict m.safetensors users.csv --top 2"); !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("got\n%s\nwant %s", out, want)
+		}
+	})
 	t.Run("metrics are those of the lists", func(t *testing.T) {
 		var recall, ndcg float64
 		for _, r := range recommendations(t, "--job", "job.yaml") {
@@ -182,6 +189,7 @@ func TestRecommendations(t *testing.T) {
 	for args, want := range map[string]string{
 		"predict m.safetensors --records users.csv --format csv --top 1 --keep region":    "line,region,user,rank,item,score,popular,error\n2,north,C0,1,SKU",
 		"predict m.safetensors --records users.csv":                                       `customer "nobody" is not in the training data`,
+		"predict m.safetensors --records users.csv --out offers.csv":                      "wrote 2 predictions to offers.csv",
 		"predict m.safetensors --records users.csv --top 101":                             "at most 100 items",
 		"eval m.safetensors --job job.yaml":                                               "most popular items ndcg_at_10",
 		"data job.yaml":                                                                   "always predicting the most popular items has ndcg_at_10",

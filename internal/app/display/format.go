@@ -27,6 +27,15 @@ import (
 // Number formats a number for human readers.
 func Number(v float64) string { return number.Text(v) }
 
+// Rounded formats a number with the given number of significant digits. It does not round away digits before the
+// decimal point unless the magnitude exceeds 1e12.
+func Rounded(v float64, digits int) string {
+	if text := fmt.Sprintf("%.*g", digits, v); !strings.Contains(text, "e+") || v > 1e12 || v < -1e12 {
+		return text
+	}
+	return fmt.Sprintf("%.0f", v)
+}
+
 // Throughput formats a rate in records per second. Low rates keep their decimals, because a large model may process
 // less than one record per second. A rate of 0 is unknown, and is shown as "-".
 func Throughput(rate float64) string {
@@ -53,6 +62,14 @@ func Plural(n int, word string) string {
 		return "1 " + word
 	}
 	return fmt.Sprintf("%d %ss", n, word)
+}
+
+// Count is like [Plural] for counts that may be large, or nouns with an irregular plural: 1 query, 1,200 queries.
+func Count(n int64, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return Thousands(n) + " " + plural
 }
 
 // Ago formats the time since t in one unit, such as 5m.

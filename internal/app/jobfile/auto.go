@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -137,7 +138,7 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 		return nil, usererr.Usage(err)
 	}
 	f.Completed = true
-	f.series = spec.Data.Format == "series"
+	f.Series, _ = spec.Data.Options.(*dataset.Series)
 	return spec, nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -58,6 +59,7 @@ type File struct {
 	Auto      *Auto
 	Completed bool
 	Table     *profile.Table
+	Series    *dataset.Series // Series holds the job's data options if Table describes a time series.
 	// NameByFolder names a job after its data's folder if the file name is generic. For example, reviews/data/train.csv
 	// gives "reviews". Do not set it for jobs that outlive the command, because scripts rely on their ids and file
 	// names.
@@ -66,7 +68,6 @@ type File struct {
 	// out of the request that submits the job.
 	SearchDropped bool
 
-	series bool // series is true if Table describes a time series.
 	folder contents
 	// notice prints a notice from the Hugging Face Hub. It is shared by all downloads, so that each notice appears only
 	// once.
@@ -188,7 +189,7 @@ func (f File) CompleteWith(ctx context.Context, root string, overrides []string)
 // warning will be raised again when the job's data is read. That is the case for warnings about data leakage and about
 // the label -1.
 func (f *File) Repeats(w profile.Warning) bool {
-	return !f.series && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
+	return f.Series == nil && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
 }
 
 // Redacted returns a submit request for the job file, with credentials removed from its URLs. The arguments are the

@@ -150,8 +150,8 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 }
 
 // bestNaive chooses the naive baseline to compare a model with, and returns its description and score. For a
-// recommender, the baseline recommends the most popular items. For a forecaster, it is either the naive or the seasonal
-// naive forecast, whichever is better on the first metric that the model also reports.
+// recommender, the baseline recommends the most popular items. For a forecaster, it is either the last value or the last
+// season, whichever is better on the first metric that the model also reports.
 func bestNaive(naive, measured map[string]float64) (string, map[string]float64) {
 	if ndcg, recommends := naive["ndcg_at_10"]; recommends {
 		return "the most popular items", map[string]float64{"ndcg_at_10": ndcg}
@@ -162,9 +162,9 @@ func bestNaive(naive, measured map[string]float64) (string, map[string]float64) 
 			continue
 		}
 		if seasonal, ok := naive[shard.SeasonalPrefix+name]; ok && seasonal < last {
-			return "the seasonal naive forecast", map[string]float64{name: seasonal}
+			return "the last-season baseline", map[string]float64{name: seasonal}
 		}
-		return "the naive forecast", map[string]float64{name: last}
+		return "the last-value baseline", map[string]float64{name: last}
 	}
 	return "", nil
 }

@@ -26,8 +26,8 @@ func TestShortfalls(t *testing.T) {
 		want                  string
 	}{
 		{test: metrics{"rmse": 60, "coverage": 0.75}, naive: naive},
-		{test: metrics{"rmse": 64}, naive: naive, want: "does not beat the seasonal naive forecast: test rmse 64"},
-		{test: metrics{"mae": 5}, naive: metrics{"rmse": 9, "mae": 4}, want: "does not beat the naive forecast: test mae"},
+		{test: metrics{"rmse": 64}, naive: naive, want: "does not beat the last-season baseline: test rmse 64"},
+		{test: metrics{"mae": 5}, naive: metrics{"rmse": 9, "mae": 4}, want: "does not beat the last-value baseline: test mae"},
 		{test: metrics{"rmse": 60, "coverage": 0.54}, naive: naive, want: "80 % intervals cover only 54 % of the test rows; `--set calibrate=true`"},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.78)}},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.6)}, want: "covered only 60 % of the test rows"},

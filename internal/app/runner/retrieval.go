@@ -42,7 +42,7 @@ func (r *RetrievalReport) Print(out io.Writer) error {
 	if r == nil {
 		return nil
 	}
-	fmt.Fprintf(out, "retrieval: %s queries, %s documents\n", display.Thousands(r.Queries), display.Thousands(r.Documents))
+	fmt.Fprintf(out, "retrieval: %s, %s\n", display.Count(r.Queries, "query", "queries"), display.Count(r.Documents, "document", "documents"))
 	if r.Tied > 0 {
 		display.Warn(out, fmt.Sprintf("warning: for %s of the queries a relevant document has exactly the score of another, and ranks behind it; "+
 			"remove duplicates, or use a model whose tokens tell the documents apart", display.Thousands(r.Tied)))

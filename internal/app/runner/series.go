@@ -101,11 +101,13 @@ func (r *SeriesReport) Print(out io.Writer) error {
 	if r == nil || len(r.Errors) == 0 {
 		return nil
 	}
-	title := "errors by series; the naive forecast repeats the last value"
+	baseline := "the last-value baseline"
+	title := "errors by series, compared with " + baseline
 	if r.Season > 1 {
-		title = fmt.Sprintf("errors by series; the naive forecast repeats the last %d rows", r.Season)
+		baseline = "the last-season baseline"
+		title = fmt.Sprintf("errors by series, compared with %s (a season has %d rows)", baseline, r.Season)
 	}
-	rows, better := [][]string{{"SERIES", "COLUMN", "RMSE", "NAIVE", "RATIO", "COVERAGE"}}, 0
+	rows, better := [][]string{{"SERIES", "COLUMN", "RMSE", "BASELINE", "RATIO", "COVERAGE"}}, 0
 	for i, e := range r.Errors {
 		if e.RMSE < e.NaiveRMSE {
 			better++
@@ -134,6 +136,6 @@ func (r *SeriesReport) Print(out io.Writer) error {
 	if err := display.Table(out, rows); err != nil || len(r.Errors) <= maxSeriesShown {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "these are the worst; %d of %d beat the naive forecast, and --json lists all\n", better, len(r.Errors))
+	_, err := fmt.Fprintf(out, "these are the worst; %d of %d beat %s, and --json lists all\n", better, len(r.Errors), baseline)
 	return err
 }

@@ -66,16 +66,20 @@ func padded(element func(answer.Class) any) func(answer.Row) any {
 	}
 }
 
+// text formats a user's recommendations for people, as in "user 7  items (scores):  tea (0.3100)  milk (0.1200)".
 func text(r answer.Row, items []any) []string {
-	parts := []string{r.User + ":"}
-	if r.Popular {
-		parts = []string{r.User + " (popular items):"}
-	}
-	for _, it := range items {
-		parts = append(parts, it.(item).Item)
-	}
 	if len(items) == 0 {
-		return append(parts, "no item is left")
+		return []string{"user " + r.User, "no item is left"}
+	}
+
+	label := "items (scores):"
+	if r.Popular {
+		label = "popular " + label
+	}
+	parts := []string{"user " + r.User, label}
+	for _, it := range items {
+		it := it.(item)
+		parts = append(parts, it.Item+" ("+number.Text(float64(it.Score))+")")
 	}
 	return parts
 }

@@ -212,12 +212,8 @@ func showJob(out io.Writer, j *pb.Job) error {
 	if n := j.GetRepeatedSteps(); n > 0 {
 		rows = append(rows, []string{"repeated steps", display.Thousands(n) + ", after a gradient overflowed"})
 	}
-	if len(j.GetNaive()) > 0 {
-		label := "naive forecast"
-		if _, recommends := j.GetNaive()["ndcg_at_10"]; recommends {
-			label = "most popular items"
-		}
-		rows = append(rows, []string{label, strings.Join(display.MetricTexts("", j.GetNaive()), ", ")})
+	for _, text := range jobview.NaiveTexts(j.GetNaive(), runs.Result(j).GetTestMetrics()) {
+		rows = append(rows, []string{"compare with", text})
 	}
 	if j.GetWeightsSha256() != "" {
 		rows = append(rows, []string{"weights", "sha256:" + j.GetWeightsSha256()})

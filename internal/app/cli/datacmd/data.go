@@ -152,7 +152,7 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	if p.Separator != "" {
 		how += fmt.Sprintf(", fields separated by %q", p.Separator)
 	}
-	fmt.Fprintf(out, "%s data: %s%s\n%s\n", name, p.File, how, countRecords(p.Records))
+	fmt.Fprintf(out, "%s data: %s%s\n%s\n", name, p.File, how, display.Count(p.Records, "record", "records"))
 	for _, s := range p.Skipped {
 		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}
@@ -187,13 +187,6 @@ func typeOf(c dataset.PartColumn) string {
 		return c.Role
 	}
 	return c.Type
-}
-
-func countRecords(n int64) string {
-	if n == 1 {
-		return "1 record"
-	}
-	return display.Thousands(n) + " records"
 }
 
 // valuesOf summarizes the values of a column.

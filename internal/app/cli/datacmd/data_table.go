@@ -122,7 +122,7 @@ func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 
 // printProfile prints a table's profile in lines of at most profileWidth columns.
 func printProfile(out io.Writer, t *profile.Table) error {
-	head := fmt.Sprintf("%s, %s", strings.Replace(countRecords(t.Rows), "record", "row", 1), display.Plural(len(t.Columns), "column"))
+	head := fmt.Sprintf("%s, %s", display.Count(t.Rows, "row", "rows"), display.Plural(len(t.Columns), "column"))
 	if t.Separator != "" {
 		head += fmt.Sprintf(", %s, separated by %q", t.Encoding, t.Separator)
 	}
@@ -226,7 +226,7 @@ func profileValues(c profile.Column) string {
 	}
 	switch n := c.Numbers; {
 	case n != nil:
-		return fmt.Sprintf("%s to %s, mean %s", rounded(n.Low, 6), strings.TrimSpace(rounded(n.High, 6)+" "+cell.UnitName(c.Unit)), rounded(n.Mean, 3))
+		return fmt.Sprintf("%s to %s, mean %s", display.Rounded(n.Low, 6), strings.TrimSpace(display.Rounded(n.High, 6)+" "+cell.UnitName(c.Unit)), display.Rounded(n.Mean, 3))
 	case c.First != "":
 		return strings.Fields(c.First)[0] + " to " + strings.Fields(c.Last)[0]
 	case c.Length > 0 && c.Type != profile.Ignore:
@@ -239,15 +239,6 @@ func profileValues(c profile.Column) string {
 		return "codes: " + strings.Join(examples, ", ")
 	}
 	return display.Dash(strings.Join(examples, ", "))
-}
-
-// rounded formats a number with the given number of significant digits. It does not round away digits before the
-// decimal point unless the magnitude exceeds 1e12.
-func rounded(v float64, digits int) string {
-	if text := fmt.Sprintf("%.*g", digits, v); !strings.Contains(text, "e+") || v > 1e12 || v < -1e12 {
-		return text
-	}
-	return fmt.Sprintf("%.0f", v)
 }
 
 // clipLine collapses a text into a single line and truncates it to the given width.
@@ -264,9 +255,28 @@ func printTypes(f *jobfile.File, out io.Writer, allWarnings bool) error {
 		return nil
 	}
 	shown := *f.Table
+	if f.Series != nil {
+		shown.Columns = withSeriesRoles(shown.Columns, f.Series)
+	}
 	shown.Warnings = prepare.TableWarnings(f.Table)
 	if !allWarnings {
 		shown.Warnings = slices.DeleteFunc(shown.Warnings, f.Repeats)
 	}
 	return errors.Join(printProfile(out, &shown), display.Text(out, ""))
+}
+
+// withSeriesRoles returns a copy of a forecast's columns for printing. The columns that hold the time or identify the
+// series have the type "ignore" in the job, because they are not ordinary inputs. The copy shows their role instead.
+func withSeriesRoles(columns []profile.Column, series *dataset.Series) []profile.Column {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		switch {
+		case c.Type != profile.Ignore:
+		case slices.Contains(series.Time, c.Name):
+			columns[i].Type = "time"
+		case slices.Contains(series.By, c.Name):
+			columns[i].Type = "series"
+		}
+	}
+	return columns
 }

@@ -180,7 +180,8 @@ const minDone = 0.05
 // argument holds the baseline's metrics, and the second holds the model's.
 //
 // For a forecast, it shows the baseline's value for each metric that the model also has. If there is no such metric, it
-// shows the baseline's rmse or accuracy. The same metrics of the seasonal naive forecast follow, if the job has one.
+// shows the baseline's rmse or accuracy. That baseline repeats the last value. If the series have a season, the same
+// metrics follow for a second baseline, which repeats the last season.
 //
 // For a recommender, the baseline recommends the most popular items, and all its metrics are shown.
 func NaiveTexts(naive, measured map[string]float64) []string {
@@ -204,7 +205,7 @@ func NaiveTexts(naive, measured map[string]float64) []string {
 			seasonal[name] = v
 		}
 	}
-	return append(display.MetricTexts("naive forecast ", beside), display.MetricTexts("seasonal naive forecast ", seasonal)...)
+	return append(display.MetricTexts("last-value baseline ", beside), display.MetricTexts("last-season baseline ", seasonal)...)
 }
 
 // EpochsDone formats a job's finished and total epochs for the list of jobs. For a running job it adds the percentage

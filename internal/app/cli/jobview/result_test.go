@@ -105,11 +105,15 @@ func TestSummaryNamesEachSplit(t *testing.T) {
 func TestNaiveForecastBesideMetrics(t *testing.T) {
 	naive := map[string]float64{"rmse": 2, "mae": 1, "r2": 0.5}
 	for want, measured := range map[string]map[string]float64{
-		"naive forecast mae 1.0000": {"mae": 3, "huber": 1}, "naive forecast rmse 2.0000": nil,
+		"last-value baseline mae 1.0000": {"mae": 3, "huber": 1}, "last-value baseline rmse 2.0000": nil,
 	} {
 		if diff := cmp.Diff([]string{want}, NaiveTexts(naive, measured)); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
+	}
+	naive["seasonal_rmse"] = 3
+	if diff := cmp.Diff([]string{"last-value baseline rmse 2.0000", "last-season baseline rmse 3.0000"}, NaiveTexts(naive, nil)); diff != "" {
+		t.Errorf("with a season (-want +got)\n%s", diff)
 	}
 	if got := NaiveTexts(nil, map[string]float64{"rmse": 3}); len(got) > 0 {
 		t.Errorf("no series: %q", got)

@@ -25,7 +25,7 @@ import (
 const evalHelp = `Evaluate a model: print its loss and metrics, and for a classifier of few classes how well
 each class was recognized, and the confusion matrix (rows are true classes, columns
 predicted ones). --json lists up to 1000 classes. A forecaster gets its errors by series,
-beside those of the seasonal naive forecast.
+beside those of a baseline that repeats the last season or the last value.
 
 --records FILE names new records with their targets, in the format of the training data;
 for IDX files add --labels FILE. The model file holds all that is needed to encode them.
@@ -155,7 +155,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 		return display.JSONLine(out, evaluationView{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
 			Series: series, Retrieval: ranks, Answers: answers, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
 	}
-	fmt.Fprintf(out, "%s %s records\n", display.Thousands(e.Records), data)
+	fmt.Fprintln(out, display.Count(e.Records, data+" record", data+" records"))
 	for _, s := range e.Skipped {
 		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}

@@ -249,7 +249,11 @@ func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error
 		if named && f.Column != "" {
 			f.Name, f.Value = f.Column, f.Name
 		}
-		rows = append(rows, []string{"  " + f.Name, marked(f.Value, f), fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
+		size := display.Rounded(f.Size, 3)
+		if !math.Signbit(f.Size) {
+			size = "+" + size
+		}
+		rows = append(rows, []string{"  " + f.Name, marked(f.Value, f), size, bar(f.Size, largest)})
 	}
 	return errors.Join(display.Table(out, rows), errorOf(fmt.Fprintln(out)))
 }

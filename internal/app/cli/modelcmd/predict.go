@@ -216,23 +216,43 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	case p.out == "" && (p.format == formatParquet || p.format == formatArray) && display.IsTerminal(out):
 		return usererr.Usage(fmt.Errorf("--format %s is binary; add --out FILE", p.format))
 	case p.out != "":
-		return outfile.Replace(p.out, func(w io.Writer) error { return p.print(ctx, w, warn, m) })
+		return p.save(ctx, warn, m)
 	}
-	return p.print(ctx, out, warn, m)
+	_, err := p.print(ctx, out, warn, m)
+	return err
 }
 
-// print writes the predictions or, with --tally, the number of records predicted for each class.
-func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) error {
+// save writes the predictions to the file given by --out, and reports how many it wrote.
+func (p *predicting) save(ctx context.Context, warn io.Writer, m *opened) error {
+	var n int64
+	err := outfile.Replace(p.out, func(w io.Writer) (err error) {
+		n, err = p.print(ctx, w, warn, m)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	what := display.Count(n, "prediction", "predictions")
+	if p.tally {
+		what = "the tally of " + what
+	}
+	return errorOf(fmt.Fprintf(warn, "wrote %s to %s\n", what, display.OneLine(p.out)))
+}
+
+// print writes the predictions or, with --tally, the number of records predicted for each class. It returns the number
+// of predictions, which excludes the records that failed.
+func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) (int64, error) {
 	if p.tally {
 		t, err := newClassCounts(m.Model)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		c, err := p.each(ctx, m, t.add)
 		if err == nil {
 			err = t.print(out, p.json)
 		}
-		return c.report(warn, err)
+		return c.records - c.failed, c.report(warn, err)
 	}
 	// Bypass the command's escaping of control characters, because each output format does its own escaping.
 	out = display.Raw(out)
@@ -242,7 +262,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	}
 	if w.layout.Rank == nil || w.request.Top == 0 {
 		c, err := p.each(ctx, m, w.write)
-		return c.report(warn, errors.Join(err, w.close(warn)))
+		return w.predictions, c.report(warn, errors.Join(err, w.close(warn)))
 	}
 	top := topRows{n: w.request.Top, rank: w.layout.Rank}
 	c, err := p.each(ctx, m, top.add)
@@ -251,7 +271,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 			err = w.write(*row.Prediction, row.Err)
 		}
 	}
-	return c.report(warn, errors.Join(err, w.close(warn)))
+	return w.predictions, c.report(warn, errors.Join(err, w.close(warn)))
 }
 
 // predictionWriter returns a writer for predictions in the format that the flags select.

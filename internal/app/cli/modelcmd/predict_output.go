@@ -45,8 +45,9 @@ type predictionWriter struct {
 	csv     *display.CSV
 	parquet *parquetfile.Writer
 
-	rows, escaped int  // rows counts the rows written, and escaped counts the CSV cells that were escaped.
-	lostIDs       bool // lostIDs is true if some record has an id but the table has no id column.
+	predictions   int64 // predictions counts the predictions written. Each step of a forecast counts as one.
+	rows, escaped int   // rows counts the rows written, and escaped counts the CSV cells that were escaped.
+	lostIDs       bool  // lostIDs is true if some record has an id but the table has no id column.
 }
 
 // lacksLogits reports whether the predictions are logits that the chosen output format cannot hold. A language model
@@ -88,9 +89,12 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 func (w *predictionWriter) write(p model.Prediction, bad error) error {
 	err := w.begin(&p)
 	w.lostIDs = w.lostIDs || p.ID != "" && !w.request.IDs && w.form == answer.Table
-	for _, row := range w.layout.Rows(w.form, &p, bad) {
+	for i, row := range w.layout.Rows(w.form, &p, bad) {
 		if err == nil {
 			err = w.writeRow(row)
+		}
+		if bad == nil && (i == 0 || w.layout.Separate) {
+			w.predictions++
 		}
 	}
 	return err

@@ -3,8 +3,10 @@ package modelcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -55,5 +57,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	if g != nil {
 		err = outfile.Replace(path, g.write)
 	}
-	return c.report(warn, err)
+	if err := c.report(warn, err); err != nil || g == nil {
+		return err
+	}
+	return errorOf(fmt.Fprintf(warn, "wrote %s to %s\n", display.Plural(done, "reconstruction"), display.OneLine(path)))
 }

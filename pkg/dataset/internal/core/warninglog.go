@@ -143,5 +143,5 @@ func MostlyUnknown(unknown, tokens int64) string {
 	if 2*unknown <= tokens {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d tokens are not in the vocabulary; unless they are names, check the language and encoding of the text", unknown, tokens)
+	return fmt.Sprintf("the vocabulary lacks %d of %s; unless the text consists of names, check its language and encoding", unknown, wording.Plural(int(tokens), "token"))
 }

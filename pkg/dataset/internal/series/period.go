@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -188,7 +189,7 @@ func (w *windows) warnFilled(origin int) {
 	}
 	at := w.errorf(w.rows[origin], "")
 	w.pending = append(w.pending, core.Warning{Field: "data.window", File: at.File, Line: at.Line, Message: fmt.Sprintf(
-		"%d of the %d rows in %s are missing and were filled in, so the forecast is unreliable; give a complete history", filled, w.opts.Window, subject)})
+		"%s lacks %d of its %s, so the forecast relies on filled-in values and is unreliable; give a complete history", subject, filled, wording.Plural(w.opts.Window, "row"))})
 }
 
 // checkSpacing validates rows that are passed as Go values. Such rows are assumed to be consecutive time steps, so
