@@ -97,3 +97,13 @@ func TestAnOrdinaryStartIsNoReason(t *testing.T) {
 		}
 	}
 }
+
+func TestShowJobNamesBothBaselines(t *testing.T) {
+	var out strings.Builder
+	err := showJob(&out, &pb.Job{Naive: map[string]float64{"rmse": 2, "seasonal_rmse": 3}})
+	for _, want := range []string{"last-value baseline rmse 2.0000", "last-season baseline rmse 3.0000"} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("error %v, output:\n%s\nwant %q", err, &out, want)
+		}
+	}
+}
