@@ -39,6 +39,8 @@ func TestWarnings(t *testing.T) {
 			"data.columns.town: t.csv: has 60 categories in 60 rows"},
 		{"copy of the target", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%[1]d", square(i), 'a'+i%3) }, nil,
 			`data.columns.x: t.csv: is a copy of the target "y"`},
+		{"remarks are no leak", "x,town,y,notes", func(i int) string { return fmt.Sprintf("%d,%c,%d,call back", square(i), 'a'+i%3, square(i+5)) }, nil,
+			`column "notes" is ignored as remarks`},
 		{"target in other words", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%s,%d", square(i), []string{"no", "yes"}[i%2], i%2) },
 			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `data.columns.town: t.csv: determines the target "y"`},
 		{"code for missing", "x,town,y", func(i int) string {

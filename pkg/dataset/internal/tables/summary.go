@@ -28,7 +28,14 @@ func (c *RowEncoder) Observe(p *core.Part) {
 		return
 	}
 	if core.NotesOf(p).Trained {
-		c.leaks = newLeakTest(c.Opts, c.Rows.Names)
+		// The model does not read a column of remarks, so it cannot leak the target. The test skips unnamed columns.
+		names := slices.Clone(c.Rows.Names)
+		for at := range names {
+			if c.Rows.Columns[at].Remarks {
+				names[at] = ""
+			}
+		}
+		c.leaks = newLeakTest(c.Opts, names)
 	}
 
 	for at, name := range c.Rows.Names {
