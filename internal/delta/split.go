@@ -54,6 +54,8 @@ func (from Sources) Find(b Base) (*os.File, error) {
 // Unreadable files are skipped. The model parameter is the hash and size of the file that safetensors.Write would
 // produce from tensors and metadata.
 //
+// A tensor that was transposed or merged when it was loaded no longer matches its source, so it stays in the delta.
+//
 // Split returns nil unless the sources contain at least half of the model. A source file is used only if the model
 // needs at least a quarter of it, because the whole file must then be kept.
 func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) (*Parts, error) {

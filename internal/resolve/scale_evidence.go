@@ -13,7 +13,7 @@ import (
 // plans we have trained, which bench/results/cluster-scaling.md lists. This file tells users when their job is unlike
 // those. Update it when a larger plan has been trained.
 
-// These are the numbers of parameters of the largest models whose plans have been trained.
+// These are the numbers of parameters of the largest models whose plans have been trained with the current rules.
 const (
 	testedFromScratch = 1e6   // a GPT
 	testedTextEncoder = 23e6  // MiniLM-L6, fully fine-tuned

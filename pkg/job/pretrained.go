@@ -50,7 +50,9 @@ func pretrainedEntry() nn.Entry {
 		{Name: "output", Type: nn.TypeText, Values: []string{"head", "labels", "embedding", "hidden", "tokens"},
 			Summary: "what the block outputs. `head` adds a new head for your target, and `labels` keeps the model's published classifier. `embedding` " +
 				"gives one vector per record, `hidden` gives one vector per position, and `tokens` gives scores for the next token. The default is `head` if " +
-				"the block is the last layer, and `embedding` otherwise"},
+				"the block is the last layer, and `embedding` otherwise. For the format `language`, those defaults are `tokens` and `hidden`. For " +
+				"tagged words, they are `head` (or `labels`, if the published classifier has all of your tags) and `hidden`. With the " +
+				"`contrastive` loss, the default is always `embedding`"},
 		{Name: "mode", Type: nn.TypeText, Values: []string{"full", "lora", "frozen"}, Summary: "what to train. `full` trains all parameters, `lora` " +
 			"trains LoRA adapters, and `frozen` trains only the head. The default depends on the model"},
 		{Name: "rank", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "rank of the LoRA adapters"},

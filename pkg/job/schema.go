@@ -46,8 +46,8 @@ func Schema() []nn.Field {
 				"shuffling off"},
 		{Name: "preshuffle", Type: nn.TypeBoolean, Default: false,
 			Summary: "shuffles the whole training set once before training, unless `shuffle` is `none`. The shuffle in each epoch works on blocks of " +
-				"about 64 MiB, which is not enough to mix a large file that is sorted by class or date. From version 0.9 on, lockstep turns this on for " +
-				"training sets above 64 MiB"},
+				"about 64 MiB or a million records, whichever is less. That is not enough to mix a large file that is sorted by class or date. From version 0.9 on, lockstep turns this on for " +
+				"training sets that are larger than one block"},
 		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if that batch is not full"},
 		{Name: "draws", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
 			Summary: "splits the training data into this many equal parts, and trains on one part per epoch, in a cycle. Use it if your file holds " +
@@ -123,8 +123,8 @@ func workersFields() []nn.Field {
 		{Name: "max", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
 			Summary: "the maximum number of workers. The default is the number of lanes"},
 		{Name: "prefer", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
-			Summary: "the job takes this many workers if they are free, even if it would run faster on fewer. If you raise `workers.verify`, the " +
-				"default is 3, so that two workers can outvote a faulty one"},
+			Summary: "the job takes this many workers if they are free, even if it would run faster on fewer. The default is 1. If you raise " +
+				"`workers.verify`, the default is 3, so that two workers can outvote a faulty one"},
 		{Name: "labels", Type: nn.TypeTexts,
 			Summary: "on a cluster, only workers with all these labels get the job and its data"},
 		{Name: "records", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 20),
@@ -140,7 +140,8 @@ func workersFields() []nn.Field {
 func checkpointFields() []nn.Field {
 	return []nn.Field{
 		{Name: "every", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e9),
-			Summary: "the number of steps between checkpoints. With 0, workers save after each epoch and about once a minute, or less often if the model is slow to save"},
+			Summary: "the number of steps between checkpoints. With 0, workers save after each epoch and about once a minute, or less often if the model is slow to save. " +
+				"Even a large model is normally saved about every ten minutes"},
 		{Name: "keep", Type: nn.TypeInteger, Default: 3, Min: bound(1), Max: bound(1000),
 			Summary: "the number of recent checkpoints that each worker keeps"},
 	}

@@ -98,27 +98,30 @@ func FilesFields(keys ...string) []nn.Field {
 
 // splitFields returns the schema of the per-split settings whose names are in keys.
 func splitFields(keys ...string) []nn.Field {
+	const splitColumnNote = "The rule applies to both the test set and the validation set. The model does not read the column unless `columns` gives it a type"
+
 	all := []nn.Field{
-		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder; for tables and archives of images also a glob pattern"},
-		{Name: "under", Type: nn.TypeText, Summary: "the folder within path that holds a folder for each class; by default path itself"},
-		{Name: "images", Type: nn.TypeText, Summary: "the file of images"},
-		{Name: "labels", Type: nn.TypeText, Summary: "the file of labels; none for records without a target"},
-		{Name: "skip", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "leaves out this many records at the beginning; skip and take count characters in a running text"},
-		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "uses at most this many records after those skipped; 0 uses all"},
+		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder to read. For tables and image archives, it may also be a glob pattern"},
+		{Name: "under", Type: nn.TypeText, Summary: "the subfolder of `path` that contains the class folders, if they are not directly in `path`"},
+		{Name: "images", Type: nn.TypeText, Summary: "the file that contains the images"},
+		{Name: "labels", Type: nn.TypeText, Summary: "the file that contains the labels. Leave it out if the records have no target"},
+		{Name: "skip", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12),
+			Summary: "leaves out this many records at the beginning. For plain text, `skip` and `take` count characters instead of records"},
+		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "uses at most this many of the remaining records, or all of them if it is 0"},
 		{Name: "fraction", Type: nn.TypeNumber, Above: Bound(0), Below: Bound(1),
 			Summary: "holds out this fraction of the training records, instead of reading other files"},
 		{Name: "folds", Type: nn.TypeInteger, Min: Bound(2), Max: Bound(maxFolds), Summary: "divides the training records into this many folds for cross-validation, instead of a fraction"},
-		{Name: "fold", Type: nn.TypeInteger, Min: Bound(1), Max: Bound(maxFolds), Summary: "the fold that is the test set, from 1"},
+		{Name: "fold", Type: nn.TypeInteger, Min: Bound(1), Max: Bound(maxFolds), Summary: "the fold to use as the test set, counted from 1"},
 		{Name: "last", Type: nn.TypeInteger, Min: Bound(1), Max: Bound(1e12), Summary: "holds out this many rows at the end of each series, instead of a fraction"},
 		{Name: "from", Type: nn.TypeText, Summary: "holds out the rows from this time on, such as 2024-07-01, instead of a fraction"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: Bound(-1 << 63), Max: Bound(1 << 64),
-			Summary: "seed of the random split"},
+			Summary: "the seed of the random split"},
 		{Name: "stratify", Type: nn.TypeBoolean, Default: false,
-			Summary: "stratified split: holds out the same fraction of each class, or of each quantile bin of a numeric target"},
+			Summary: "holds out the same fraction of each class. A numeric target is first divided into quantile bins"},
 		{Name: "group", Type: nn.TypeText,
-			Summary: "a column, such as patient: rows with the same value stay in one split. It holds for both test and validation, and is not an input unless columns gives it a type"},
+			Summary: "keeps rows in the same split if they have the same value in this column, such as a patient ID. " + splitColumnNote},
 		{Name: "time", Type: nn.TypeText,
-			Summary: "a column of dates or numbers: the latest rows are held out. It holds for both test and validation, and is not an input unless columns gives it a type"},
+			Summary: "holds out the latest rows according to this column of dates or numbers. " + splitColumnNote},
 	}
 	return slices.DeleteFunc(all, func(f nn.Field) bool { return !slices.Contains(keys, f.Name) })
 }

@@ -104,7 +104,7 @@ func Format() core.Format {
 					Summary: "allows repeat purchases, as in a supermarket. Every row then counts, and the model can recommend items that the user already " +
 						"has. By default, rows with the same user and item are merged, and a user's own items are never recommended"},
 				nn.Field{Name: "length", Type: nn.TypeInteger, Default: 200, Min: core.Bound(1), Max: core.Bound(1 << 12),
-					Summary: fmt.Sprintf("how many of a user's most recently liked items the input `items` holds. The input `recent` always holds the last 5", recentItems)},
+					Summary: fmt.Sprintf("how many of a user's most recently liked items the input `items` holds. The input `recent` holds the last %d", recentItems)},
 				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "each user's history is cut at several " +
 					"points to make training records. This is the number of liked items between two cuts"},
 				core.EncodingField(),

@@ -129,7 +129,7 @@ func Format() core.Format {
 					Summary: "how numeric targets are scaled. `global` applies `normalise_target` to the whole training set, and `window` standardizes each " +
 						"window by its own mean and standard deviation. `auto` chooses `window` if the series have a strong trend or very different magnitudes"},
 				rows(nn.Field{Name: "season", Type: nn.TypeInteger, Summary: "the length of a season in rows, such as 7 for daily data with a weekly " +
-					"pattern. The seasonal naive baseline looks back this far. By default, lockstep infers it from the data"}),
+					"pattern. The last-season baseline looks back this far. By default, lockstep infers it from the data"}),
 				nn.Field{Name: "smoothing", Type: nn.TypeBoolean,
 					Summary: "gives the model an exponential smoothing forecast of each target as an extra input, which `model: auto` uses as its starting " +
 						"point. The forecast adds five rows to the window for each forecast step"},

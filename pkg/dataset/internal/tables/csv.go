@@ -155,7 +155,7 @@ func Format() core.Format {
 	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
-	fields[target].Summary += ". Several columns are either the separate targets of `outputs`, or one numeric vector for a single `loss`. Only autoencoders and the `contrastive` loss need no target"
+	fields[target].Summary += ". Several columns are either the separate targets of `outputs`, or one numeric vector for a single `loss`. A target is required, except for autoencoders, the `contrastive` loss and rerankers that learn from negative examples"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
 			Summary: "groups columns into named inputs, which layers select with `from`. An input can be one text column, a pair of text columns for a pretrained model, one image column, several ID columns, or several columns of the remaining types. Columns that belong to no input are ignored"},

@@ -33,7 +33,7 @@ func retrievalFields() []nn.Field {
 			"`query` applies to anchors, and `document` or `passage` to positives and negatives. The key `default` applies to all texts that no other " +
 			"key covers"},
 		{Name: "max_negatives", Type: nn.TypeInteger, Min: core.Bound(1), Max: core.Bound(64),
-			Summary: fmt.Sprintf("the number of hard negatives that the `contrastive` loss uses from each row's list. The default is 7", defaultNegatives)},
+			Summary: fmt.Sprintf("the number of hard negatives that the `contrastive` loss uses from each row's list. The default is %d", defaultNegatives)},
 		{Name: "negatives", Type: nn.TypeTexts, Summary: "for a reranker, the columns that hold negative examples, as texts or lists of texts. Each " +
 			"row is expanded into text pairs, with the target 1 for the row's own pair and 0 for each negative. lockstep fills in this field"},
 	}

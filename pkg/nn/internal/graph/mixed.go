@@ -69,6 +69,9 @@ func (p Precision) suitsMixed(n *Node, j int) bool {
 func (p Precision) stepRows(n *Node, j int) float64 {
 	records := cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
 	rows := float64(n.Each) * float64(layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)]))
+
+	// A layer that computes only the first position, as in the last block of a BERT or ViT classifier, gets one row per
+	// record. It therefore stays in float32 if the batch has fewer than minMixedRows records.
 	if n.FirstOnly {
 		rows = min(rows, 1)
 	}

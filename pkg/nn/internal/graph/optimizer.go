@@ -38,7 +38,7 @@ func optimizerEntry(name, summary string, lr float64, fields ...schema.Field) sc
 // lazyField returns the field "lazy", which is offered by the optimizers that update each element independently.
 func lazyField() schema.Field {
 	return schema.Boolean("lazy", false, "updates only the embedding rows that the batch looks up, as PyTorch's SparseAdam does. Other rows keep "+
-		"their weights and optimizer state, and are not regularized in that step")
+		"their weights and optimizer state, and get no `weight_decay` or `l1` in that step")
 }
 
 func sgdKind() optimizerKind {

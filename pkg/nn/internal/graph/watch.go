@@ -24,7 +24,7 @@ func watchFields(patience int, then string) []schema.Field {
 		{Name: "metric", Type: schema.TypeText, Default: "loss", Summary: "the metric to watch, which is `loss` or one of the job's metrics. It is " +
 			"measured on the validation set, or on the test set if there is no validation set"},
 		schema.Integer("patience", patience, "the number of evaluations in a row without improvement that "+then).AtLeast(1),
-		schema.Number("min_delta", 0, "the smallest change in the metric that counts as an improvement").AtLeast(0),
+		schema.Number("min_delta", 0, "an evaluation counts as an improvement only if it beats the best result by more than this").AtLeast(0),
 	}
 }
 

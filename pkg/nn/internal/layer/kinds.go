@@ -64,7 +64,7 @@ func trained(kinds ...LayerKind) []LayerKind {
 		kinds[i].Fields = append(kinds[i].Fields, schema.Number(LRFactor, 1,
 			"multiplies the learning rate of this layer. 0 freezes the layer, which then runs in inference mode").AtLeast(0),
 			schema.Field{Name: TieField, Type: schema.TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"},
-			schema.Field{Name: TensorsField, Type: schema.TypeMap, Summary: "renames the layer's tensors, as in {weight: encoder.w}. Layers that use " +
+			schema.Field{Name: TensorsField, Type: schema.TypeMap, Summary: "sets the full names of the layer's tensors, as in {weight: encoder.w}. Layers that use " +
 				"the same name share that parameter"})
 	}
 	return kinds

@@ -46,7 +46,7 @@ func batchSchema() schema.Field {
 	return schema.Field{Name: batchField, Type: schema.TypeMappings,
 		Summary: "for a loss with `like: raw` that depends on the whole global batch, such as Dice. The loss's `layers` then compute n numbers for " +
 			"each record, and an entry of this list combines them into the loss of the batch. Every batch size that occurs in training needs an entry. " +
-			"Evaluation batches whose size has no entry are left out of the reported loss",
+			"Evaluation batches do not consist of consecutive records, and those whose size has no entry are left out of the reported loss",
 		Fields: []schema.Field{
 			schema.Integer("records", anySize, "the batch size that this entry handles. An entry with 0 handles all other sizes").AtLeast(0),
 			schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "the operations that compute the loss of the batch from `output` and from " +

@@ -14,7 +14,7 @@ type Divergence struct{ composedLoss }
 func divergenceKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "kl_divergence", Class: schema.ClassLoss,
-			Summary: "the Kullback-Leibler divergence between the target and the softmax of the output. The target is a distribution of two or more probabilities that sum to 1"},
+			Summary: "the Kullback-Leibler divergence KL(target, softmax(output)), which weights each term by the target. The target is a distribution of two or more probabilities that sum to 1"},
 		Contains: layer.IsSoftmax,
 		Fit: func(s *LossSite) Loss {
 			n, ok := s.numbers("kl_divergence")

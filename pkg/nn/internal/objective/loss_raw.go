@@ -36,7 +36,7 @@ func rawFields() []schema.Field {
 	return []schema.Field{
 		{Name: divisorField, Type: schema.TypeText, Summary: "for a loss with `like: raw`, the name of an operation that computes each record's " +
 			"part of the denominator, such as its number of unmasked targets. The loss of a batch is the sum of the records' losses divided by the sum of " +
-			"these numbers. They must not be negative, and get no gradient"},
+			"these numbers. They must not be negative, and get no gradient. By default, each record counts as 1"},
 		{Name: reductionField, Type: schema.TypeText, Values: []string{"mean", "sum"},
 			Summary: "for a loss with `like: raw`, whether training minimizes the mean or the sum over the global batch. The reported loss is a mean in both cases"},
 		batchSchema(),
