@@ -36,6 +36,7 @@ func typedIn(t *testing.T, page, heading string) string {
 		case strings.HasPrefix(line, "```"):
 			inside = line == "```console\n"
 		case !inside:
+		case m == nil && !strings.HasPrefix(line, " "): // is the output of the command above
 		case m == nil: // continues the command above
 			script.WriteString(line)
 		case m[1] == "laptop":

@@ -149,7 +149,7 @@ func threeWays(t *testing.T) []string {
 }
 
 func TestOperationsBeginsWithTheExamplesOfTheREADME(t *testing.T) {
-	guide, _, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "docs", "clusters", "standing-cluster.md")), "\n## On several machines\n")
+	guide, _, _ := strings.Cut(clusterGuide(t, "standing-cluster.md"), "\n## On several machines\n")
 	if diff := cmp.Diff(threeWays(t), shellBlocks(guide)); diff != "" {
 		t.Error(diff)
 	}
@@ -164,9 +164,8 @@ func TestREADMEOnOneMachine(t *testing.T) {
 	// On a busy machine the nodes may start more slowly than submit waits. The namespace of processes ends them with the shell.
 	script := strings.Replace(ways[0], "lockstep submit", "lockstep cluster ready --workers 3\nlockstep submit", 1) + "{\n" + ways[1] + "} >grpc.json\n"
 	out := w.foreground("laptop", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-euo", "pipefail", "-c", script)
-	if !strings.Contains(out, "on 3 workers") {
-		t.Errorf("the job did not use all workers:\n%s", out)
-	}
+	shown := regexp.MustCompile("(?s)```text\n(.*?)\n```").FindStringSubmatch(clusterGuide(t, "standing-cluster.md"))[1]
+	w.shows(typed{shown: strings.Split(shown, "\n")}, out) // the guide begins with the same commands
 	w.printed = out + w.foreground("laptop", "lockstep", "train", "examples/digits/job.yaml")
 	w.checkSameHash()
 

@@ -149,6 +149,20 @@ func TestSSHTrainsOneLineJob(t *testing.T) {
 	s.trainThroughFaults(slices.Concat(trainAndLog(), job))
 }
 
+// TestSSHGuide runs the first command of docs/clusters/run.md.
+func TestSSHGuide(t *testing.T) {
+	s := newSSHSite(t)
+	table := []byte("a,b,label\n")
+	for i := range 2000 {
+		table = fmt.Appendf(table, "%d.5,%d.5,%t\n", i*37%101, i*13%59, i*37%101 > i*13%59)
+	}
+	s.write("data.csv", string(table))
+
+	c := transcript(sampleValues.ReplaceAllString(clusterGuide(t, "run.md"), "…"))[0]
+	w := &world{homes: newHomes(t, 0)}
+	w.shows(c, s.run(c.args[3], c.args[5:]...).ends(0))
+}
+
 func TestSSHTrainsPyTorchScript(t *testing.T) {
 	s := newSSHSite(t)
 	s.env = append(s.env, "LOCKSTEP_PROGRAM="+program("lockstep"))
