@@ -39,10 +39,14 @@ func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 
 // fitToLaunch adjusts a request so that its job does not wait for more workers than `lockstep run` will ever provide.
 // Lost machines are rarely replaced. A job with exact arithmetic is therefore allowed to run on as few as one worker,
-// which gives the same model.
+// which gives the same model. Its workers.min becomes a preference, so that it still uses that many while they exist.
 func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
 	if spec.Exact {
-		return fitRequest(ctx, spec, request, 1, c.on.Log)
+		fitted, err := fitRequest(ctx, spec, request, 1, c.on.Log)
+		if err == nil && spec.Workers.Min > max(spec.Workers.Prefer, 1) {
+			fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.prefer=", spec.Workers.Min))
+		}
+		return fitted, err
 	}
 	if workers := c.on.Launch.Workers; spec.Workers.Min > workers {
 		err := fmt.Errorf("the job's workers.min is %d, but `lockstep run` has %s, and with arithmetic: fast the model depends on their number", spec.Workers.Min, display.Plural(workers, "worker"))
