@@ -124,7 +124,9 @@ func (j *Job) Unplanned() (*Job, error) {
 	}
 	unplanned := fitted.Estimates.(*Job)
 	unplanned.Root, unplanned.Data = j.Root, j.Data
-	return unplanned, unplanned.outlineWeights()
+
+	// Both jobs start from the same files. Verifying their checksums again would take long for a large model.
+	return unplanned, unplanned.outlineShapes()
 }
 
 // SuggestScale returns a message that suggests a value for the job's "scale" field, if that would make the job finish

@@ -3,11 +3,13 @@ package estimate
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -150,6 +152,38 @@ func TestLargeNetworksAreCounted(t *testing.T) {
 }
 
 func oneWorker(*prepare.Job) int { return 1 }
+
+// Hashing a large model takes long, so the unplanned job must not read the weights again. The test detects a second
+// pass by changing a weight after the first one, which would make the checksum differ.
+func TestUnplannedJobDoesNotHashTheWeightsAgain(t *testing.T) {
+	root := hubtest.Folder(t, "bert")
+	if err := os.WriteFile(filepath.Join(root, "texts.csv"), []byte(hubtest.Texts(4000)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const text = "name: texts\nmodel: ./\nscale: {machines: 4, cores: 1, network: 100Gbit, latency: 1us}\n" +
+		"data: {format: csv, train: texts.csv, target: category, columns: {text: text, other: ignore, score: ignore, category: category}}\n"
+	spec, err := job.Decode("job.yaml", []byte(text), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	planned, err := prepare.Outline(t.Context(), spec, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	path := filepath.Join(root, "model.safetensors")
+	weights, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	weights[len(weights)-4] ^= 1
+	if err := os.WriteFile(path, weights, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if unplanned, err := planned.Unplanned(); err != nil || unplanned == nil {
+		t.Errorf("no unplanned job for the plan %q: %v", planned.ScaleNote(), err)
+	}
+}
 
 // The job to which a plan is compared costs the same as the job whose file has no scale section.
 func TestPlanIsComparedWithTheUnplannedJob(t *testing.T) {
