@@ -106,7 +106,7 @@ func trainAndLog() []string {
 }
 
 // laterStart matches the event of a job that has continued from a later step than 0.
-const laterStart = `continues from .*checkpoint at epoch`
+const laterStart = `continues from .*checkpoint at (the end of )?epoch`
 
 func TestLaunchSurvivesAndContinues(t *testing.T) {
 	tier.From(t, tier.CI)

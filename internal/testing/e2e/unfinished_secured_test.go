@@ -72,5 +72,6 @@ func TestUnfinishedModelsOnASecuredCluster(t *testing.T) {
 	if out := h.says("anna", "resume", id); strings.Contains(out, "from the beginning") {
 		t.Errorf("the job starts over:\n%s", out)
 	}
-	await(id, "queued again; it continues from epoch")
+	continues := regexp.MustCompile(`queued again; it continues from (the end of )?epoch`)
+	h.until(id+" logs that it continues", func() bool { return continues.MatchString(h.run("anna", "", "logs", id)) })
 }
