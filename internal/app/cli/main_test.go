@@ -344,3 +344,12 @@ func TestHelpOfFlags(t *testing.T) {
 		})
 	}
 }
+
+func TestRateSearchWarnsThatItWritesNoFile(t *testing.T) {
+	for line, warns := range map[string]bool{"--lr --out b.yaml": true, "--lr --study s.json": true, "--lr": false, "--out b.yaml": false} {
+		out, _ := typed(t, strings.Fields("tune absent.yaml "+line)...)
+		if strings.Contains(out, "has no effect with --lr") != warns {
+			t.Errorf("tune %s prints %q", line, out)
+		}
+	}
+}

@@ -67,7 +67,7 @@ selects a cluster, unless you pass --workers, --threads, --study or
 --coordinators= with an empty value.
 
 --lr searches for the learning rate alone, in short trainings, without a search
-section.
+section. It prints the best rate, and writes no job file.
 
 With --json, one object is printed, with the fields best, baseline and trials.
 Each trial has a name, its settings, and the value of the metric. Its fields
@@ -149,6 +149,12 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	case t.Detach && config.OnCommandLine(flags, "detach"):
 		return usererr.Usage(errors.New("--detach needs a cluster that continues the search: give --coordinators"))
 	}
+	for _, name := range []string{"out", "study"} {
+		if t.Rate && config.OnCommandLine(flags, name) {
+			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect with --lr, which prints the best learning rate and writes no file", name))
+		}
+	}
+
 	base := strings.TrimSuffix(t.File.Path, filepath.Ext(t.File.Path))
 	t.StudyFile, t.Out = cmp.Or(t.StudyFile, base+".study.json"), cmp.Or(t.Out, base+".best.yaml")
 	r, err := t.Run(cmd.Context())

@@ -109,6 +109,10 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	if r.Job != "" {
 		fmt.Fprintf(out, "\n%s gives this result: lockstep train %s%s\n", t.Out, t.Out, t.rootFlag())
 	}
+	if t.Rate && len(r.Best.Settings) == 1 {
+		_, rate, _ := strings.Cut(r.Best.Settings[0], "=")
+		fmt.Fprintf(out, "\nto train with this learning rate, add --lr %s to lockstep train or submit\n", rate)
+	}
 	if r.Search != "" {
 		fmt.Fprintf(out, "the cluster has its model: lockstep download %s\n", r.Search)
 	}
