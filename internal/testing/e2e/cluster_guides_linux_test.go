@@ -15,8 +15,8 @@ import (
 // These tests follow the console blocks of the guides in docs/clusters. Each machine is a folder on this one.
 
 // sampleValues matches what the guides print in full although it varies: dates, token ids, measurements, and the
-// workers that the scheduler has chosen from its measurements.
-var sampleValues = regexp.MustCompile(`\d{4}-\d\d-\d\d( [\d:]+)?|22bmjiyl|meo3wkdx|k3v7qm2a|4,8\d\d .*|\d workers: (w1|a),.*`)
+// workers, lanes and generations that the scheduler has chosen from its measurements.
+var sampleValues = regexp.MustCompile(`\d{4}-\d\d-\d\d( [\d:]+)?|22bmjiyl|meo3wkdx|k3v7qm2a|4 +4,8\d\d .*|generation 2|\d workers: (w1|a),.*`)
 
 func clusterGuide(t *testing.T, page string) string {
 	return readFile(t, filepath.Join("..", "..", "..", "docs", "clusters", page))
@@ -125,12 +125,12 @@ func TestGuideToJobs(t *testing.T) {
 			w.await("lockstep logs digits-5", "end of epoch 1")
 			noError(t, w.procs["w2"].Process.Signal(syscall.SIGILL))
 			_ = w.procs["w2"].Wait() // its error says that it crashed
-			w.await("lockstep logs digits-5", "generation 2")
+			w.await("lockstep logs digits-5", "continues without w2")
 			w.startWorker("w2")
 			w.await("lockstep logs digits-5", "this worker is back")
 		},
 		"logs --node":      func() { w.await("lockstep logs --node w2 || true", "SIGILL") },
-		"lockstep workers": func() { w.await("lockstep workers", `w1 +digits-5 +4 .*\nw2 +digits-5 +4 `) },
+		"lockstep workers": func() { w.await("lockstep workers", `w1 +digits-5 +\d .*\nw2 +digits-5 +\d `) },
 	})
 }
 
