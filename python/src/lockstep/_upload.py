@@ -98,6 +98,7 @@ class Upload:
                     for _ in connection.retry(attempt, self._deadline, submits=True):
                         pass
                 except ResourceExhausted as refusal:
+                    self._announcement.advance(0)  # raises if the refusal is about a quota, which holds at every coordinator
                     refusals.append(refusal)
                     connection.switch_coordinator()
                 else:
