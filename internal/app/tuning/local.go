@@ -218,8 +218,10 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Tri
 
 	if t.On.Launch != nil {
 		// Inside `lockstep run`, use Queue. It uploads the data, and resumes the trial if an earlier launch was
-		// interrupted.
-		return c.Queue(ctx, spec, request)
+		// interrupted. The request has lowered workers.min already, so Queue must not adjust it again.
+		lowered := *spec
+		lowered.Workers.Min = 1
+		return c.Queue(ctx, &lowered, request)
 	}
 	return c.Submit(ctx, request)
 }

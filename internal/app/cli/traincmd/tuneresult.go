@@ -109,9 +109,10 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	if r.Job != "" {
 		fmt.Fprintf(out, "\n%s gives this result: lockstep train %s%s\n", t.Out, t.Out, t.rootFlag())
 	}
-	if t.Rate && len(r.Best.Settings) == 1 {
-		_, rate, _ := strings.Cut(r.Best.Settings[0], "=")
-		fmt.Fprintf(out, "\nto train with this learning rate, add --lr %s to lockstep train or submit\n", rate)
+	if t.Rate && t.attach == "" && len(r.Best.Settings) == 1 {
+		// Name the optimizer too. A plan may have chosen it, and would choose another one for a job that sets only --lr.
+		field, rate, _ := strings.Cut(r.Best.Settings[0], "=")
+		fmt.Fprintf(out, "\nto train with this learning rate, use %s\n", remedy.Set(field, remedy.Verbatim(rate)))
 	}
 	if r.Search != "" {
 		fmt.Fprintf(out, "the cluster has its model: lockstep download %s\n", r.Search)
