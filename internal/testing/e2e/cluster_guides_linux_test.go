@@ -15,8 +15,8 @@ import (
 // These tests follow the console blocks of the guides in docs/clusters. Each machine is a folder on this one.
 
 // sampleValues matches what the guides print in full although it varies: dates, token ids, measurements, and the
-// workers, lanes and generations that the scheduler has chosen from its measurements.
-var sampleValues = regexp.MustCompile(`\d{4}-\d\d-\d\d( [\d:]+)?|22bmjiyl|meo3wkdx|k3v7qm2a|4 +4,8\d\d .*|generation 2|\d workers: (w1|a),.*`)
+// workers and lanes that the scheduler has chosen from its measurements.
+var sampleValues = regexp.MustCompile(`\d{4}-\d\d-\d\d( [\d:]+)?|22bmjiyl|meo3wkdx|k3v7qm2a|4 +4,8\d\d .*|\d workers: (w1|a),.*`)
 
 func clusterGuide(t *testing.T, page string) string {
 	return readFile(t, filepath.Join("..", "..", "..", "docs", "clusters", page))
@@ -63,7 +63,8 @@ func (w *world) await(line, pattern string) {
 // in words. Each of its functions runs once, ahead of the first command that contains the function's key.
 func (w *world) followCommands(page string, before map[string]func()) {
 	workerToken := strings.Split(tokenText.FindString(w.printed), "_")[2]
-	page = strings.NewReplacer("10.0.0.1:7400", w.addresses[0], "/home/anna", "…", "revoke 22bmjiyl", "revoke "+workerToken).Replace(page)
+	page = strings.NewReplacer("10.0.0.1:7400", w.addresses[0], "/home/anna", "…", "generation 2", "generation …",
+		"revoke 22bmjiyl", "revoke "+workerToken).Replace(page)
 
 	for _, c := range transcript(sampleValues.ReplaceAllString(page, "…")) {
 		for key, prepare := range before {
@@ -130,7 +131,7 @@ func TestGuideToJobs(t *testing.T) {
 			w.await("lockstep logs digits-5", "this worker is back")
 		},
 		"logs --node":      func() { w.await("lockstep logs --node w2 || true", "SIGILL") },
-		"lockstep workers": func() { w.await("lockstep workers", `w1 +digits-5 +\d .*\nw2 +digits-5 +\d `) },
+		"lockstep workers": func() { w.await("lockstep workers", `w1 +digits-5 +[1-7] .*\nw2 +digits-5 +[1-7] `) },
 	})
 }
 
