@@ -140,9 +140,9 @@ func simulateTwo(ctx context.Context, j *prepare.Job, bitsPerSecond, spread floa
 		if err != nil {
 			return mean, err
 		}
-		mean.Step += s.Step / checkedWorkers
-		mean.Waiting += s.Waiting / checkedWorkers
-		mean.Bytes += s.Bytes / checkedWorkers
+		mean.Step += float64(s.Step / checkedWorkers)
+		mean.Waiting += float64(s.Waiting / checkedWorkers)
+		mean.Bytes += float64(s.Bytes / checkedWorkers)
 	}
 	return mean, nil
 }

@@ -48,7 +48,7 @@ func (o options) writeData(context.Context) error {
 // one in ten is about twice the median.
 func randomLength(random *rand.Rand, mean int) int {
 	const sigma = 0.5
-	return min(1+int(float64(mean)*math.Exp(sigma*random.NormFloat64()-sigma*sigma/2)), 4*mean)
+	return min(1+int(float64(mean)*math.Exp(float64(sigma*random.NormFloat64())-sigma*sigma/2)), 4*mean)
 }
 
 // writeTexts writes a table of passages, which it cuts at random from the articles of each topic of AG News.
@@ -85,7 +85,7 @@ func writePhotos(random *rand.Rand, dir string) error {
 		photo := image.NewRGBA(image.Rect(0, 0, photoWidth, photoHeight))
 		for i := range photo.Pix {
 			x, y, channel := i/4%photoWidth, i/4/photoWidth, i%4
-			photo.Pix[i] = uint8(112 + 90*math.Sin(float64(x*(class+1)+y*(channel+1))/60) + 32*random.Float64())
+			photo.Pix[i] = uint8(112 + float64(90*math.Sin(float64(x*(class+1)+y*(channel+1))/60)) + float64(32*random.Float64()))
 		}
 
 		var file bytes.Buffer

@@ -142,7 +142,7 @@ func (t task) describe(j *prepare.Job) planRow {
 	r.FirstBytes = min(r.EpochBytes, float64(int64(j.Spec.Lanes)*train.Window*train.RecordBytes()))
 	for _, held := range []*prepare.Split{j.Validation, j.Test} {
 		if held != nil {
-			r.HeldOutBytes += factor * float64(held.Manifest.Records*held.Manifest.RecordBytes())
+			r.HeldOutBytes += float64(factor * float64(held.Manifest.Records*held.Manifest.RecordBytes()))
 		}
 	}
 

@@ -65,8 +65,8 @@ func (r planRow) startAndDelivery(local timing, workers, cores int, link cost.Li
 	// Encoding the data uses all cores. Hashing and storing the pretrained model uses only one core. Its time per byte
 	// was measured by submitting the LoRA job, whose data are too small to affect that measurement.
 	const timedCores, secondsPerModelByte = 2, 2.7e-9
-	encoding := local.DataFactor * local.Submit * timedCores / float64(cores)
-	serial := secondsPerModelByte*local.ModelBytes + local.Start + local.Delivery
+	encoding := float64(local.DataFactor*local.Submit) * timedCores / float64(cores)
+	serial := float64(secondsPerModelByte*local.ModelBytes) + local.Start + local.Delivery
 	if r.Machines == 1 {
 		return encoding + serial
 	}
@@ -92,11 +92,11 @@ func (o outcome) waitForShards(rate float64) (waiting float64) {
 	epochSeconds := float64(o.Steps) * o.Step / o.Epochs
 	for epoch := 0.0; epoch < o.Epochs; epoch++ {
 		part := min(o.Epochs-epoch, 1)
-		bytes := part * o.EpochBytes * math.Pow(missed, epoch)
+		bytes := float64(part * o.EpochBytes * math.Pow(missed, epoch))
 		if epoch == 0 {
 			bytes -= o.FirstBytes // These count as part of the start.
 		}
-		waiting += max(bytes/rate-part*epochSeconds, 0)
+		waiting += max(bytes/rate-float64(part*epochSeconds), 0)
 	}
 
 	// The held-out records are sent once, for their first evaluation.
@@ -175,7 +175,7 @@ const lossHeading = `| job | machines | version | ideal | start, delivery | data
 // ideal, so it can be negative.
 func (o outcome) losses(one outcome) []float64 {
 	n := float64(o.Machines)
-	moreRecords := one.Passes / n * (o.Epochs/one.Epochs - 1)
+	moreRecords := float64(one.Passes / n * (o.Epochs/one.Epochs - 1))
 	other := func(o outcome) float64 { return o.WarmUp + o.Verification + o.Evaluation }
 	return []float64{one.seconds() / n, o.ends - one.ends/n, o.data, moreRecords, o.Passes - one.Passes/n - moreRecords,
 		o.Imbalance, o.Spread, o.AllReduce, o.Update - (one.Update+one.AllGather)/n, o.AllGather, other(o) - other(one)/n}
