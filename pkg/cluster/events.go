@@ -31,12 +31,13 @@ func (j *Job) checkpointPosition(s *State, c Cursor) string {
 	return s.position(c)
 }
 
-// cancelEvent returns the message for a job that has just been cancelled. The job's reason says who cancelled it.
+// cancelEvent returns the message for a job that has just been cancelled. The job's reason says who cancelled it. The
+// message gives no step, because the job's cursor lags behind the workers. The event of the last checkpoint has the step.
 func (j *Job) cancelEvent(s *State) string {
 	if !s.Writes(userEventsVersion) {
 		return "cancelled at " + s.position(j.Cursor)
 	}
-	return j.Reason + ", at " + s.position(j.Cursor)
+	return j.Reason
 }
 
 // resumeEvent returns the message for a cancelled or failed job that is queued again.

@@ -222,7 +222,7 @@ func TestLaunchWithAddressAndSecret(t *testing.T) {
 	pods[0].prints(`on 3 workers(?s:.*)epoch +1/`).signal(syscall.SIGTERM).ends(143)
 
 	pods[0] = pod(0, secret, "4m")
-	allEnd(pods, 0, "attached to rows-1", "on 3 workers", `is durable(?s:.*)resumed`)
+	allEnd(pods, 0, "attached to rows-1", "on 3 workers", `is durable(?s:.*)cancelled by the user\n(?s:.*)queued again; it continues from`)
 	s.same("want", "got")
 	s.awaitClean()
 }
