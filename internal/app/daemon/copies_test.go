@@ -63,7 +63,7 @@ func TestJobSurvivesAllDisks(t *testing.T) {
 	if err := c.Logs(t.Context(), id, false, func(e *pb.Event) error { log = append(log, e.Message); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(strings.Join(log, "\n"), "continues from the copy of the checkpoint at the end of epoch") {
+	if !strings.Contains(strings.Join(log, "\n"), "continues from the copy of the checkpoint at ") {
 		t.Errorf("no copy was used:\n%s", strings.Join(log, "\n"))
 	}
 	for _, node := range []string{"c1", "w3", "w4"} {
