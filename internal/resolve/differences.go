@@ -28,8 +28,12 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 	}
 	if h.sameFormat() {
 		for _, f := range h.encodingFields() {
-			if f.Name == "data.rules" && mayRaiseRules(old.Job) && spec.Data.Rules() > old.Job.Data.Rules() {
-				continue
+			if f.Name == "data.rules" {
+				// Compare the versions in effect, because a model file may state the default that the job omits.
+				now, then := spec.Data.Rules(), old.Job.Data.Rules()
+				if now == then || now > then && mayRaiseRules(old.Job) {
+					continue
+				}
 			}
 			// Skip the fields that do not change how the old records are encoded.
 			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) {

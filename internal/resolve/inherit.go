@@ -146,7 +146,9 @@ func (h *heir) inheritData(fields []nn.Field) {
 				continue
 			}
 		case "data.rules":
-			if h.LeavesRulesOfChatsOpen() && mayRaiseRules(h.old.Job) {
+			// A later stage chooses the rules of a new job. A resolved job that omits the field already has the default
+			// rules, like its start model.
+			if mayRaiseRules(h.old.Job) && (h.LeavesRulesOfChatsOpen() || defaults.Of(h.Spec).EndsDefaults()) {
 				continue
 			}
 		}

@@ -261,6 +261,33 @@ func TestContinuedJobNamesWhatDiffers(t *testing.T) {
 	}
 }
 
+// Some model files state the default version of the data rules, for example after training with a shared prompt. A job
+// that omits the field reads its data in the same way, so it gets no warning, and resolving it again changes nothing.
+func TestContinuedJobComparesTheRulesInEffect(t *testing.T) {
+	const text = "name: job\ndata: {format: language, train: chat.jsonl, test: {fraction: 0.25}}\nmodel: base\n"
+	root := t.TempDir()
+	writeRecords(t, root)
+	addBase(t, root, "llama")
+	_, first := submit(t, root, text, ownChat, "shared_prefix=true")
+	if first.Spec.Net.Prefix == nil {
+		t.Fatal("the first job has no shared prefix")
+	}
+	trainTo(t, first, 1, "first.safetensors")
+
+	for setting, want := range map[string][]string{"seed=1": nil, "data.rules=5": nil, "data.rules=7": nil, "data.rules=4": {"data.rules"}} {
+		resolved, next := submit(t, root, text, fromFirst, setting)
+		if got := warningsOf(resolved, "was trained with"); !slices.Equal(got, want) {
+			t.Errorf("%s: warnings about %v, want %v", setting, got, want)
+		}
+
+		again, err := prepare.Resolve(t.Context(), next.Spec, root)
+		noError(t, err)
+		if diff := cmp.Diff(string(next.Spec.Canonical()), string(again.Spec.Canonical())); diff != "" {
+			t.Errorf("%s: resolving changes a resolved job:\n%s", setting, diff)
+		}
+	}
+}
+
 func TestModelFile(t *testing.T) {
 	root := monthlyModel(t)
 	hubtest.Write(t, root, "empty.safetensors", "\x02\x00\x00\x00\x00\x00\x00\x00{}")
