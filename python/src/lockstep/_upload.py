@@ -98,7 +98,8 @@ class Upload:
                     for _ in connection.retry(attempt, self._deadline, submits=True):
                         pass
                 except ResourceExhausted as refusal:
-                    self._announcement.advance(0)  # raises if the refusal is about a quota, which holds at every coordinator
+                    # Stop if the leader has refused the job itself, for example over a quota. No coordinator would accept it.
+                    self._announcement.advance(0)
                     refusals.append(refusal)
                     connection.switch_coordinator()
                 else:
