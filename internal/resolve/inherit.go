@@ -146,9 +146,9 @@ func (h *heir) inheritData(fields []nn.Field) {
 				continue
 			}
 		case "data.rules":
-			// A later stage chooses the rules of a new job. A resolved job that omits the field already has the default
-			// rules, like its start model.
-			if mayRaiseRules(h.old.Job) && (h.LeavesRulesOfChatsOpen() || defaults.Of(h.Spec).EndsDefaults()) {
+			// Jobs of version 0.8 or earlier copy the field even if it has the default value. The order of their fields
+			// goes into the model file, so adding the field later would change their hash.
+			if h.LeavesRulesOfChatsOpen() && mayRaiseRules(h.old.Job) {
 				continue
 			}
 		}

@@ -123,12 +123,25 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 				resolved := check(short, append(inMode("file", other), still)...).Spec
 				again, err := prepare.Resolve(t.Context(), resolved, root)
 				noError(t, err)
-				if diff := cmp.Diff(string(resolved.Canonical()), string(again.Spec.Canonical())); diff != "" {
+				if diff := cmp.Diff(withRulesStated(t, resolved), withRulesStated(t, again.Spec)); diff != "" {
 					t.Errorf("resolving changes a resolved job:\n%s", diff)
 				}
 			})
 		}
 	}
+}
+
+// withRulesStated returns the text of a job with data.rules set to the version that is in effect. A resolved job that
+// has lost its version counts as a job of release 0.8, which copies the field from its start model even if it has the
+// default value.
+func withRulesStated(t *testing.T, spec *job.Spec) string {
+	t.Helper()
+	if version := spec.Data.Rules(); version != 0 {
+		var err error
+		spec, err = spec.With(job.Setting{Path: "data.rules", Value: version})
+		noError(t, err)
+	}
+	return string(spec.Canonical())
 }
 
 // The models of all releases continue as they ended, on the split that they had.
@@ -275,14 +288,14 @@ func TestContinuedJobComparesTheRulesInEffect(t *testing.T) {
 	trainTo(t, first, 1, "first.safetensors")
 
 	for setting, want := range map[string][]string{"seed=1": nil, "data.rules=5": nil, "data.rules=7": nil, "data.rules=4": {"data.rules"}} {
-		resolved, next := submit(t, root, text, fromFirst, setting)
+		resolved, _ := submit(t, root, text, fromFirst, setting)
 		if got := warningsOf(resolved, "was trained with"); !slices.Equal(got, want) {
 			t.Errorf("%s: warnings about %v, want %v", setting, got, want)
 		}
 
-		again, err := prepare.Resolve(t.Context(), next.Spec, root)
+		again, err := prepare.Resolve(t.Context(), resolved.Spec, root)
 		noError(t, err)
-		if diff := cmp.Diff(string(next.Spec.Canonical()), string(again.Spec.Canonical())); diff != "" {
+		if diff := cmp.Diff(string(resolved.Spec.Canonical()), string(again.Spec.Canonical())); diff != "" {
 			t.Errorf("%s: resolving changes a resolved job:\n%s", setting, diff)
 		}
 	}
