@@ -23,13 +23,12 @@ import (
 // Clean returns the contents of a YAML file with its encoding, line endings and spaces normalized. Bytes that are
 // neither valid UTF-8 nor marked as UTF-16 are left unchanged.
 func Clean(file []byte) []byte {
+	file = bytes.TrimPrefix(file, []byte("\ufeff"))
 	switch {
 	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
 		file = fromUTF16(file[2:], binary.LittleEndian)
 	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
 		file = fromUTF16(file[2:], binary.BigEndian)
-	default:
-		file = bytes.TrimPrefix(file, []byte("\ufeff"))
 	}
 	file = bytes.ReplaceAll(file, []byte("\r\n"), []byte("\n"))
 	file = bytes.ReplaceAll(file, []byte("\r"), []byte("\n"))

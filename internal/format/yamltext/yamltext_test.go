@@ -25,6 +25,7 @@ func TestClean(t *testing.T) {
 		"not UTF-8":         {"a:" + nbsp + "\xe9", "a:" + nbsp + "\xe9"},
 		"utf-16":            {mark16(binary.LittleEndian, "naïve: 𝛼\r\n"), "naïve: 𝛼\n"},
 		"utf-16 big endian": {mark16(binary.BigEndian, "a: 1"), "a: 1"},
+		"two marks":         {"\ufeff" + mark16(binary.BigEndian, "a: 1"), "a: 1"},
 		"nothing":           {"", ""},
 	} {
 		if got := string(Clean([]byte(c.file))); got != c.want {
