@@ -337,6 +337,20 @@ func TestShapesAreChecked(t *testing.T) {
 	}
 }
 
+// With K = 0 the operands are empty, so the product is zero whatever their leading dimensions are.
+func TestEmptyOperandsIgnoreTheirLeadingDimensions(t *testing.T) {
+	for _, e := range engines(t, 2) {
+		for transposed := range 4 {
+			g := Gemm{M: 49, N: 3, Lda: math.MaxInt, Ldb: math.MaxInt, TransA: transposed&1 > 0, TransB: transposed&2 > 0}
+			c := slices.Repeat([]float32{guard}, g.M*g.N)
+			e.Gemm(c, f32(1), f32(1), g)
+			if !slices.Equal(c, f32(len(c))) {
+				t.Errorf("%+v gives %v", g, c)
+			}
+		}
+	}
+}
+
 func FuzzShapes(f *testing.F) {
 	f.Add(0, []byte{2, 3, 4, 4, 3, 3, 0}, 6, 8, 12)
 	f.Add(3, []byte{2, 2, 4, 5, 3, 3, 3, 1, 1, 1, 1, 1, 1, 1}, 120, 80, 54)

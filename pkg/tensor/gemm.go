@@ -79,13 +79,15 @@ func (e *Engine) multiply(p *product) {
 	*p = product{}
 }
 
-// complete replaces each leading dimension that is 0 by the length of a stored row.
+// complete replaces each leading dimension that is 0 by the length of a stored row. It does the same for an empty
+// matrix, whose leading dimension no slice length limits, and could therefore make the offset of a row overflow.
 func (g *Gemm) complete() {
 	pick := func(ld *int, trans bool, rows, cols int) {
+		empty := rows == 0 || cols == 0
 		if trans {
 			cols = rows
 		}
-		if *ld == 0 {
+		if *ld == 0 || empty && *ld > 0 {
 			*ld = cols
 		}
 	}
