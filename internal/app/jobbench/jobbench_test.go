@@ -142,7 +142,9 @@ func TestCoresAreTheLimit(t *testing.T) {
 		{ring("a", 0.1), Straggler, Straggler, ""},
 		{ring("", 0.5), Straggler, Straggler, ""},
 		{ring("a", 0.5), Link, Cores, "shared cores: w1, w2 run 4 threads on the same 2-core machine"},
-		{ring("b", 0.5), Straggler, Cores, "busy cores: the threads of w2 wait for a CPU up to 50%"},
+		{ring("a", 0.5), Straggler, Cores, "shared cores"},
+		{ring("b", 0.5), Straggler, Straggler, "busy cores: the threads of w2 wait for a CPU up to 50%"},
+		{ring("b", 0.5), Computing, Cores, "busy cores: the threads of w2 wait for a CPU up to 50%"},
 		{ring("b", 0.5), Link, Link, ""},
 		{ring("a", 0.5), Data, Data, ""},
 	} {

@@ -46,18 +46,28 @@ type Timing struct {
 	DataSeconds float64 `json:"data_seconds"`
 	// StragglerSeconds is what the step would save if all workers computed as fast as the median one.
 	StragglerSeconds float64 `json:"straggler_seconds"`
-	// Contention explains which workers wait for a CPU. It is set if the bottleneck is Cores.
+	// Contention explains which workers wait for a CPU. It is set if that causes the bottleneck Cores or Straggler.
 	Contention string `json:"contention,omitempty"`
 }
 
-// checkCores makes shared or busy cores the bottleneck if the workers waited long for a CPU.
+// checkCores revises the diagnosis if the workers waited long for a CPU.
 //
-// A worker without a CPU looks like a straggler. If the workers compete with each other, it also looks like a slow link,
-// because they all wait for it in the all-reduce. Other programs on a busy machine do not explain a slow link.
+// Workers that compete for the same cores take turns at being slow. That looks like a straggler or like a slow link,
+// although neither is to blame. A worker that is slowed by other programs or by a CPU quota is a real straggler, so it
+// keeps that diagnosis and gets an explanation. Such a worker does not explain a slow link.
 func (t *Timing) checkCores(ring []placement.Worker) {
 	why, shared := placement.Contention(ring)
-	if why != "" && t.Limit != Data && t.Limit != Unknown && (shared || t.Limit != Link) {
+	if why == "" || t.Limit == Data || t.Limit == Unknown {
+		return
+	}
+
+	switch {
+	case shared:
 		t.Limit, t.Contention, t.Straggler = Cores, why, ""
+	case t.Limit == Straggler:
+		t.Contention = why
+	case t.Limit == Computing:
+		t.Limit, t.Contention = Cores, why
 	}
 }
 
