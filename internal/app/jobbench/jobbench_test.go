@@ -148,10 +148,13 @@ func TestCoresAreTheLimit(t *testing.T) {
 		{ring("b", 0.5), Link, Link, ""},
 		{ring("a", 0.5), Data, Data, ""},
 	} {
-		timing := Timing{Limit: c.found}
+		timing := Timing{Limit: c.found, Straggler: "w2"}
 		timing.checkCores(c.ring)
 		if timing.Limit != c.want || !strings.HasPrefix(timing.Contention, c.says) {
 			t.Errorf("%+v, want %s and %q", timing, c.want, c.says)
+		}
+		if shared := strings.HasPrefix(c.says, "shared cores"); shared != (timing.Straggler == "") {
+			t.Errorf("%+v: the straggler must be cleared exactly if the workers share their cores", timing)
 		}
 	}
 }

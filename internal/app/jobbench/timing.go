@@ -46,7 +46,7 @@ type Timing struct {
 	DataSeconds float64 `json:"data_seconds"`
 	// StragglerSeconds is what the step would save if all workers computed as fast as the median one.
 	StragglerSeconds float64 `json:"straggler_seconds"`
-	// Contention explains which workers wait for a CPU. It is set if that causes the bottleneck Cores or Straggler.
+	// Contention explains which workers wait for a CPU. It is set only if the bottleneck is Cores or Straggler.
 	Contention string `json:"contention,omitempty"`
 }
 
