@@ -301,6 +301,22 @@ func TestContinuedJobComparesTheRulesInEffect(t *testing.T) {
 	}
 }
 
+// The order in which a job of version 0.8 inherits its fields goes into the model file, and so into the hash.
+func TestOldJobInheritsTheRulesBeforeTheSplitter(t *testing.T) {
+	const text = "name: job\nversion: '0.8'\nedition: 10\ndata: {format: language, train: chat.jsonl, test: {fraction: 0.25}}\nmodel: base\n"
+	root := t.TempDir()
+	writeRecords(t, root)
+	addBase(t, root, "llama")
+	_, first := submit(t, root, text, "data.splitter=1")
+	trainTo(t, first, 1, "first.safetensors")
+
+	complete, _ := submit(t, root, text)
+	next, _ := submit(t, root, string(complete.Spec.Canonical()), fromFirst)
+	if got := string(next.Spec.Canonical()); !strings.Contains(got, "rules: 5, splitter: 1") {
+		t.Errorf("the job is\n%s", got)
+	}
+}
+
 func TestModelFile(t *testing.T) {
 	root := monthlyModel(t)
 	hubtest.Write(t, root, "empty.safetensors", "\x02\x00\x00\x00\x00\x00\x00\x00{}")
