@@ -144,7 +144,9 @@ func TestGuideToBackups(t *testing.T) {
 	submit := "lockstep submit " + pointsJob(t, 8)
 	w.shell("laptop", submit+" --watch; lockstep cluster drain gpu1; "+submit)
 
-	w.followCommands(clusterGuide(t, "backups.md"), map[string]func(){
+	// The report lists jobs in the order in which the cluster has learned of them, which varies.
+	page := strings.ReplaceAll(clusterGuide(t, "backups.md"), "(net-2, net-3)", "(net-…, net-…)")
+	w.followCommands(page, map[string]func(){
 		"--authority COPY": func() {
 			w.shell("laptop", "lockstep cluster undrain gpu1; lockstep watch net-2; "+submit+" --watch")
 			w.interrupt("gpu1")
@@ -159,7 +161,7 @@ func TestGuideToBackups(t *testing.T) {
 		},
 		"cluster report": func() {
 			w.startWorker("gpu1")
-			w.await("lockstep cluster report", "net-3")
+			w.await("lockstep cluster report", `gpu1: 2 jobs \((net-2, net-3|net-3, net-2)\); revoked token \w+, ben\n(.*\n)+ +net-4 of anna`)
 		},
 		"--forget-others": func() {
 			w.background("other", "Ctrl-C", []string{"lockstep", "up", "--listen", w.addresses[1], "--join", w.addresses[0], "--authority", "../first/COPY", "--workers", "0"})
