@@ -351,6 +351,27 @@ func TestEmptyOperandsIgnoreTheirLeadingDimensions(t *testing.T) {
 	}
 }
 
+// A matrix with one stored row never needs its leading dimension, so any value must give the same product.
+func TestSingleRowsIgnoreTheirLeadingDimensions(t *testing.T) {
+	for _, e := range engines(t, 2) {
+		for _, ld := range []int{math.MaxInt, math.MaxInt / 5, 1 << 30} {
+			for _, g := range []Gemm{
+				{M: 1, N: 70, K: 70, Lda: ld, Ldc: ld},
+				{M: 1, N: 70, K: 70, Lda: ld, Ldc: ld, TransB: true},
+				{M: 70, N: 70, K: 1, Lda: ld, Ldb: ld, TransA: true},
+				{M: 70, N: 1, K: 70, Ldb: ld, TransB: true},
+				{M: 70, N: 1, K: 3, Ldb: ld, TransB: true},
+			} {
+				c, ones := f32(g.M*g.N), slices.Repeat([]float32{1}, 70*70)
+				e.Gemm(c, ones, ones, g)
+				if want := slices.Repeat([]float32{float32(g.K)}, len(c)); !slices.Equal(c, want) {
+					t.Errorf("%+v gives %v", g, c)
+				}
+			}
+		}
+	}
+}
+
 func FuzzShapes(f *testing.F) {
 	f.Add(0, []byte{2, 3, 4, 4, 3, 3, 0}, 6, 8, 12)
 	f.Add(3, []byte{2, 2, 4, 5, 3, 3, 3, 1, 1, 1, 1, 1, 1, 1}, 120, 80, 54)
