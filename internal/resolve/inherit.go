@@ -146,8 +146,9 @@ func (h *heir) inheritData(fields []nn.Field) {
 				continue
 			}
 		case "data.rules":
-			// Jobs of version 0.8 or earlier copy the field even if it has the default value. The order of their fields
-			// goes into the model file, so adding the field later would change their hash.
+			// A new language model job does not inherit the default rules, because a later stage chooses the rules that its
+			// chats need. Jobs of version 0.8 or earlier must inherit the field here, even if it has the default value.
+			// The order of their fields is stored in the model file, so adding the field later would change their hash.
 			if h.LeavesRulesOfChatsOpen() && mayRaiseRules(h.old.Job) {
 				continue
 			}

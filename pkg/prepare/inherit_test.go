@@ -131,9 +131,9 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 	}
 }
 
-// withRulesStated returns the text of a job with data.rules set to the version that is in effect. A resolved job that
-// has lost its version counts as a job of release 0.8, which copies the field from its start model even if it has the
-// default value.
+// withRulesStated returns the text of a job with data.rules set to the version that is in effect. Tests use it to
+// compare jobs whether or not they spell out the default. A resolved job whose text lacks the comment with its version
+// is taken for a job of release 0.8, so resolving it again copies the default from its start model.
 func withRulesStated(t *testing.T, spec *job.Spec) string {
 	t.Helper()
 	if version := spec.Data.Rules(); version != 0 {

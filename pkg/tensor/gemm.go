@@ -79,8 +79,9 @@ func (e *Engine) multiply(p *product) {
 	*p = product{}
 }
 
-// complete replaces each leading dimension that is 0 by the length of a stored row. It does the same for an empty
-// matrix, whose leading dimension no slice length limits, and could therefore make the offset of a row overflow.
+// complete replaces each leading dimension that is 0 by the length of a stored row. It also replaces the leading
+// dimension of an empty matrix. An empty matrix fits into any slice, so check would accept a huge leading dimension,
+// and the offsets of the rows would then overflow.
 func (g *Gemm) complete() {
 	pick := func(ld *int, trans bool, rows, cols int) {
 		empty := rows == 0 || cols == 0
