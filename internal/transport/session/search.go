@@ -23,7 +23,45 @@ const (
 	MaxBusyBackoff = 4 * time.Second
 	// maxBusyAttempts is the number of refusals from a busy coordinator after which the worker tries the next one.
 	maxBusyAttempts = 5
+
+	// avoidFailedFor is how long a worker that waits for an election avoids a coordinator that has failed. It covers an
+	// election whose first two rounds have no winner.
+	avoidFailedFor = 15 * time.Second
 )
+
+// rotation chooses the coordinator that a worker asks next. It normally takes the addresses in turn.
+//
+// A call to a machine that is switched off takes until it times out, which is as long as a new leader waits for its
+// workers. A worker that makes such a call just before an election ends is therefore declared lost. So during an
+// election, the rotation skips the coordinators that have failed lately. If one of them returns and wins, the others
+// redirect the worker to it.
+type rotation struct {
+	turn     int
+	failedAt map[string]time.Time // by address
+}
+
+// record notes how a call or session ended. Anything but the answer that the coordinator does not lead is a failure.
+func (r *rotation) record(address string, err error) {
+	if notLeader(err) != nil {
+		delete(r.failedAt, address)
+	} else {
+		r.failedAt[address] = time.Now()
+	}
+}
+
+// next returns the address whose turn it is. If an election may be under way, it skips the coordinators that have
+// failed lately, unless all of them have.
+func (r *rotation) next(addresses []string, electing bool) string {
+	for skipped := 0; ; skipped++ {
+		address := addresses[r.turn%len(addresses)]
+		r.turn++
+
+		failed := time.Since(r.failedAt[address]) < avoidFailedFor
+		if !electing || !failed || skipped == len(addresses) {
+			return address
+		}
+	}
+}
 
 // backoff is exponential backoff with jitter.
 type backoff struct{ first, limit, last time.Duration }

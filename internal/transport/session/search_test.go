@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -99,5 +100,98 @@ func TestWorkersSpreadTheirReturn(t *testing.T) {
 		if time.Sleep(spread * 11 / 10); early > workers/2 || len(atNew) != workers {
 			t.Errorf("%d of %d workers arrived in a tenth of the time, and %d in all", early, workers, len(atNew))
 		}
+	})
+}
+
+// coordinatorAt serves sessions at an address. It refuses a worker with the error that refusal returns. If that is nil,
+// it welcomes the worker, and sends heartbeats until the session ends.
+func coordinatorAt(t *testing.T, port *simnet.Port, address string, refusal func() error) {
+	server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		if err := refusal(); err != nil {
+			return err
+		}
+		_ = stream.SendMsg(&pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{HeartbeatMs: 500, WorkerTtlMs: 3000}}})
+		for ctxtime.Sleep(stream.Context(), 500*time.Millisecond) == nil {
+			_ = stream.SendMsg(&pb.ConnectResponse{})
+		}
+		return nil
+	}))
+	listener := port.Listen(address)
+	go func() { _ = server.Serve(listener) }() // until Stop
+	t.Cleanup(server.Stop)
+}
+
+// redirect returns the error of a coordinator that does not lead. The leader's address is empty if it knows of none.
+func redirect(leader string) error {
+	refusal, _ := status.New(codes.FailedPrecondition, "does not lead").WithDetails(&pb.NotLeader{LeaderAddress: leader})
+	return refusal.Err()
+}
+
+// However long an election takes, a worker reaches the winner before the winner could declare it lost. So it must not
+// be waiting for the old leader, whose machine is switched off.
+func TestWorkerReachesTheWinnerOfAnElection(t *testing.T) {
+	for election := 3 * time.Second; election < 12*time.Second; election += 500 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			net := simnet.New(time.Millisecond)
+			lostAt := time.Now().Add(time.Second)
+			electedAt := lostAt.Add(election)
+			afterElection := func(answer error) func() error {
+				return func() error {
+					if time.Now().Before(electedAt) {
+						return redirect("")
+					}
+					return answer
+				}
+			}
+			coordinatorAt(t, net.Port("old"), "old:1", func() error { return nil })
+			coordinatorAt(t, net.Port("follower"), "follower:1", afterElection(redirect("new:1")))
+			coordinatorAt(t, net.Port("new"), "new:1", afterElection(nil))
+
+			s := newSession([]string{"old:1", "new:1", "follower:1"}, NewOutbox(), nil)
+			s.Timeout = 3 * time.Second
+			s.Dial, _ = secure.DialOptions(secure.Config{Dialer: net.Port("worker")})
+			var running sync.WaitGroup
+			t.Cleanup(running.Wait)
+			running.Go(func() { _ = s.Run(t.Context()) })
+
+			time.Sleep(time.Until(lostAt))
+			net.Cut("worker", "old")
+			net.Cut("old", "worker")
+			time.Sleep(election + backoffMax + 100*time.Millisecond)
+			if !s.Connected.Load() {
+				t.Errorf("the worker has no session a second after an election of %s", election)
+			}
+		})
+	}
+}
+
+// A worker avoids a failed coordinator only during an election, only for a while, and only if it knows another one.
+func TestRotationReturnsToFailedCoordinators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := rotation{failedAt: map[string]time.Time{}}
+		expect := func(when string, electing bool, want ...string) {
+			t.Helper()
+			var got []string
+			for range want {
+				got = append(got, r.next([]string{"a", "b"}, electing))
+			}
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
+				t.Errorf("%s, the worker asks %v, want %v", when, got, want)
+			}
+		}
+
+		r.record("a", context.DeadlineExceeded)
+		expect("during an election", true, "b", "b")
+		expect("without an election", false, "a", "b")
+
+		r.record("b", context.DeadlineExceeded)
+		expect("after both have failed", true, "a", "b")
+
+		r.record("b", redirect(""))
+		expect("after b has answered again", true, "b", "b")
+
+		time.Sleep(avoidFailedFor)
+		expect("after a while", true, "a", "b")
 	})
 }

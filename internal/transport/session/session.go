@@ -53,8 +53,8 @@ type Order struct {
 // numerics) differs.
 //
 // If a refusal includes the leader's address, the session tries that address immediately, but never follows two such
-// redirects in a row. Otherwise it tries the next configured address, after a backoff that doubles up to one second. It
-// keeps retrying a busy coordinator, with longer pauses.
+// redirects in a row. Otherwise it tries the next configured address (see rotation), after a backoff that doubles up to
+// one second. It keeps retrying a busy coordinator, with longer pauses.
 //
 // If a connected coordinator sends nothing, not even heartbeats, the session disconnects shortly before the worker
 // would be declared lost.
