@@ -87,6 +87,9 @@ func observe(t *testing.T, s site, job *pb.SubmitRequest, poll time.Duration, pl
 		}
 		r := &trial{cluster: newCluster(t, log, dir, s), poll: poll}
 		defer r.close()
+		if s.coordinators > 1 {
+			r.leaderID() // A split vote can delay the first leader by several seconds.
+		}
 		time.Sleep(5 * time.Second) // all workers are there
 		if s.upload != nil {
 			var err error
@@ -105,6 +108,22 @@ func (r *trial) submit(job *pb.SubmitRequest) string {
 		r.t.Fatalf("submit: %v", err)
 	}
 	return answer.GetJobId()
+}
+
+// leaderID waits until the cluster has a leader, and returns its id.
+func (r *trial) leaderID() string {
+	for range 60 {
+		nodes, err := r.client.Nodes(context.Background())
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		if i := slices.IndexFunc(nodes.Coordinators, (*pb.Coordinator).GetLeader); i >= 0 {
+			return nodes.Coordinators[i].Id
+		}
+		time.Sleep(time.Second)
+	}
+	r.t.Fatal("the cluster has no leader after a minute")
+	return ""
 }
 
 // close stops the cluster. If the test has failed, it shows the job's log.
