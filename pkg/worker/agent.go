@@ -40,8 +40,7 @@ var (
 // assignment that only asks the worker to prepare the job.
 type agent struct {
 	world
-	// probe measures the link to another worker. It is nil if links are not measured.
-	probe   probe
+	prober
 	tcp     *slowStart
 	id      string
 	threads int
@@ -274,7 +273,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	}
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want, supervision: a.supervision,
-		probe: a.probe, tcp: a.tcp, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
+		prober: a.prober, tcp: a.tcp, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
 	if err := a.fitReplica(j, g.lanes(), g.widest(), log); err != nil {
 		return err

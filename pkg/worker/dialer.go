@@ -31,10 +31,21 @@ type dialer struct {
 	ttl atomic.Int64
 	// connected is true while the worker has a session with a coordinator.
 	connected atomic.Bool
+	// opened is the time at which the latest session opened. It is set before connected becomes true.
+	opened atomic.Pointer[time.Time]
 }
 
 // Online reports whether there is a session with a coordinator.
 func (d *dialer) Online() bool { return d.connected.Load() }
+
+// interrupted reports whether connections to a worker need the leader's help, and this worker has been without a leader
+// at some time since the given one.
+func (d *dialer) interrupted(to *pb.Member, since time.Time) bool {
+	if d.endpoint.Direct(to) {
+		return false
+	}
+	return !d.Online() || !d.opened.Load().Before(since)
+}
 
 // Coordinators returns the addresses of the coordinators, with the last known leader first.
 func (d *dialer) Coordinators() []string {

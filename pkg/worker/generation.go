@@ -41,8 +41,7 @@ type world interface {
 // generation accesses the replica.
 type generation struct {
 	world
-	// probe measures the link to another worker. It is nil if links are not measured.
-	probe      probe
+	prober
 	tcp        *slowStart
 	task       *task
 	replica    *replica

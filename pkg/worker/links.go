@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -23,8 +24,14 @@ func (linksServer) Probe(context.Context, *pb.ProbeRequest) (*pb.ProbeResponse, 
 	return &pb.ProbeResponse{}, nil
 }
 
-// probe connects to another worker, sends it a small payload, and returns once the payload has arrived.
-type probe func(ctx context.Context, to *pb.Member) error
+// prober lets a generation measure the links to other workers. With the zero value, links are not measured.
+type prober struct {
+	// probe connects to another worker, sends it a small payload, and returns once the payload has arrived.
+	probe func(ctx context.Context, to *pb.Member) error
+	// interrupted reports whether the loss of the leader has interrupted the link to a worker since the given time. See
+	// [dialer.interrupted].
+	interrupted func(to *pb.Member, since time.Time) bool
+}
 
 // probeBytes is the size of a network probe's payload. It is large enough to distinguish a 100 Mbit/s link from a
 // faster one.

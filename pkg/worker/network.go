@@ -44,6 +44,8 @@ type network struct {
 	others []*pb.Member
 	// took holds the durations of the latest probes for each worker id, oldest first.
 	took map[string][]time.Duration
+	// checked is the time at which forgetInterrupted last ran.
+	checked time.Time
 	// past holds the worker's cumulative step counts and times at each of the most recent reports. Each entry was taken
 	// at the end of a step.
 	past []timeline.Totals
@@ -86,7 +88,7 @@ func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	n := &network{generation: g, others: remoteMembers(g.members, g.rank), took: map[string][]time.Duration{}}
+	n := &network{generation: g, others: remoteMembers(g.members, g.rank), took: map[string][]time.Duration{}, checked: time.Now()}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -130,6 +132,7 @@ func (n *network) run(ctx context.Context) {
 		if len(n.others) > 0 && time.Since(tried) >= rest && (n.waits() || time.Since(tried) >= slowProbeEvery) {
 			m, began := n.others[next%len(n.others)], time.Now()
 			n.try(ctx, m)
+			n.forgetInterrupted()
 			tried, rest = time.Now(), 0
 			if len(n.took[m.WorkerId]) >= minProbes {
 				rest = n.restAfter(tried.Sub(began))
@@ -137,6 +140,7 @@ func (n *network) run(ctx context.Context) {
 			next++
 		}
 		if time.Since(reported) >= networkEvery {
+			n.forgetInterrupted()
 			n.report()
 			reported = time.Now()
 		}
@@ -165,6 +169,21 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 	}
 	took := append(n.took[m.WorkerId], time.Since(began))
 	n.took[m.WorkerId] = took[max(0, len(took)-keptProbes):]
+}
+
+// forgetInterrupted discards the probes of the links that the loss of the leader has interrupted.
+//
+// A worker behind NAT can only be reached with the leader's help. While the leader is lost, probes to such a worker time
+// out, and the first probe afterwards is slow because it has to find the route again. A ring that the lost leader
+// relayed stands still during the same time, so the scheduler would blame that worker's network and remove the worker.
+func (n *network) forgetInterrupted() {
+	now := time.Now()
+	for _, m := range n.others {
+		if n.interrupted(m, n.checked) {
+			delete(n.took, m.WorkerId)
+		}
+	}
+	n.checked = now
 }
 
 // spent returns how long the worker trained between two snapshots of its timeline, and how much of that time it spent

@@ -15,6 +15,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+func neverInterrupted(*pb.Member, time.Time) bool { return false }
+
 // A worker that waits for three quarters of the time reports that, and how long probes of the
 // other machines take.
 func TestNetworkIsMeasured(t *testing.T) {
@@ -24,6 +26,7 @@ func TestNetworkIsMeasured(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3}, rank: 1,
 			members: []*pb.Member{{WorkerId: "near", Address: "a:1"}, {WorkerId: "w1", Address: "a:2"}, {WorkerId: "lossy", Address: "b:1"}, {WorkerId: "dead", Address: "c:1"}, {WorkerId: "old", Address: "d:1"}},
 		}
+		g.interrupted = neverInterrupted
 		g.probe = func(ctx context.Context, to *pb.Member) error {
 			switch probes++; to.Address {
 			case "b:1": // most packets are late, some are not
@@ -68,6 +71,7 @@ func TestNetworkCoversWholeSteps(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
 			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}},
 		}
+		g.interrupted = neverInterrupted
 		g.probe = func(context.Context, *pb.Member) error { return nil }
 		g.outbox.Begin()
 		stop := g.watchNetwork(t.Context())
@@ -95,6 +99,7 @@ func TestProbesSpareSlowLinks(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
 			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "w2", Address: "b:1"}},
 		}
+		g.interrupted = neverInterrupted
 		g.probe = func(context.Context, *pb.Member) error {
 			time.Sleep(each)
 			probes.Add(1)
@@ -123,6 +128,7 @@ func TestProbesSpareSaturatedLinks(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
 			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "w2", Address: "b:1"}},
 		}
+		g.interrupted = neverInterrupted
 		g.probe = func(ctx context.Context, _ *pb.Member) error {
 			probes.Add(1)
 			<-ctx.Done()
@@ -154,4 +160,41 @@ func TestTuningEndsWithTheLastTrial(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The loss of the leader discards the probes of the links that need the leader, and only those.
+func TestProbesAreForgottenWithTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &generation{
+			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
+			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "direct", Address: "b:1"}, {WorkerId: "relayed", Address: "c:1"}},
+		}
+		lostAt := time.Now().Add(20 * time.Second)
+		returnedAt := lostAt.Add(30 * time.Second)
+		g.interrupted = func(to *pb.Member, since time.Time) bool {
+			return to.WorkerId == "relayed" && time.Now().After(lostAt) && since.Before(returnedAt)
+		}
+		g.probe = func(ctx context.Context, to *pb.Member) error {
+			if g.interrupted(to, time.Now()) {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		}
+		g.outbox.Begin()
+		g.times.Enter(timeline.Waiting)
+		defer g.watchNetwork(t.Context())()
+
+		expect := func(at time.Time, want map[string]float64) {
+			t.Helper()
+			time.Sleep(time.Until(at))
+			if diff := cmp.Diff(want, g.outbox.Next().GetNetwork().GetProbes()); diff != "" {
+				t.Errorf("probes (-want +got):\n%s", diff)
+			}
+		}
+		expect(lostAt, map[string]float64{"direct": 0.02, "relayed": 0.02})
+		expect(returnedAt, map[string]float64{"direct": 0.02})
+		expect(returnedAt.Add(20*time.Second), map[string]float64{"direct": 0.02, "relayed": 0.02})
+	})
 }

@@ -225,7 +225,8 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 	c := w.config
 	return &agent{
 		stopTimeout: c.StopTimeout, supervision: newSupervision(w.dialer.Online), use: w.beginJob, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
-		world: others, probe: others.probe, id: c.ID, threads: w.config.Threads, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
+		world: others, prober: prober{probe: others.probe, interrupted: w.dialer.interrupted},
+		id: c.ID, threads: w.config.Threads, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 		tcp: &slowStart{tuner: &w.tuner, warning: session.NewWarning("keeping TCP's window open", w.outbox)},
 	}
@@ -262,6 +263,7 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 		Coordinators: c.Coordinators, Dial: w.dialer.options, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load, Learn: w.learn,
 		Opened: func(address string, ttl time.Duration) {
 			w.dialer.leader.Store(&address)
+			w.dialer.opened.Store(new(time.Now()))
 			w.dialer.ttl.Store(int64(ttl))
 			hub.SetPatience(ttl)
 		},

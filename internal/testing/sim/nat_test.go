@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
-
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -169,18 +167,37 @@ func TestRelayIsLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			natJob(4, 8).run(t, site{coordinators: 3, workers: 4, nat: []string{"w1", "w2", "w3", "w4"}}, func(r *trial) {
 				r.reaches(2, 15*time.Second)
-				nodes, err := r.client.Nodes(context.Background())
-				if err != nil {
-					r.t.Fatal(err)
-				}
-				leader := nodes.Coordinators[slices.IndexFunc(nodes.Coordinators, (*pb.Coordinator).GetLeader)].Id
-				c.lose(r.cluster, fault{who: leader})
+				c.lose(r.cluster, fault{who: r.leaderID()})
 				r.reaches(r.step()+2, c.pause)
 				if len(r.members()) != 4 {
 					r.t.Errorf("the job continues with %v", r.members())
 				}
 				r.succeeds(time.Minute)
 				r.costs(2, 1)
+			})
+		})
+	}
+}
+
+// A ring that has just grown has few probes of its links, so those that the loss of the relay delays would outweigh the
+// others. Whenever the relay is lost, no worker may be removed for a slow network.
+func TestLostRelayIsNoSlowLink(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Parallel()
+	for _, delay := range []time.Duration{3 * time.Second, 5 * time.Second} {
+		t.Run(delay.String(), func(t *testing.T) {
+			natJob(4, 8, "workers.min=3").run(t, site{coordinators: 3, workers: 3, nat: []string{"w1", "w2", "w3", "w4"}}, func(r *trial) {
+				r.addWorkers(1)
+				r.within(time.Minute, "w4 to join", func() bool { return len(r.members()) == 4 })
+				r.wait(delay)
+				r.switchOff(fault{who: r.leaderID()})
+
+				r.reaches(r.step()+2, time.Minute)
+				if len(r.members()) != 4 {
+					r.t.Errorf("the job continues with %v", r.members())
+				}
+				r.succeeds(time.Minute)
+				r.costs(3, 1)
 			})
 		})
 	}
