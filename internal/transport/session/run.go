@@ -36,14 +36,12 @@ func (s *Session) Run(ctx context.Context) error {
 	logged := map[string]string{}
 	pause, open := backoff{first: backoffMin, limit: backoffMax}, conns{}
 	defer open.close()
-	turns, electing := rotation{failedAt: map[string]time.Time{}}, false
-	for {
-		address, hinted := hint, hint != ""
-		if !hinted {
-			address = turns.next(s.Coordinators, electing)
+	silent := silentCoordinators{}
+	for i := 0; ; i++ {
+		address, hinted := s.Coordinators[i%len(s.Coordinators)], hint != ""
+		if hinted {
+			address, hint = hint, ""
 		}
-		hint = ""
-
 		welcomed, err := s.runAndReconnect(ctx, address, open)
 		switch {
 		case ctx.Err() != nil:
@@ -54,16 +52,18 @@ func (s *Session) Run(ctx context.Context) error {
 			return fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message())
 		}
 
-		turns.record(address, err)
+		silent.record(address, welcomed, err)
 		leader := notLeader(err).GetLeaderAddress()
-		// An election may be under way if the leader was just lost, or if a coordinator knows of no leader.
-		electing = welcomed || notLeader(err) != nil && leader == ""
-
 		switch {
 		case welcomed:
 			pause = backoff{first: min(max(backoffMin, s.spread/8), backoffMax), limit: min(max(backoffMax, s.spread/2), MaxBusyBackoff)}
 			clear(logged)
 			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
+			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
+				// Skip the address of the leader that was just lost. If its machine is gone, a second attempt could
+				// take longer than a new leader waits for this worker.
+				i++
+			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
 			s.Log.Warn("no session; will keep trying"+s.remedy(err), zap.String("coordinator", address), zap.Error(err))
@@ -71,6 +71,11 @@ func (s *Session) Run(ctx context.Context) error {
 		if leader != "" && leader != address && !hinted {
 			hint = leader
 			continue
+		}
+		if notLeader(err) != nil && leader == "" {
+			// The coordinator knows of no leader, so an election may be under way. If a coordinator that the worker skips
+			// here returns and wins, the other voters redirect the worker to it.
+			i = silent.skip(s.Coordinators, i+1) - 1
 		}
 		if err := ctxtime.Sleep(ctx, pause.next()); err != nil {
 			return err

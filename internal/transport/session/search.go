@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -24,43 +25,42 @@ const (
 	// maxBusyAttempts is the number of refusals from a busy coordinator after which the worker tries the next one.
 	maxBusyAttempts = 5
 
-	// avoidFailedFor is how long a worker that waits for an election avoids a coordinator that has failed. It covers an
+	// avoidSilentFor is how long a worker that waits for an election avoids a coordinator that was silent. It covers an
 	// election whose first two rounds have no winner.
-	avoidFailedFor = 15 * time.Second
+	avoidSilentFor = 15 * time.Second
 )
 
-// rotation chooses the coordinator that a worker asks next. It normally takes the addresses in turn.
+// silenceError means that a coordinator did not answer in time, so its machine may be switched off. A worker avoids such
+// a coordinator during an election.
+type silenceError struct{ error }
+
+// silentCoordinators maps the address of each coordinator that has stopped answering to the time of its last timeout.
 //
-// A call to a machine that is switched off takes until it times out, which is as long as a new leader waits for its
-// workers. A worker that makes such a call just before an election ends is therefore declared lost. So during an
-// election, the rotation skips the coordinators that have failed lately. If one of them returns and wins, the others
-// redirect the worker to it.
-type rotation struct {
-	turn     int
-	failedAt map[string]time.Time // by address
-}
+// A call to a machine that is switched off lasts until it times out, which is as long as a new leader waits for its
+// workers. A worker that made such a call just before the end of an election would be declared lost. A coordinator that
+// fails quickly is not recorded, because asking it again costs no time.
+type silentCoordinators map[string]time.Time
 
-// record notes how a call or session ended. Anything but the answer that the coordinator does not lead is a failure.
-func (r *rotation) record(address string, err error) {
-	if notLeader(err) != nil {
-		delete(r.failedAt, address)
-	} else {
-		r.failedAt[address] = time.Now()
+// record notes how a call or a session ended.
+func (c silentCoordinators) record(address string, welcomed bool, err error) {
+	switch {
+	case errors.As(err, new(silenceError)):
+		c[address] = time.Now()
+	case welcomed || notLeader(err) != nil:
+		delete(c, address)
 	}
 }
 
-// next returns the address whose turn it is. If an election may be under way, it skips the coordinators that have
-// failed lately, unless all of them have.
-func (r *rotation) next(addresses []string, electing bool) string {
-	for skipped := 0; ; skipped++ {
-		address := addresses[r.turn%len(addresses)]
-		r.turn++
-
-		failed := time.Since(r.failedAt[address]) < avoidFailedFor
-		if !electing || !failed || skipped == len(addresses) {
-			return address
+// skip returns the first turn, starting from the given one, whose coordinator has not been silent lately. The addresses
+// take their turns in a circle. If all of them have been silent, the result selects the same address as the argument.
+func (c silentCoordinators) skip(addresses []string, turn int) int {
+	for range addresses {
+		if time.Since(c[addresses[turn%len(addresses)]]) >= avoidSilentFor {
+			break
 		}
+		turn++
 	}
+	return turn
 }
 
 // backoff is exponential backoff with jitter.

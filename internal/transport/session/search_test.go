@@ -2,8 +2,8 @@ package session
 
 import (
 	"context"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,7 +104,7 @@ func TestWorkersSpreadTheirReturn(t *testing.T) {
 }
 
 // coordinatorAt serves sessions at an address. It refuses a worker with the error that refusal returns. If that is nil,
-// it welcomes the worker, and sends heartbeats until the session ends.
+// it welcomes the worker, and sends heartbeats until the session ends or refusal returns an error.
 func coordinatorAt(t *testing.T, port *simnet.Port, address string, refusal func() error) {
 	server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		if err := refusal(); err != nil {
@@ -112,6 +112,9 @@ func coordinatorAt(t *testing.T, port *simnet.Port, address string, refusal func
 		}
 		_ = stream.SendMsg(&pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{HeartbeatMs: 500, WorkerTtlMs: 3000}}})
 		for ctxtime.Sleep(stream.Context(), 500*time.Millisecond) == nil {
+			if err := refusal(); err != nil {
+				return err
+			}
 			_ = stream.SendMsg(&pb.ConnectResponse{})
 		}
 		return nil
@@ -125,6 +128,18 @@ func coordinatorAt(t *testing.T, port *simnet.Port, address string, refusal func
 func redirect(leader string) error {
 	refusal, _ := status.New(codes.FailedPrecondition, "does not lead").WithDetails(&pb.NotLeader{LeaderAddress: leader})
 	return refusal.Err()
+}
+
+// startWorker runs the session of a worker on the host "worker" until the test ends.
+func startWorker(t *testing.T, net *simnet.Network, coordinators ...string) *Session {
+	s := newSession(coordinators, NewOutbox(), nil)
+	s.Timeout = 3 * time.Second
+	s.Dial, _ = secure.DialOptions(secure.Config{Dialer: net.Port("worker")})
+
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = s.Run(t.Context()) })
+	return s
 }
 
 // However long an election takes, a worker reaches the winner before the winner could declare it lost. So it must not
@@ -147,12 +162,7 @@ func TestWorkerReachesTheWinnerOfAnElection(t *testing.T) {
 			coordinatorAt(t, net.Port("follower"), "follower:1", afterElection(redirect("new:1")))
 			coordinatorAt(t, net.Port("new"), "new:1", afterElection(nil))
 
-			s := newSession([]string{"old:1", "new:1", "follower:1"}, NewOutbox(), nil)
-			s.Timeout = 3 * time.Second
-			s.Dial, _ = secure.DialOptions(secure.Config{Dialer: net.Port("worker")})
-			var running sync.WaitGroup
-			t.Cleanup(running.Wait)
-			running.Go(func() { _ = s.Run(t.Context()) })
+			s := startWorker(t, net, "old:1", "new:1", "follower:1")
 
 			time.Sleep(time.Until(lostAt))
 			net.Cut("worker", "old")
@@ -165,33 +175,58 @@ func TestWorkerReachesTheWinnerOfAnElection(t *testing.T) {
 	}
 }
 
-// A worker avoids a failed coordinator only during an election, only for a while, and only if it knows another one.
-func TestRotationReturnsToFailedCoordinators(t *testing.T) {
+// A follower that is cut off from the others never learns of a leader. That must not keep a worker away from a leader
+// that has merely broken off the session.
+func TestWorkerReturnsToItsLeaderPastAnIsolatedFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := rotation{failedAt: map[string]time.Time{}}
-		expect := func(when string, electing bool, want ...string) {
-			t.Helper()
-			var got []string
-			for range want {
-				got = append(got, r.next([]string{"a", "b"}, electing))
+		net := simnet.New(time.Millisecond)
+		var broken atomic.Bool
+		coordinatorAt(t, net.Port("leader"), "leader:1", func() error {
+			if broken.Load() {
+				return status.Error(codes.Unavailable, "connection reset")
 			}
-			slices.Sort(got)
-			if !slices.Equal(got, want) {
-				t.Errorf("%s, the worker asks %v, want %v", when, got, want)
+			return nil
+		})
+		coordinatorAt(t, net.Port("isolated"), "isolated:1", func() error { return redirect("") })
+		s := startWorker(t, net, "leader:1", "isolated:1")
+
+		time.Sleep(time.Second)
+		broken.Store(true)
+		time.Sleep(time.Second)
+		if s.Connected.Load() {
+			t.Fatal("the session has not ended")
+		}
+
+		broken.Store(false)
+		time.Sleep(2*backoffMax + 100*time.Millisecond)
+		if !s.Connected.Load() {
+			t.Error("the worker has not returned after asking each coordinator once")
+		}
+	})
+}
+
+// A worker skips a silent coordinator only for a while, and only if it knows another one.
+func TestSilentCoordinatorsAreAskedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addresses, silent := []string{"a", "b"}, silentCoordinators{}
+		timeout := silenceError{context.DeadlineExceeded}
+		expect := func(when, want string) {
+			t.Helper()
+			if got := addresses[silent.skip(addresses, 0)%len(addresses)]; got != want {
+				t.Errorf("%s, the worker asks %s first, want %s", when, got, want)
 			}
 		}
 
-		r.record("a", context.DeadlineExceeded)
-		expect("during an election", true, "b", "b")
-		expect("without an election", false, "a", "b")
+		silent.record("a", false, timeout)
+		expect("after a was silent", "b")
 
-		r.record("b", context.DeadlineExceeded)
-		expect("after both have failed", true, "a", "b")
+		silent.record("b", false, timeout)
+		expect("after both were silent", "a")
 
-		r.record("b", redirect(""))
-		expect("after b has answered again", true, "b", "b")
+		silent.record("b", false, redirect(""))
+		expect("after b has answered again", "b")
 
-		time.Sleep(avoidFailedFor)
-		expect("after a while", true, "a", "b")
+		time.Sleep(avoidSilentFor)
+		expect("after a while", "a")
 	})
 }

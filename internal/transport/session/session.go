@@ -53,8 +53,9 @@ type Order struct {
 // numerics) differs.
 //
 // If a refusal includes the leader's address, the session tries that address immediately, but never follows two such
-// redirects in a row. Otherwise it tries the next configured address (see rotation), after a backoff that doubles up to
-// one second. It keeps retrying a busy coordinator, with longer pauses.
+// redirects in a row. Otherwise it tries the next configured address, after a backoff that doubles up to one second.
+// During an election it skips the coordinators that have been silent lately. It keeps retrying a busy coordinator, with
+// longer pauses.
 //
 // If a connected coordinator sends nothing, not even heartbeats, the session disconnects shortly before the worker
 // would be declared lost.
@@ -109,7 +110,7 @@ type Session struct {
 func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, timeout time.Duration, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("no welcome within %s", timeout)) })
+	late := time.AfterFunc(timeout, func() { cancel(silenceError{fmt.Errorf("no welcome within %s", timeout)}) })
 	defer late.Stop()
 
 	stream, err := pb.NewSessionsClient(conn).Connect(ctx)
@@ -139,7 +140,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 		err := s.receive(ctx, stream, func(listening bool) {
 			heard()
 			if listening {
-				heard = afterSilence(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })
+				heard = afterSilence(silence, func() { cancel(silenceError{fmt.Errorf("the coordinator sent nothing for %s", silence)}) })
 			}
 		})
 		cancel(err)
