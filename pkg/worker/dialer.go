@@ -38,8 +38,8 @@ type dialer struct {
 // Online reports whether there is a session with a coordinator.
 func (d *dialer) Online() bool { return d.connected.Load() }
 
-// interrupted reports whether connections to a worker need the leader's help, and this worker has been without a leader
-// at some time since the given one.
+// interrupted reports whether the loss of the leader may have interrupted the connections to another worker. That is the
+// case if they may need the leader's help, and this worker was without a session at any moment since the given time.
 func (d *dialer) interrupted(to *pb.Member, since time.Time) bool {
 	if d.endpoint.Direct(to) {
 		return false

@@ -24,7 +24,8 @@ func (linksServer) Probe(context.Context, *pb.ProbeRequest) (*pb.ProbeResponse, 
 	return &pb.ProbeResponse{}, nil
 }
 
-// prober lets a generation measure the links to other workers. With the zero value, links are not measured.
+// prober lets a generation measure the links to other workers. Either both of its fields are set, or neither is, and
+// then links are not measured.
 type prober struct {
 	// probe connects to another worker, sends it a small payload, and returns once the payload has arrived.
 	probe func(ctx context.Context, to *pb.Member) error

@@ -132,15 +132,16 @@ func (n *network) run(ctx context.Context) {
 		if len(n.others) > 0 && time.Since(tried) >= rest && (n.waits() || time.Since(tried) >= slowProbeEvery) {
 			m, began := n.others[next%len(n.others)], time.Now()
 			n.try(ctx, m)
-			n.forgetInterrupted()
 			tried, rest = time.Now(), 0
 			if len(n.took[m.WorkerId]) >= minProbes {
 				rest = n.restAfter(tried.Sub(began))
 			}
 			next++
 		}
+		if n.forgetInterrupted() {
+			rest = 0 // Measure these links anew.
+		}
 		if time.Since(reported) >= networkEvery {
-			n.forgetInterrupted()
 			n.report()
 			reported = time.Now()
 		}
@@ -171,19 +172,22 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 	n.took[m.WorkerId] = took[max(0, len(took)-keptProbes):]
 }
 
-// forgetInterrupted discards the probes of the links that the loss of the leader has interrupted.
+// forgetInterrupted discards the probes of the links that the loss of the leader has interrupted, and reports whether
+// there are such links.
 //
 // A worker behind NAT can only be reached with the leader's help. While the leader is lost, probes to such a worker time
 // out, and the first probe afterwards is slow because it has to find the route again. A ring that the lost leader
 // relayed stands still during the same time, so the scheduler would blame that worker's network and remove the worker.
-func (n *network) forgetInterrupted() {
+func (n *network) forgetInterrupted() (found bool) {
 	now := time.Now()
 	for _, m := range n.others {
 		if n.interrupted(m, n.checked) {
 			delete(n.took, m.WorkerId)
+			found = true
 		}
 	}
 	n.checked = now
+	return found
 }
 
 // spent returns how long the worker trained between two snapshots of its timeline, and how much of that time it spent
@@ -230,5 +234,6 @@ func (n *network) report() {
 			m.Probes[id] = slices.Sorted(slices.Values(took))[1].Seconds()
 		}
 	}
-	n.outbox.Fact(n.task.job, factNetwork, &pb.ConnectRequest{Message: &pb.ConnectRequest_Network{Network: m}})
+	// The leader may be lost already, without this worker having noticed. The next leader must then not get this report.
+	n.outbox.SessionFact(n.task.job, factNetwork, &pb.ConnectRequest{Message: &pb.ConnectRequest_Network{Network: m}})
 }

@@ -179,24 +179,28 @@ func TestRelayIsLost(t *testing.T) {
 	}
 }
 
-// A ring that has just grown has few probes of its links, so those that the loss of the relay delays would outweigh the
-// others. Whenever the relay is lost, no worker may be removed for a slow network.
-func TestLostRelayIsNoSlowLink(t *testing.T) {
+// The loss of the relay delays the probes of the workers' links, but no worker may be removed for a slow network. The
+// ring has just grown, so that there are few earlier probes. With a long TTL, the workers also report delayed probes
+// before they notice that the leader is lost.
+func TestLostRelayIsNotASlowLink(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Parallel()
-	for _, delay := range []time.Duration{3 * time.Second, 5 * time.Second} {
-		t.Run(delay.String(), func(t *testing.T) {
-			natJob(4, 8, "workers.min=3").run(t, site{coordinators: 3, workers: 3, nat: []string{"w1", "w2", "w3", "w4"}}, func(r *trial) {
+	for name, c := range map[string]struct{ delay, ttl time.Duration }{
+		"during the first steps": {delay: 3500 * time.Millisecond},
+		"a little later":         {delay: 6 * time.Second},
+		"with a long TTL":        {delay: 12 * time.Second, ttl: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			natJob(4, 8, "workers.min=3").run(t, site{coordinators: 3, workers: 3, nat: []string{"w1", "w2", "w3", "w4"}, ttl: c.ttl}, func(r *trial) {
 				r.addWorkers(1)
 				r.within(time.Minute, "w4 to join", func() bool { return len(r.members()) == 4 })
-				r.wait(delay)
+				r.wait(c.delay)
 				r.switchOff(fault{who: r.leaderID()})
 
-				r.reaches(r.step()+2, time.Minute)
-				if len(r.members()) != 4 {
-					r.t.Errorf("the job continues with %v", r.members())
+				r.succeeds(5 * time.Minute)
+				if strings.Contains(r.events(), "training continues without") {
+					r.t.Error("a healthy worker was removed")
 				}
-				r.succeeds(time.Minute)
 				r.costs(3, 1)
 			})
 		})

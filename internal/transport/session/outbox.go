@@ -19,6 +19,7 @@ const outboxNotes = 256
 //     acknowledged, so this is how a fact survives a leader that fails before committing it.
 //
 // Each fact has a subject, which consists of a job and a topic. A new fact replaces the old one with the same subject.
+// A fact that is queued with [Outbox.SessionFact] is forgotten when the next session begins.
 type Outbox struct {
 	wake chan struct{} // wake notifies the sending goroutine of new messages. Its capacity is 1.
 
@@ -29,7 +30,9 @@ type Outbox struct {
 }
 
 type entry struct {
-	fact    bool
+	fact bool
+	// expires is true for a fact that holds only until the next session begins.
+	expires bool
 	subject subject
 	message *pb.ConnectRequest
 	// sent is the number of the last coordinator session in which this message was sent. It applies to messages that
@@ -63,11 +66,21 @@ const TopicUnderflow = "summing gradients"
 // Fact queues a message that is sent again after every reconnection. It replaces any earlier message that Fact has
 // queued for the same job and topic.
 func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
-	s := subject{job, topic}
+	o.replace(entry{fact: true, subject: subject{job, topic}, message: m})
+}
+
+// SessionFact is like [Outbox.Fact], but the message is sent only in the current session. It suits a measurement that
+// whatever ends the session may have distorted.
+func (o *Outbox) SessionFact(job, topic string, m *pb.ConnectRequest) {
+	o.replace(entry{fact: true, expires: true, subject: subject{job, topic}, message: m})
+}
+
+// replace queues a fact in place of any earlier one with the same subject.
+func (o *Outbox) replace(fact entry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.dropLocked(func(e entry) bool { return e.fact && e.subject == s }, 1)
-	o.entries = append(o.entries, entry{fact: true, subject: s, message: m})
+	o.dropLocked(func(e entry) bool { return e.fact && e.subject == fact.subject }, 1)
+	o.entries = append(o.entries, fact)
 	o.notify()
 }
 
@@ -85,6 +98,7 @@ func (o *Outbox) Forget(job string, topics ...string) {
 func (o *Outbox) Begin() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.dropLocked(func(e entry) bool { return e.expires }, len(o.entries))
 	o.session++
 	o.notify()
 }

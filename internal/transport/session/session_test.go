@@ -153,6 +153,23 @@ func TestSessionRepeatsFacts(t *testing.T) {
 	}
 }
 
+// A fact that holds for one session is not sent in the next one, whether or not it was sent in its own.
+func TestSessionFactsExpire(t *testing.T) {
+	out := NewOutbox()
+	out.Begin()
+	out.SessionFact("j", "first", note("sent"))
+	if got := out.Next().GetNote().GetMessage(); got != "sent" {
+		t.Errorf("the first session sends %q, want its fact", got)
+	}
+	out.SessionFact("j", "second", note("not sent"))
+	out.Fact("j", "third", note("lasting"))
+
+	out.Begin()
+	if first, second := out.Next(), out.Next(); first.GetNote().GetMessage() != "lasting" || second != nil {
+		t.Errorf("the next session sends %v and %v, want only the lasting fact", first, second)
+	}
+}
+
 func note(text string) *pb.ConnectRequest {
 	return &pb.ConnectRequest{Message: &pb.ConnectRequest_Note{Note: &pb.Note{JobId: "j", Message: text}}}
 }

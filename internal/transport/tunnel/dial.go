@@ -48,8 +48,8 @@ func (e *Endpoint) setRoute(m *pb.Member, r route) {
 	e.routes[peerKey{m.WorkerId, m.Address}] = r
 }
 
-// Direct reports whether the given worker is known to answer at its own address. Any other connection to it is a
-// tunnel, which only the leader can set up.
+// Direct reports whether the given worker is known to answer at its own address, so that connecting to it does not need
+// the leader. It is false before the first connection, and after a connection has failed.
 func (e *Endpoint) Direct(m *pb.Member) bool { return e.routeTo(m).identified }
 
 // Dialer returns a dialer that connects to the given worker, either directly or through a tunnel.
