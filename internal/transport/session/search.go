@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,12 +53,18 @@ func (c silentCoordinators) record(address string, welcomed bool, err error) {
 }
 
 // skip returns the first turn, starting from the given one, whose coordinator has not been silent lately. The addresses
-// take their turns in a circle. If all of them have been silent, the result selects the same address as the argument.
+// take their turns in a circle.
+//
+// It skips nothing unless the other coordinators are a majority. A minority cannot elect a leader, so the leader would
+// need one of the silent coordinators anyway. More likely, this worker's own network was down.
 func (c silentCoordinators) skip(addresses []string, turn int) int {
-	for range addresses {
-		if time.Since(c[addresses[turn%len(addresses)]]) >= avoidSilentFor {
-			break
-		}
+	silent := func(address string) bool { return time.Since(c[address]) < avoidSilentFor }
+	others := slices.DeleteFunc(slices.Clone(addresses), silent)
+	if len(others) <= len(addresses)/2 {
+		return turn
+	}
+
+	for silent(addresses[turn%len(addresses)]) {
 		turn++
 	}
 	return turn

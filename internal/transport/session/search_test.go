@@ -142,8 +142,8 @@ func startWorker(t *testing.T, net *simnet.Network, coordinators ...string) *Ses
 	return s
 }
 
-// However long an election takes, a worker reaches the winner before the winner could declare it lost. So it must not
-// be waiting for the old leader, whose machine is switched off.
+// Even if an election takes several rounds, a worker reaches the winner before the winner could declare it lost. So it
+// must not be waiting for the old leader, whose machine is switched off.
 func TestWorkerReachesTheWinnerOfAnElection(t *testing.T) {
 	for election := 3 * time.Second; election < 12*time.Second; election += 500 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
@@ -205,10 +205,10 @@ func TestWorkerReturnsToItsLeaderPastAnIsolatedFollower(t *testing.T) {
 	})
 }
 
-// A worker skips a silent coordinator only for a while, and only if it knows another one.
+// A worker skips a silent coordinator only for a while, and only if the others can elect a leader.
 func TestSilentCoordinatorsAreAskedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		addresses, silent := []string{"a", "b"}, silentCoordinators{}
+		addresses, silent := []string{"a", "b", "c"}, silentCoordinators{}
 		timeout := silenceError{context.DeadlineExceeded}
 		expect := func(when, want string) {
 			t.Helper()
@@ -221,7 +221,7 @@ func TestSilentCoordinatorsAreAskedAgain(t *testing.T) {
 		expect("after a was silent", "b")
 
 		silent.record("b", false, timeout)
-		expect("after both were silent", "a")
+		expect("after a majority was silent", "a")
 
 		silent.record("b", false, redirect(""))
 		expect("after b has answered again", "b")
