@@ -173,7 +173,7 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 }
 
 // forgetInterrupted discards the probes of the links that the loss of the leader has interrupted, and reports whether
-// there are such links.
+// it has discarded any.
 //
 // A worker behind NAT can only be reached with the leader's help. While the leader is lost, probes to such a worker time
 // out, and the first probe afterwards is slow because it has to find the route again. A ring that the lost leader
@@ -181,7 +181,7 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 func (n *network) forgetInterrupted() (found bool) {
 	now := time.Now()
 	for _, m := range n.others {
-		if n.interrupted(m, n.checked) {
+		if len(n.took[m.WorkerId]) > 0 && n.interrupted(m, n.checked) {
 			delete(n.took, m.WorkerId)
 			found = true
 		}

@@ -198,3 +198,34 @@ func TestProbesAreForgottenWithTheLeader(t *testing.T) {
 		expect(returnedAt.Add(20*time.Second), map[string]float64{"direct": 0.02, "relayed": 0.02})
 	})
 }
+
+// With a long TTL, all probes through a lost leader time out before the worker notices the loss. The long pause that
+// follows such probes must end when the worker has found the next leader.
+func TestProbesResumeWithTheNextLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &generation{
+			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
+			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "relayed", Address: "b:1"}},
+		}
+		reconnectedAt := time.Now().Add(time.Minute)
+		g.interrupted = func(_ *pb.Member, since time.Time) bool {
+			return since.Before(reconnectedAt) && !time.Now().Before(reconnectedAt)
+		}
+		g.probe = func(ctx context.Context, _ *pb.Member) error {
+			if time.Now().Before(reconnectedAt) {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		}
+		g.outbox.Begin()
+		g.times.Enter(timeline.Waiting)
+		defer g.watchNetwork(t.Context())()
+
+		time.Sleep(time.Until(reconnectedAt) + 15*time.Second)
+		if got := g.outbox.Next().GetNetwork().GetProbes()["relayed"]; got != 0.02 {
+			t.Errorf("the reported probes take %v s, want 0.02", got)
+		}
+	})
+}
