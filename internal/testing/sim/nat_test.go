@@ -157,17 +157,25 @@ func TestRelayedWorkerDiesAndReturns(t *testing.T) {
 func TestRelayIsLost(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Parallel()
+	// The workers notice a killed relay at once, so their pause depends on the election. Its duration is random, and it
+	// sometimes needs several rounds. The limit therefore counts from its end.
+	killAndAwaitElection := func(r *trial, f fault) {
+		r.kill(f)
+		if r.leaderID() == f.who {
+			r.t.Fatalf("%s still leads", f.who)
+		}
+	}
 	for name, c := range map[string]struct {
-		lose  func(*cluster, fault)
+		lose  func(*trial, fault)
 		pause time.Duration
 	}{
-		"killed":       {(*cluster).kill, 10 * time.Second},
-		"switched off": {(*cluster).switchOff, 35 * time.Second},
+		"killed":       {killAndAwaitElection, 9 * time.Second},
+		"switched off": {(*trial).switchOff, 35 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			natJob(4, 8).run(t, site{coordinators: 3, workers: 4, nat: []string{"w1", "w2", "w3", "w4"}}, func(r *trial) {
 				r.reaches(2, 15*time.Second)
-				c.lose(r.cluster, fault{who: r.leaderID()})
+				c.lose(r, fault{who: r.leaderID()})
 				r.reaches(r.step()+2, c.pause)
 				if len(r.members()) != 4 {
 					r.t.Errorf("the job continues with %v", r.members())
