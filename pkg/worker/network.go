@@ -234,6 +234,7 @@ func (n *network) report() {
 			m.Probes[id] = slices.Sorted(slices.Values(took))[1].Seconds()
 		}
 	}
-	// The leader may be lost already, without this worker having noticed. The next leader must then not get this report.
+	// The leader may have failed without this worker having noticed yet, and the probes would then be too slow. The
+	// report must therefore not be repeated to the next leader, which would blame a worker's network.
 	n.outbox.SessionFact(n.task.job, factNetwork, &pb.ConnectRequest{Message: &pb.ConnectRequest_Network{Network: m}})
 }

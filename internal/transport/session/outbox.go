@@ -69,8 +69,8 @@ func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	o.replace(entry{fact: true, subject: subject{job, topic}, message: m})
 }
 
-// SessionFact is like [Outbox.Fact], but the message is sent only in the current session. It suits a measurement that
-// whatever ends the session may have distorted.
+// SessionFact is like [Outbox.Fact], but the message is sent only in the current session. Use it for a measurement
+// that the next leader should not trust, because the failure that ends the session can also distort the measurement.
 func (o *Outbox) SessionFact(job, topic string, m *pb.ConnectRequest) {
 	o.replace(entry{fact: true, expires: true, subject: subject{job, topic}, message: m})
 }

@@ -42,7 +42,7 @@ type silenceError struct{ error }
 // fails quickly is not recorded, because asking it again costs no time.
 type silentCoordinators map[string]time.Time
 
-// record notes how a call or a session ended.
+// record marks a coordinator as silent if a call or a session has timed out, and clears the mark if it has answered.
 func (c silentCoordinators) record(address string, welcomed bool, err error) {
 	switch {
 	case errors.As(err, new(silenceError)):
@@ -52,11 +52,11 @@ func (c silentCoordinators) record(address string, welcomed bool, err error) {
 	}
 }
 
-// skip returns the first turn, starting from the given one, whose coordinator has not been silent lately. The addresses
-// take their turns in a circle.
+// skip advances a round-robin counter past the coordinators that have been silent lately, and returns its new value.
+// The counter, turn, selects addresses[turn%len(addresses)].
 //
-// It skips nothing unless the other coordinators are a majority. A minority cannot elect a leader, so the leader would
-// need one of the silent coordinators anyway. More likely, this worker's own network was down.
+// Nothing is skipped unless the remaining coordinators are a majority, because a minority cannot elect a leader. If so
+// many coordinators seem silent, it is also likely that this worker's own network was down.
 func (c silentCoordinators) skip(addresses []string, turn int) int {
 	silent := func(address string) bool { return time.Since(c[address]) < avoidSilentFor }
 	others := slices.DeleteFunc(slices.Clone(addresses), silent)
