@@ -26,7 +26,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-const newest = "version=0.11"
+const newest = "version=0.12"
 
 // hashed returns all that a model file has of a job, whose text also decides its tensors.
 func hashed(t *testing.T, j *prepare.Job) map[string]string {

@@ -28,7 +28,10 @@ func checkEdition(root *node, ps *problems) bool {
 // the oldest edition whose workers understand all of the job's fields.
 func (d *decoder) edition() int {
 	stated := d.Int("edition")
-	field, needed := d.fieldOfEdition13(), 13
+	field, needed := d.fieldOfEdition14(), 14
+	if field == "" {
+		field, needed = d.fieldOfEdition13(), 13
+	}
 	if field == "" {
 		field, needed = d.fieldOfEdition12(), 12
 	}
@@ -46,8 +49,17 @@ func (d *decoder) edition() int {
 		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
 	// The job may state a lower edition (numerics version) than its fields need. It is safe to use the edition that the
-	// fields need, because editions 10 to 13 compute the same results.
+	// fields need, because editions 10 to 14 compute the same results.
 	return max(stated, needed)
+}
+
+// fieldOfEdition14 returns the name of a field in the job that release 0.11 does not support, or "" if there is none. A
+// job with such a field needs workers that support edition 14 of the numerics.
+func (d *decoder) fieldOfEdition14() string {
+	if d.dataRules() > 7 {
+		return "data.rules"
+	}
+	return ""
 }
 
 // fieldOfEdition13 returns the name of a field in the job that release 0.10 does not support, or "" if there is none. A

@@ -154,6 +154,8 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	// that introduced the version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
+	case spec.Edition > 13:
+		return "0.12"
 	// Release 0.10 would predict correctly, but would silently ignore the record of how the model was trained.
 	case spec.Edition > 12:
 		return "0.11"

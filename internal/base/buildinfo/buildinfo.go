@@ -10,7 +10,7 @@ import (
 
 // Number is the number of the release that this source tree is, or is going to become. The script deploy/version.sh
 // reads it from this file.
-const Number = "0.11"
+const Number = "0.12"
 
 // Protocol is the version of the messages that workers exchange with each other and with the coordinator. It also
 // covers the timing trials that workers run together in pkg/allreduce and internal/transport/overlap. Releases up to

@@ -30,12 +30,13 @@ const (
 	Release09
 	Release010
 	Release011
+	Release012
 
-	Newest = Release011
+	Newest = Release012
 )
 
 // Releases returns the names of the versions, from Release06 on.
-func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11"} }
+func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12"} }
 
 // Release returns the name of the version, such as "0.9". A version that is too new for this program is treated as
 // Newest.
@@ -92,6 +93,31 @@ type Table struct {
 	// SharesPrefix sets shared_prefix if the records of a language model begin with the same tokens, and computing
 	// these only once saves time.
 	SharesPrefix bool
+
+	// KeepsRelatedRows keeps the copies of a row, and the rows of one entity such as a patient, in the same split.
+	KeepsRelatedRows bool
+	// ObeysSplitColumn splits a table by the column that names the split of each row, if it has one.
+	ObeysSplitColumn bool
+	// TestsUnseenRows tests a continued model only on rows that its starting model was not trained on.
+	TestsUnseenRows bool
+	// ValidatesChoices holds out a validation set for early stopping and hyperparameter searches if the job has none.
+	// Otherwise they choose by the test set.
+	ValidatesChoices bool
+	// MixesSortedData shuffles sorted data while the dataset is prepared, also if the job continues a small model.
+	MixesSortedData bool
+	// ReadsBothTexts gives both texts of a pair to a pretrained encoder, even if one of them is short or groups the rows
+	// for the split.
+	ReadsBothTexts bool
+	// KeepsWholeImages fits an oblong image into the model's input. Otherwise the image is cropped to its central square.
+	KeepsWholeImages bool
+	// SkipsMasks leaves out the segmentation masks that lie beside their photos in a folder of classes.
+	SkipsMasks bool
+	// KnowsPrompts gives embedding models such as e5 and bge the prompts that they were trained with, although their
+	// files do not state them.
+	KnowsPrompts bool
+	// UsesPublishedHead gives a text classifier the head that the transformers library has for its encoder. Otherwise
+	// the head reads the mean of all tokens.
+	UsesPublishedHead bool
 
 	// TunesMuon chooses a learning rate, momentum settings and a schedule for the Muon optimizer if the job sets no
 	// learning rate.
@@ -232,6 +258,19 @@ func (v Version) Table() Table {
 		t.PlansSmallerLanes = true
 		t.PlansLastPass = true
 		t.PlansQuantizedAdapters = true
+	}
+
+	if v.since(Release012) {
+		t.KeepsRelatedRows = true
+		t.ObeysSplitColumn = true
+		t.TestsUnseenRows = true
+		t.ValidatesChoices = true
+		t.MixesSortedData = true
+		t.ReadsBothTexts = true
+		t.KeepsWholeImages = true
+		t.SkipsMasks = true
+		t.KnowsPrompts = true
+		t.UsesPublishedHead = true
 	}
 	return t
 }

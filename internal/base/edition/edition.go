@@ -11,6 +11,7 @@
 //	11       from 0.9 on: the numerics of 10, for jobs with fields that 0.8 lacks
 //	12       from 0.10 on: likewise, with fields that 0.9 lacks
 //	13       from 0.11 on: likewise, with fields that 0.10 lacks
+//	14       from 0.12 on: likewise, with fields that 0.11 lacks
 //
 // # Changing a result
 //
@@ -29,13 +30,13 @@ const (
 	// configured job that states no edition.
 	First = 9
 	// Newest is the newest numerics edition that this program supports.
-	Newest = 13
+	Newest = 14
 )
 
-// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 13 only
+// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 14 only
 // added job fields.
 func Numerics(edition int) int {
-	if 11 <= edition && edition <= 13 {
+	if 11 <= edition && edition <= 14 {
 		return 10
 	}
 	return edition
