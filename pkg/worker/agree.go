@@ -22,20 +22,19 @@ import (
 //   - the number of recent steps for which the rank has metrics
 const agreeWords = 6
 
-// releaseVote is a marker that exists only for compatibility with workers of release 0.10. Before training, the ranks
-// compare their training states by all-reducing a vector with agreeWords values per rank. Every worker adds the marker
-// to the last value of each rank. Release 0.10 counts the markers, and would mistake a worker that adds none for a
-// worker of release 0.8. This release does not count them.
+// release011Marker identifies the workers of release 0.11. Before training, the ranks compare their training states by
+// all-reducing a vector with agreeWords values per rank. A worker of release 0.11 adds the marker to the last value of
+// each rank, and later releases do not.
 //
 // The same value also holds a count of steps. The marker is larger than the maximum count, reporterPoints, so the two
 // can be separated.
-const releaseVote = 1 << 16
+const release011Marker = 1 << 16
 
 // stagesVote is a marker with which a worker announces that it can all-gather the Muon optimizer's updates in stages.
 // When the ranks compare their training states, every worker of release 0.10 or later adds the marker to the last of
 // each rank's values in the all-reduced vector. The feature is used only if all workers have done so.
 //
-// The sum of these markers stays below releaseVote, so it does not affect workers of release 0.9.
+// The sum of these markers stays below release011Marker, so the two can be separated.
 const stagesVote = 1
 
 // agree brings all ranks to the most advanced training state that any of them has.
@@ -114,12 +113,14 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 	own := &words[agreeWords*g.rank+5]
 	measured := *own
 	for rank := range g.members {
-		words[agreeWords*rank+5] += releaseVote + stagesVote
+		words[agreeWords*rank+5] += stagesVote
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
-	g.stages = int((*own-measured)%releaseVote) == len(g.members)
+	markers := *own - measured
+	g.stages = int(markers%release011Marker) == len(g.members)
+	g.hasRelease011 = markers >= release011Marker
 	if g.allowStripes != nil {
 		g.allowStripes()
 	}

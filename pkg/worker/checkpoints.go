@@ -48,8 +48,11 @@ const (
 	// often, unless they would then take more than 1/minSaveFactor of the total time.
 	maxUnsaved    = 9 * time.Minute
 	minSaveFactor = 10
-	// smallState is the size in bytes up to which a training state is saved after every epoch, because saving it takes
-	// only milliseconds.
+	// minPause is the lowest cost that is assumed for a checkpoint. Even a tiny one is synced, uploaded and recorded in
+	// the Raft log, which happens in the background and is not measured. Checkpoints are thus about a second apart, or
+	// more.
+	minPause = 30 * time.Millisecond
+	// smallState is the size in bytes up to which saving a training state takes only milliseconds.
 	smallState = 4 << 20
 	// assumedDiskSpeed, in bytes per second, is used to estimate the duration of a checkpoint until one has been
 	// measured.
@@ -64,13 +67,19 @@ func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
 	return unsaved > 0 && (cheap || urgent)
 }
 
-func (g *generation) savesByTime() bool     { return g.task.checkpointEvery == 0 }
-func (g *generation) savesEveryEpoch() bool { return g.savesByTime() && g.replica.bytes <= smallState }
+func (g *generation) savesByTime() bool { return g.task.checkpointEvery == 0 }
+
+// savesEveryEpoch reports whether the ring has a worker of release 0.11 that saves this job after every epoch, however
+// short the epoch is. A checkpoint includes an all-reduce, so the other ranks must do the same.
+func (g *generation) savesEveryEpoch() bool {
+	return g.hasRelease011 && g.savesByTime() && g.replica.bytes <= smallState
+}
 
 // expectedPause estimates how much training time the next checkpoint will cost. The estimate includes hashing the file
 // in the background, because that takes a core away from training.
 func (s *saver) expectedPause(r *replica) time.Duration {
-	return cmp.Or(max(s.pause, s.Sealing()), time.Duration(float64(r.bytes)/assumedDiskSpeed*float64(time.Second)))
+	assumed := time.Duration(float64(r.bytes) / assumedDiskSpeed * float64(time.Second))
+	return max(cmp.Or(max(s.pause, s.Sealing()), assumed), minPause)
 }
 
 // checkpoint verifies that all ranks have the same training state, and then saves it.

@@ -3,9 +3,11 @@ package worker
 import (
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
-// TestCheckpointsByTime follows jobs through a day, and checks the work at risk and the cost of saving.
+// TestCheckpointsByTime follows jobs through a day or a million steps, and checks the work at risk and the cost of saving.
 func TestCheckpointsByTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		step, pause   time.Duration
@@ -19,12 +21,14 @@ func TestCheckpointsByTime(t *testing.T) {
 		"steps of 6 minutes": {6 * time.Minute, 20 * time.Second, 1 << 30, 6 * time.Minute, 0.056},
 		"a very slow disk":   {time.Minute, 3 * time.Minute, 1 << 30, 30 * time.Minute, 0.1},
 		"short epochs":       {100 * time.Millisecond, time.Second, 20, 34 * time.Second, 0.031},
+		"tiny epochs":        {time.Millisecond, time.Millisecond, 1, time.Second, 0.002},
 		"epochs of 10 s":     {time.Second, 100 * time.Millisecond, 10, 10 * time.Second, 0.01},
 	} {
 		var unsaved, atRisk, trained, paused time.Duration
-		for step := 1; trained < 24*time.Hour; step++ {
+		pause := (&saver{Saver: &disk.Saver{}, pause: c.pause}).expectedPause(&replica{})
+		for step := 1; trained < 24*time.Hour && step < 1e6; step++ {
 			unsaved, trained = unsaved+c.step, trained+c.step
-			if atRisk = max(atRisk, unsaved); checkpointDue(unsaved, c.step, c.pause, step%c.stepsPerEpoch == 0) {
+			if atRisk = max(atRisk, unsaved); checkpointDue(unsaved, c.step, pause, step%c.stepsPerEpoch == 0) {
 				unsaved, paused = 0, paused+c.pause
 			}
 		}

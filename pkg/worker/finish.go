@@ -97,10 +97,10 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // written.
 //
 // A job that schedules its checkpoints by elapsed time treats the end of the last epoch like the end of any other, and
-// saves a checkpoint only if one is due. However, the checkpoint is always saved if the job pauses for its client's
-// callbacks, or if the client has asked for the optimizer's state.
+// saves a checkpoint only if one is due. However, the checkpoint is always saved if it is small, if the job pauses for
+// its client's callbacks, or if the client has asked for the optimizer's state.
 func (g *generation) lastCheckpointPays() bool {
-	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
+	if !g.savesByTime() || g.replica.bytes <= smallState || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
 		return true
 	}
 	return checkpointDue(g.saver.unsaved, 0, g.saver.expectedPause(g.replica), true)

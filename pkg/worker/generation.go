@@ -53,6 +53,8 @@ type generation struct {
 	// stages is true if all workers in the ring can all-gather Muon's updates in stages, overlapped with their
 	// computation.
 	stages bool
+	// hasRelease011 is true if a worker in the ring runs release 0.11.
+	hasRelease011 bool
 	// allowStripes lets the ring split long all-reduces over several connections (see
 	// [allreduce.Ring.AllowPackedStripes]). It is nil if the ring is not an *allreduce.Ring.
 	allowStripes func()
