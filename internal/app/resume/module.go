@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -36,8 +35,8 @@ func (s Store) mentionModule(n *Successor) {
 			from = "the script's weights and optimizer state"
 		}
 
-		s.Say(fmt.Sprintf("starting from %s, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; %s",
-			from, old.Name, n.Job.changes(t.Job), t.dir, maxAge/(24*time.Hour), moduleAdvice(t, old, n.Spec)))
+		s.Say(fmt.Sprintf("starting from %s, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s; %s",
+			from, old.Name, n.Job.changes(t.Job), t.dir, moduleAdvice(t, old, n.Spec)))
 		// Ignore the errors: at worst, the message is printed again next time.
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close()
 		return

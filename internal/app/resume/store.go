@@ -30,24 +30,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-)
-
-// These limits apply to abandoned trainings, which were interrupted and have not been resumed:
-//
-//   - A training is deleted after maxAge.
-//   - Together they may use at most maxBytes, and at most a quarter of the disk space that is free or used by them.
-//     The oldest are deleted first, and the newest may have any size.
-//   - A training that MentionChanged has reported to the user is kept for maxAge from that time.
-const (
-	maxAge   = 30 * 24 * time.Hour
-	maxBytes = 100 << 30
 )
 
 // ErrRunning means that another process has locked the interrupted training and is continuing it. The caller may begin
@@ -184,20 +172,19 @@ func (s Store) Discard(ctx context.Context, dir string) {
 	}
 }
 
-// Tidy deletes abandoned trainings that are too old, or that exceed the limit on disk space.
-func (s Store) Tidy(now time.Time) {
+// Tidy deletes abandoned trainings, which were interrupted and have not been resumed, if disk space is short. That is
+// the case if they use more than a quarter of the space that is free or used by them. The oldest are deleted first, and
+// the newest may have any size.
+func (s Store) Tidy() {
 	free, total := machine.Faults{}.DiskSpace(s.Dir)
-	s.tidy(now, func(used int64) int64 {
-		if total == 0 {
-			return maxBytes
-		}
-		return min(maxBytes, (free+used)/4)
-	})
+	if total > 0 {
+		s.tidy(func(used int64) int64 { return (free + used) / 4 })
+	}
 }
 
 // tidy implements Tidy. The limit function receives the number of bytes that abandoned trainings use now, and returns
 // how many they may use.
-func (s Store) tidy(now time.Time, limit func(used int64) int64) {
+func (s Store) tidy(limit func(used int64) int64) {
 	var abandoned []*Training
 	var used, kept int64
 	for _, t := range s.list() {
@@ -210,20 +197,10 @@ func (s Store) tidy(now time.Time, limit func(used int64) int64) {
 	}
 	// The list is ordered from newest to oldest, so the newest trainings get the available space.
 	for _, t := range abandoned {
-		if mention, err := os.Stat(t.path(mentionedFile)); err == nil && now.Sub(mention.ModTime()) <= maxAge {
-			continue
-		}
-
-		why := fmt.Sprintf("it was not continued for %d days", maxAge/(24*time.Hour))
-		if now.Sub(t.used) <= maxAge {
-			why = "newer ones need the space"
-			if kept == 0 || kept+t.bytes <= limit(used) {
-				kept += t.bytes
-				continue
-			}
-		}
-		if t.claim() == nil && t.Remove() == nil {
-			s.Say(fmt.Sprintf("deleted the checkpoint of an interrupted training of %s: %s", t.Job.Source, why))
+		if kept == 0 || kept+t.bytes <= limit(used) {
+			kept += t.bytes
+		} else if t.claim() == nil && t.Remove() == nil {
+			s.Say(fmt.Sprintf("deleted the checkpoint of an interrupted training of %s, because disk space is short", t.Job.Source))
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestFindWaitsForWorkersThatStillSave(t *testing.T) {
 			save(t, k, "w1", "toy-1.abc", 6)
 			_ = worker.Close()
 		}()
-		s.tidy(time.Now(), func(int64) int64 { return 0 })
+		s.tidy(func(int64) int64 { return 0 })
 		if got := stepOf(t, s, Job{}); got != 6 || !strings.Contains(said.String(), "waiting") {
 			t.Errorf("step %d, want 6; said %q", got, said)
 		}
@@ -102,7 +102,7 @@ func TestTidy(t *testing.T) {
 	for days, spec := range []string{"a", "b", "c", "d"} {
 		k := killed(t, s, Job{Spec: spec})
 		stepOf(t, s, k.Job)
-		then := time.Now().AddDate(0, 0, -12*days)
+		then := time.Now().AddDate(0, 0, -400*days)
 		must(t, errors.Join(os.Chtimes(k.path(recordFile), then, then), os.Chtimes(k.path(checkpointFile), then, then)))
 		all = append(all, k)
 	}
@@ -112,8 +112,8 @@ func TestTidy(t *testing.T) {
 	for _, c := range []struct {
 		limit int64
 		want  string
-	}{{1 << 20, "abc"}, {1, "ac"}} {
-		s.tidy(time.Now(), func(int64) int64 { return c.limit })
+	}{{1 << 20, "abcd"}, {1, "ac"}} {
+		s.tidy(func(int64) int64 { return c.limit })
 		left := ""
 		for _, k := range s.list() {
 			left += k.Job.Spec

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
@@ -231,8 +230,8 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 		default:
 			advice = ways(t.path(jobFile))
 		}
-		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; to keep that work, press Ctrl-C:\n  %s",
-			filepath.Base(n.Job.Source), why, t.dir, maxAge/(24*time.Hour), advice))
+		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s; to keep that work, press Ctrl-C:\n  %s",
+			filepath.Base(n.Job.Source), why, t.dir, advice))
 		// Ignore the errors: at worst, the message is printed again next time.
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close()
 		return

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
@@ -110,18 +109,14 @@ func TestACheckpointThatCannotContinueIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAMentionedCheckpointStaysAsLongAsWasSaid(t *testing.T) {
+func TestAChangedTrainingIsMentionedOnceAndKept(t *testing.T) {
 	s, said := newStore(t)
 	k, root := ofEdition8(t, s, "")
-	then := time.Now().Add(-2 * maxAge)
-	must(t, errors.Join(os.Chtimes(k.path(recordFile), then, then), os.Chtimes(k.path(checkpointFile), then, then)))
-	killed(t, s, Job{Spec: "newer"})
 
 	for _, n := range []*Successor{{Job: Job{Source: "other.yaml"}}, successor(t, root, "seed=1"), successor(t, root, "seed=1")} {
 		s.MentionChanged(n, func(string) string { return "" })
 	}
-	s.tidy(time.Now().Add(maxAge-time.Hour), func(int64) int64 { return 0 })
-	if !k.has(checkpointFile) || strings.Count(said.String(), "for 30 days") != 1 {
+	if !k.has(checkpointFile) || strings.Count(said.String(), "its checkpoint stays in") != 1 {
 		t.Errorf("said %q", said)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -108,7 +107,7 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 		if err := r.find(ctx, store, next); err != nil {
 			return usererr.Hint(fmt.Errorf("continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
 		}
-		store.Tidy(time.Now())
+		store.Tidy()
 	}
 	if r.kept != nil {
 		r.from = r.kept.Step()
