@@ -108,6 +108,9 @@ type Table struct {
 	// ReadsBothTexts gives both texts of a pair to a pretrained encoder, even if one of them is short or groups the rows
 	// for the split.
 	ReadsBothTexts bool
+	// RefusesUnreadColumns rejects a job that gives a type to a column which the model that it continues cannot read.
+	// Otherwise the type has no effect.
+	RefusesUnreadColumns bool
 	// KeepsWholeImages fits an oblong image into the model's input. Otherwise the image is cropped to its central square.
 	KeepsWholeImages bool
 	// SkipsMasks leaves out the segmentation masks that lie beside their photos in a folder of classes.
@@ -267,6 +270,7 @@ func (v Version) Table() Table {
 		t.ValidatesChoices = true
 		t.MixesSortedData = true
 		t.ReadsBothTexts = true
+		t.RefusesUnreadColumns = true
 		t.KeepsWholeImages = true
 		t.SkipsMasks = true
 		t.KnowsPrompts = true
