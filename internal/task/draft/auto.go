@@ -124,12 +124,17 @@ func (a *AutoJob) SetZones() {
 }
 
 // MaxHeldOut is the approximate maximum number of records in a default test or validation split. The held-out fraction
-// is reduced for larger datasets. With fewer than minValidated records, there is no default validation split, because
+// is reduced for larger datasets. With fewer than MinValidated records, there is no default validation split, because
 // it would be too small for early stopping.
 const (
 	MaxHeldOut   = 20_000
-	minValidated = 100
+	MinValidated = 100
 )
+
+// HeldOutFraction reduces the usual fraction of a split, so that at most about MaxHeldOut of the records are held out.
+func HeldOutFraction(usual float64, records int) float64 {
+	return min(usual, math.Ceil(1000*MaxHeldOut/float64(records))/1000)
+}
 
 // withSplits returns the job's data section with random test and validation splits added where they are missing. It
 // also returns the approximate number of records that remain for training.
@@ -137,7 +142,7 @@ func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 	t, data := a.Defaults(), a.Data
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
 		if split.IsZero() {
-			split.Fraction, split.Stratify = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000), stratify
+			split.Fraction, split.Stratify = HeldOutFraction(fraction, records), stratify
 		}
 		fraction = split.Fraction
 		if split.Folds > 0 {
@@ -146,7 +151,7 @@ func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 		records -= int(float64(records) * fraction)
 	}
 	holdOut(&data.Test, t.TestFraction, classes && mayStratifyTest(data))
-	if records >= minValidated || !data.Validation.IsZero() {
+	if records >= MinValidated || !data.Validation.IsZero() {
 		holdOut(&data.Validation, t.ValidationFraction, classes && a.mayStratifyValidation())
 	}
 	return data, max(records, 1)
