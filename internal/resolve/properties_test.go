@@ -134,7 +134,7 @@ func TestOneMoreSettingSurprisesNobody(t *testing.T) {
 		{"wide", "", "workers.records=4", "lanes workers", "workers.records raises lanes from 4 to 8, which"},
 		{"chats", "", "workers.min=32", "epochs global_batch lanes optimizer schedule workers", "global_batch from 16 to 32, which the defaults of lr and epochs follow"},
 		{"table", "workers.records=2", "lanes=16", "", ""},
-		{"table", "", "checkpoint.keep=2", "checkpoint", "--set checkpoint.every=500"},
+		{"table", "", "checkpoint.keep=2", "checkpoint", ""},
 		{"planned", "", "lanes=4", "", "--set 'scale.adjust=[lanes]'"},
 		{"table", "", "data.test.fraction=0.2", "data", "--set data.test.stratify=true"},
 		{"table", "", "data.test={fraction: 0.2, stratify: false}", "data", ""},

@@ -122,6 +122,10 @@ type Table struct {
 	// the head reads the mean of all tokens.
 	UsesPublishedHead bool
 
+	// SavesByTime leaves checkpoint.every unset in an automatically configured job, so that the workers schedule its
+	// checkpoints by time and cost. Otherwise they are one epoch or 500 steps apart, whichever is longer.
+	SavesByTime bool
+
 	// TunesMuon chooses a learning rate, momentum settings and a schedule for the Muon optimizer if the job sets no
 	// learning rate.
 	TunesMuon bool
@@ -264,6 +268,7 @@ func (v Version) Table() Table {
 	}
 
 	if v.since(Release012) {
+		t.SavesByTime = true
 		t.KeepsRelatedRows = true
 		t.ObeysSplitColumn = true
 		t.TestsUnseenRows = true

@@ -314,8 +314,10 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		a.SetWhole("early_stop", object{"patience": patience})
 		a.Because("early_stop", "%s", why)
 	}
-	a.SetWhole("checkpoint", object{"every": max(stepsPerEpoch, 500)})
-	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
+	if !a.Defaults().SavesByTime {
+		a.SetWhole("checkpoint", object{"every": max(stepsPerEpoch, 500)})
+		a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
+	}
 }
 
 // SetRefit turns on data.refit for a job that was created without a job file or sets model.auto.one_line. The final
