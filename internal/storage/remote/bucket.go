@@ -131,20 +131,35 @@ func (b *bucket) find(ctx context.Context, address string) (all []object, err er
 // turns out to be in another region.
 func (b *bucket) list(ctx context.Context, address string) ([]object, error) {
 	name, key := split(address)
-	if key != "" {
-		info, err := b.client.StatObject(ctx, name, key, minio.StatObjectOptions{})
-		if err == nil {
-			return []object{{address, info.Size, info.LastModified.Truncate(time.Second)}}, nil
-		}
-		if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
-			return nil, err
-		}
-		key += "/"
+	if key == "" {
+		return b.listBelow(ctx, name, "")
 	}
+	if strings.HasSuffix(address, "/") {
+		return b.listBelow(ctx, name, key+"/")
+	}
+
+	info, err := b.client.StatObject(ctx, name, key, minio.StatObjectOptions{})
+	switch minio.ToErrorResponse(err).StatusCode {
+	case http.StatusNotFound:
+		return b.listBelow(ctx, name, key+"/")
+	case http.StatusForbidden:
+		// A role that is limited to "team/*" may list that folder, but may not ask whether an object "team" exists.
+		if all, listErr := b.listBelow(ctx, name, key+"/"); listErr == nil {
+			return all, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return []object{{address, info.Size, info.LastModified.Truncate(time.Second)}}, nil
+}
+
+// listBelow returns the objects whose keys begin with prefix, or ErrAbsent if there are none.
+func (b *bucket) listBelow(ctx context.Context, name, prefix string) ([]object, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var all []object
-	for info := range b.client.ListObjects(ctx, name, minio.ListObjectsOptions{Prefix: key, Recursive: true}) {
+	for info := range b.client.ListObjects(ctx, name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
 		if info.Err != nil {
 			return nil, info.Err
 		}

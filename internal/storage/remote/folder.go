@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/minio/minio-go/v7"
 
@@ -77,18 +76,13 @@ func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 		return nil, err
 	}
 	folder := Join(string(f), series)
-	found, err := b.find(ctx, folder)
+	found, err := b.find(ctx, folder+"/")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", folder, err)
 	}
 	var all []string
 	for _, o := range found {
-		if strings.HasPrefix(o.address, folder+"/") {
-			all = append(all, o.address)
-		}
-	}
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%s: %w", folder, ErrAbsent)
+		all = append(all, o.address)
 	}
 	slices.Sort(all)
 	return all, nil

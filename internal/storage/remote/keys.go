@@ -1,12 +1,15 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -34,19 +37,39 @@ func awsKeys(ctx context.Context, s3 *url.URL, region string) (*credentials.Cred
 	// send anonymous requests instead.
 	role := &credentials.STSWebIdentity{Client: request.Client, STSEndpoint: sts, RoleARN: os.Getenv("AWS_ROLE_ARN")}
 	credentials.WithWebIdentityTokenFile(tokenFile)(role)
-	keys = credentials.New(role)
+	keys = credentials.New(retryingRole{role})
 
-	err := withRetries(ctx, func() error {
-		_, err := keys.GetWithContext(request)
-		if errors.As(err, new(*url.Error)) {
-			return transportError(err)
-		}
-		return err
-	})
-	if err != nil {
+	if _, err := keys.GetWithContext(request); err != nil {
 		return nil, fmt.Errorf("cannot assume the role %q: %w; check AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and the role's trust policy", role.RoleARN, err)
 	}
 	return keys, nil
+}
+
+// retryingRole retries the exchange of a token for keys. The minio client retries its own requests, but not this one,
+// which it also sends in the middle of a long upload when the keys expire.
+type retryingRole struct{ *credentials.STSWebIdentity }
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (r retryingRole) RetrieveWithCredContext(request *credentials.CredContext) (keys credentials.Value, err error) {
+	err = withRetries(cmp.Or(request.Context, context.Background()), func() error {
+		keys, err = r.STSWebIdentity.RetrieveWithCredContext(request)
+		return stsError(err)
+	})
+	return keys, err
+}
+
+// stsError marks an error of the token service as transient, unless a later attempt is certain to fail too. The HTTP
+// status cannot decide that, because the service reports throttling and the outage of an identity provider as 400.
+func stsError(err error) error {
+	answer, _ := errors.AsType[credentials.ErrorResponse](err)
+	refused := slices.Contains([]string{"AccessDenied", "ExpiredTokenException", "ValidationError"}, answer.STSError.Code)
+	switch {
+	case errors.As(err, new(*url.Error)):
+		return transportError(err)
+	case err == nil || refused || errors.As(err, new(*fs.PathError)):
+		return err
+	}
+	return transient{error: err}
 }
 
 // stsEndpoint returns the URL of the service that exchanges a token for temporary keys.

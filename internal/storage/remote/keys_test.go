@@ -21,7 +21,7 @@ func serveRole(t *testing.T, expires time.Time) (setToken func(string)) {
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, valid := strings.CutPrefix(r.FormValue("WebIdentityToken"), "valid-")
 		if !valid || r.FormValue("RoleArn") != testRole {
-			http.Error(w, `<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Message>not trusted</Message></Error></ErrorResponse>`, http.StatusForbidden)
+			http.Error(w, `<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Code>AccessDenied</Code><Message>not trusted</Message></Error></ErrorResponse>`, http.StatusForbidden)
 			return
 		}
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult>
