@@ -41,8 +41,6 @@ import (
 )
 
 const (
-	// startTimeout is how long the cluster may take to become ready.
-	startTimeout = 30 * time.Second
 	// stopGrace is the default of Config.StopGrace.
 	stopGrace = 10 * time.Second
 	// workerPort is the offset of the first worker's port from the first coordinator's port.
@@ -99,8 +97,10 @@ type Config struct {
 	// StopGrace is how long a process may take to stop before it is killed; 0 means
 	// 10 seconds.
 	StopGrace time.Duration
+	// IdleTimeout is how long the processes may be idle without being ready; 0 means 2 minutes.
+	IdleTimeout time.Duration
 	// Ready returns nil once the coordinators have a leader and see all workers. Start
-	// calls it repeatedly, each time with a deadline of one second.
+	// calls it repeatedly, each time with a deadline of a few seconds at most.
 	Ready func(ctx context.Context, c *Cluster, workers int) error
 }
 
@@ -249,31 +249,6 @@ func (c *Cluster) startWorker(name, address string, env []string, more ...string
 
 // Audit returns the path of the file in which a worker logs the records of each training step, if Config.Audit is set.
 func (c *Cluster) Audit(worker string) string { return filepath.Join(c.config.Dir, worker+".audit") }
-
-// WaitReady waits up to 30 seconds until the cluster is ready with this number of
-// workers. It returns an error as soon as a process stops.
-func (c *Cluster) WaitReady(ctx context.Context, workers int) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for {
-		try, cancelTry := context.WithTimeout(ctx, time.Second)
-		err := c.config.Ready(try, c, workers)
-		cancelTry()
-		if err == nil {
-			return nil
-		}
-		select {
-		case exit := <-c.exits:
-			return exit
-		case <-ctx.Done():
-			if errors.Is(ctx.Err(), context.Canceled) {
-				return ctx.Err()
-			}
-			return fmt.Errorf("the cluster was not ready after %s: %w", startTimeout, err)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-}
 
 // Coordinators returns the addresses of the coordinators.
 func (c *Cluster) Coordinators() []string { return c.addresses }

@@ -37,6 +37,11 @@ func TestMain(m *testing.M) {
 		_ = l.Close()
 	case "stubborn": // ignores the end of its input
 		time.Sleep(time.Minute)
+	case "slow": // computes for a second before it listens
+		for began := time.Now(); time.Since(began) < time.Second; {
+		}
+		_ = os.Setenv(role, "process")
+		TestMain(m)
 	case "broken":
 		fmt.Println("first line\nthe disk is full")
 		os.Exit(3)

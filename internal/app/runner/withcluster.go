@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -13,6 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
+
+// unlimited is a timeout that never expires in practice, and that can still be added to the current time.
+const unlimited = 100 * 365 * 24 * time.Hour
 
 // withCluster starts a temporary cluster, calls the given function with it, and stops it. No workers can be added to
 // this cluster, so withCluster aborts with an error if a job is stuck waiting for more workers or more memory.
@@ -58,11 +62,14 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 			err = stopErr
 		}
 	}()
-	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security()}
-	// Abort the operation if so many processes exit that the cluster cannot continue.
+
+	// A busy machine may exceed any timeout, so the client has none. Instead, the operation is aborted if the processes
+	// hang, or if too many of them exit.
+	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security(), Patience: unlimited}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var guarding sync.WaitGroup
 	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })
+	guarding.Go(func() { cancel(cluster.Watch(ctx)) })
 	defer func() { cancel(nil); guarding.Wait() }()
 	err = s.Talk(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, c, cluster) })
 	if cause := context.Cause(ctx); err != nil && cause != nil {
@@ -103,11 +110,8 @@ func guard(ctx context.Context, cluster *localcluster.Cluster, config localclust
 		case exit := <-cluster.Exits():
 			display.Warn(warn, fmt.Sprint("lockstep: warning: ", exit))
 			coordinators, workers := cluster.Alive()
-			if coordinators <= config.Coordinators/2 {
-				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is not a quorum: %w", coordinators, config.Coordinators, exit))
-			}
-			if workers == 0 && config.Workers > 0 {
-				giveUp(fmt.Errorf("no worker is left: %w", exit))
+			if coordinators <= config.Coordinators/2 || workers == 0 && config.Workers > 0 {
+				giveUp(fmt.Errorf("lockstep cannot continue, because it has lost a process that it needs: %w", exit))
 			}
 		}
 	}

@@ -67,3 +67,17 @@ func (t ThreadTimes) WaitSince(earlier ThreadTimes, usable time.Duration) float6
 	}
 	return float64(waiting) / float64(running+waiting)
 }
+
+// Busy reports whether a thread of the given process is running, or is waiting for a CPU or for the disk. It is always
+// false on systems other than Linux.
+func Busy(pid int) bool {
+	dir := fmt.Sprintf("/proc/%d/task", pid)
+	threads, _ := os.ReadDir(dir) // Ignore the error: only Linux has this directory.
+	for _, thread := range threads {
+		status := read(dir, thread.Name(), "status")
+		if strings.Contains(status, "\nState:\tR") || strings.Contains(status, "\nState:\tD") {
+			return true
+		}
+	}
+	return false
+}
