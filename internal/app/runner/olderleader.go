@@ -11,6 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -21,16 +23,11 @@ import (
 // know the job's version. It puts the resolved job into the request. The leader runs a resolved job unchanged, so the
 // model has the same hash as on any other cluster.
 func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
-	needsResolving := defaults.Of(spec).Version == defaults.Newest && !request.ValidateOnly
-	if !needsResolving && !declinesPrefix(spec) {
+	if defaults.Of(spec).Version != defaults.Newest || request.ValidateOnly {
 		return nil
 	}
 	leader := connect.OlderLeader(ctx, c.Nodes)
 	if leader == nil {
-		return nil
-	}
-	if !needsResolving {
-		omitDeclinedPrefix(spec, request)
 		return nil
 	}
 	if err := checkConsecutive(leader); err != nil {
@@ -41,7 +38,6 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
 		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
 			"for version %s, upgrade all coordinators", leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
-		omitDeclinedPrefix(spec, request)
 		return nil
 	}
 
@@ -51,35 +47,20 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 	reading, end := display.Reading(ctx, c.on.Log)
 	j, err := prepare.Resolve(reading, submitted, request.DataRoot)
-	if err == nil && j.Spec.Net.Prefix != nil { // A leader of release 0.10 would reject the field.
-		display.Warn(c.on.Log, "lockstep: warning: the leader's release cannot compute a shared prompt only once, so the job is slower and gets another hash; "+
-			"upgrade the cluster to avoid that")
-		if submitted, err = submitted.With(job.Setting{Path: "shared_prefix", Value: false}); err == nil {
-			j, err = prepare.Resolve(reading, submitted, request.DataRoot)
-		}
-	}
 	end()
 	if err != nil {
 		return usererr.Usage(err)
+	}
+	// The leader would only complain of an unknown field, which the user has never written.
+	if j.Spec.Edition == edition.Newest {
+		return usererr.Usage(fmt.Errorf("this job needs features of lockstep %s, but the leading coordinator %s runs %s. "+
+			"Upgrade all coordinators and workers, or get the defaults of the older release with %s",
+			buildinfo.Number, leader.GetId(), leader.GetVersion(), remedy.Set("version", (defaults.Newest-1).Release())))
 	}
 
 	printChoices(c.on.Log, spec, j)
 	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
-}
-
-// declinesPrefix reports whether the job switches the shared prefix off. The resolved file of a language model does so
-// unless it has a prefix.
-func declinesPrefix(spec *job.Spec) bool {
-	return spec.Value("shared_prefix") == false || spec.Value("shared_prefix.enabled") == false
-}
-
-// omitDeclinedPrefix removes "shared_prefix: false" from a request that an older leader will resolve. That leader would
-// reject the field, and never shares a prefix anyway.
-func omitDeclinedPrefix(spec *job.Spec, request *pb.SubmitRequest) {
-	if declinesPrefix(spec) {
-		request.Overrides = append(slices.Clip(request.Overrides), "shared_prefix=null")
-	}
 }
 
 // checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could
