@@ -35,7 +35,7 @@ func recordedCases(t *testing.T, v defaults.Version) (all []recordedCase) {
 func TestJobsResolveAsInTheirRelease(t *testing.T) {
 	t.Parallel()
 	root := newRoot(t)
-	for _, v := range []defaults.Version{defaults.Release07, defaults.Release08, defaults.Release09, defaults.Release010} {
+	for _, v := range []defaults.Version{defaults.Release07, defaults.Release08, defaults.Release09, defaults.Release010, defaults.Release011} {
 		t.Run(v.Release(), func(t *testing.T) {
 			cases := recordedCases(t, v)
 			if v < defaults.Newest-1 {

@@ -69,7 +69,7 @@ func TestVariablesHaveOneMeaning(t *testing.T) {
 
 // A variable that a script sets for one command of the last release must not begin to affect another of its commands.
 func TestReleasedVariablesReachNoOtherCommand(t *testing.T) {
-	released := strings.Split(strings.ReplaceAll(string(contentOf(t, "testdata/released/c14f758.txt")), "\r", ""), "\n")
+	released := strings.Split(strings.ReplaceAll(string(contentOf(t, "testdata/released/14712e2.txt")), "\r", ""), "\n")
 	// With these variables, `lockstep runs` reaches a cluster only where it would find nothing on this machine.
 	session := regexp.MustCompile(`^lockstep runs.* LOCKSTEP_(COORDINATORS|TLS_\w+|PROXY)$`)
 

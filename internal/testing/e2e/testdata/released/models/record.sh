@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; adcd27d) release=9 ;; *) release=10 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; adcd27d) release=9 ;; c14f758) release=10 ;; *) release=11 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -376,6 +376,15 @@ if ((release > 9)); then
 
 	layers further "$flats, target: rent" '{dense: 4}, tanh, {dense: 1}' 'loss: mse' 'start: {weights: regression.safetensors, epoch: 1}'
 	use further flats.csv
+fi
+
+if ((release > 10)); then
+	unzip -q "$here/../../frozen/inputs/798c5c7.zip" 'gemma3/*'
+	unzip -q "$here/../../frozen/inputs/prompts.zip"
+	train prefix "data: {train: prompts.jsonl, $held}" 'model: {pretrained: gemma3}' "${short[@]}"
+	grep -q shared_prefix prefix.safetensors
+	record prefix-eval.json eval prefix.safetensors --records prompts.jsonl --json
+	record prefix.json generate prefix.safetensors --prompt ab --length 6 --seed 1 --json
 fi
 
 rm -f "$here/$commit.zip"
