@@ -56,6 +56,9 @@ func (d *decoder) edition() int {
 // fieldOfEdition14 returns the name of a field in the job that release 0.11 does not support, or "" if there is none. A
 // job with such a field needs workers that support edition 14 of the numerics.
 func (d *decoder) fieldOfEdition14() string {
+	if d.root.field("data").field("masks") != nil {
+		return "data.masks"
+	}
 	if d.dataRules() > 7 {
 		return "data.rules"
 	}

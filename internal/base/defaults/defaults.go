@@ -115,6 +115,9 @@ type Table struct {
 	KeepsWholeImages bool
 	// SkipsMasks leaves out the segmentation masks that lie beside their photos in a folder of classes.
 	SkipsMasks bool
+	// UnifiesAutoJobs gives every job with "model: auto" the defaults of a command without a job file, such as a
+	// forecaster's refit. Otherwise a job file, and so the submit method of the clients, must set model.auto.one_line.
+	UnifiesAutoJobs bool
 	// KnowsPrompts gives embedding models such as e5 and bge the prompts that they were trained with, although their
 	// files do not state them.
 	KnowsPrompts bool
@@ -278,6 +281,7 @@ func (v Version) Table() Table {
 		t.RefusesUnreadColumns = true
 		t.KeepsWholeImages = true
 		t.SkipsMasks = true
+		t.UnifiesAutoJobs = true
 		t.KnowsPrompts = true
 		t.UsesPublishedHead = true
 	}
