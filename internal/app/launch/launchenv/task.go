@@ -1,7 +1,7 @@
 // Package launchenv reads from the environment how this process was started.
 //
-// A launcher, such as Slurm's srun, torchrun, Open MPI's mpirun or an Indexed Job of Kubernetes, starts the same
-// command as several tasks, and passes each task its rank in environment variables. [Detect] reads those variables.
+// A launcher, such as Slurm's srun, torchrun, mpirun or an Indexed Job of Kubernetes, starts the same command as
+// several tasks, and passes each task its rank in environment variables. [Detect] reads those variables.
 //
 // `lockstep run` in turn uses environment variables to describe its temporary cluster to the user's command. [Inside]
 // reads that description.
@@ -10,6 +10,8 @@ package launchenv
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,6 +52,11 @@ type Task struct {
 // Launchers are often nested, as when srun starts torchrun on each node. Only the innermost launcher's rank is unique
 // to this process, so Detect checks the launchers from the inside out.
 func Detect(getenv func(string) string, host string) (Task, error) {
+	return detectIn(os.DirFS("/"), getenv, host)
+}
+
+// detectIn implements [Detect] for a machine with the given root folder.
+func detectIn(root fs.FS, getenv func(string) string, host string) (Task, error) {
 	env := variables{getenv: getenv}
 	t := Task{Ranks: 1, OneMachine: true, Host: cmp.Or(getenv("SLURMD_NODENAME"), host), ArrayIndex: getenv("SLURM_ARRAY_TASK_ID")}
 
@@ -66,6 +73,14 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 		t.OneMachine = getenv("OMPI_COMM_WORLD_LOCAL_SIZE") == getenv("OMPI_COMM_WORLD_SIZE")
 		t.MoreCores = "start mpirun with --bind-to none"
 
+	// MPICH and its relatives, such as Intel MPI, set the PMI variables. So does `srun --mpi=pmi2`, but it does not set
+	// MPI_LOCALNRANKS, and Slurm's own variables describe its tasks better.
+	case env.has("PMI_RANK", "PMI_SIZE") && (env.has("MPI_LOCALNRANKS") || !env.has("SLURM_STEP_NUM_TASKS")):
+		t.Rank, t.Ranks = env.number("PMI_RANK"), env.number("PMI_SIZE")
+		t.Launch = addressOfMPICH(root) + env.join("I_MPI_HYDRA_UUID", "SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "FLUX_JOB_ID")
+		t.OneMachine = getenv("MPI_LOCALNRANKS") == getenv("PMI_SIZE")
+		t.Host = host // mpirun can pass the SLURMD_NODENAME of its own machine to all tasks.
+
 	// A Slurm batch script also has SLURM_PROCID, but only the tasks of srun have SLURM_STEP_NUM_TASKS.
 	case env.has("SLURM_PROCID", "SLURM_STEP_NUM_TASKS"):
 		t.Rank, t.Ranks = env.number("SLURM_PROCID"), env.number("SLURM_STEP_NUM_TASKS")
@@ -76,8 +91,7 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 
 	case env.has("JOB_COMPLETION_INDEX"):
 		t.Rank, t.Ranks = env.number("JOB_COMPLETION_INDEX"), 0
-		// A pod's host name has the form JOB-INDEX, so this leaves the name of the Job.
-		t.Launch = strings.TrimSuffix(host, "-"+getenv("JOB_COMPLETION_INDEX"))
+		t.Launch = cmp.Or(getenv(jobNameVariable), jobOfPod(root, host, getenv("JOB_COMPLETION_INDEX")))
 		t.OneMachine, t.Restarts = false, true
 		if getenv("WORLD_SIZE") != "" {
 			t.Ranks = env.number("WORLD_SIZE")
@@ -89,16 +103,20 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 	if t.OneMachine {
 		t.Launch += " on " + t.Host
 	}
-	t.Job, t.Requeued = cmp.Or(getenv("SLURM_JOB_ID"), t.Launch), env.has("SLURM_RESTART_COUNT")
+	t.Job = cmp.Or(getenv("SLURM_JOB_ID"), t.Launch)
+	t.Requeued = env.has("SLURM_RESTART_COUNT") && getenv("SLURM_RESTART_COUNT") != "0"
 	return t, env.err
 }
 
-// WithoutRank returns a copy of the environment without the variables by which PyTorch, Accelerate and MPI recognize a
-// distributed launch. `lockstep run` starts the user's command only once. If the command saw those variables, it would
-// wait forever for its other ranks.
+// WithoutRank returns a copy of the environment without the variables by which PyTorch, Accelerate, timm, Lightning
+// and MPI recognize a distributed launch. `lockstep run` starts the user's command only once. If the command saw those
+// variables, it would wait forever for its other ranks.
 func WithoutRank(environ []string) []string {
-	names := []string{"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "GROUP_WORLD_SIZE", "ROLE_RANK", "ROLE_WORLD_SIZE"}
-	prefixes := []string{"TORCHELASTIC_", "OMPI_COMM_WORLD_", "PMI_"}
+	names := []string{
+		"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "GROUP_WORLD_SIZE", "ROLE_RANK", "ROLE_WORLD_SIZE",
+		"SLURM_NTASKS", "MPI_LOCALRANKID", "MPI_LOCALNRANKS",
+	}
+	prefixes := []string{"TORCHELASTIC_", "OMPI_COMM_WORLD_", "MV2_COMM_WORLD_", "PMI_"}
 	return slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		return slices.Contains(names, name) || slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
