@@ -82,7 +82,9 @@ func (i invitation) publish(path string) error {
 		return err
 	}
 	if info, err := os.Stat(path); err == nil && othersCanRead(info) {
-		return fmt.Errorf("other users can read every file in %s: name another shared folder with --state-dir, or use --address and %s", filepath.Dir(path), SecretVariable)
+		return fmt.Errorf("other users can read every file in %s, so it cannot hold the secret of this launch\n"+
+			"  if it is an SMB share, such as Azure Files, give it the mount options uid=%d,file_mode=0600,dir_mode=0700\n"+
+			"  otherwise name another shared folder with --state-dir, or use --address and %s", filepath.Dir(path), os.Getuid(), SecretVariable)
 	}
 
 	text, err := json.Marshal(i)
