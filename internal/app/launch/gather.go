@@ -38,10 +38,14 @@ func poll(ctx context.Context, done func(waited time.Duration) bool, report func
 
 // gather waits for all expected machines to connect, and starts their workers. The user's command runs only afterwards,
 // so that a job with --machines all sees every machine. Machines that miss the deadline of --wait still join when they
-// arrive.
+// arrive. The deadline does not apply while the program is being copied to a host.
 func (f *first) gather(ctx context.Context) error {
-	err := poll(ctx, func(waited time.Duration) bool { return len(f.roster.missing()) == 0 || waited > f.Wait }, func() {
-		f.log.Printf("waiting up to %s for %s; --wait sets that time", f.Wait, f.describeMissing())
+	err := poll(ctx, func(waited time.Duration) bool {
+		return len(f.roster.missing()) == 0 || waited > f.Wait && !f.roster.isCopying()
+	}, func() {
+		if !f.roster.isCopying() {
+			f.log.Printf("waiting up to %s for %s; --wait sets that time", f.Wait, f.describeMissing())
+		}
 	})
 	if err != nil {
 		return err
@@ -58,6 +62,7 @@ func (f *first) gather(ctx context.Context) error {
 		return err
 	}
 	f.roster.open(f.shared)
+	f.roster.reportTo(f.log)
 
 	var ready, late []enrolled
 	err = poll(ctx, func(waited time.Duration) bool {

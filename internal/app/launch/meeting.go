@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
@@ -28,6 +29,10 @@ const (
 	minDialPause = 20 * time.Millisecond
 	maxDialPause = time.Second
 )
+
+// errNoInvitation means that the first rank has not written its invitation file yet, or has removed it at the end of the
+// launch.
+var errNoInvitation = errors.New("it has left no address")
 
 // invitation is the content of a file that tells the other ranks where to find the first rank. The first rank writes it
 // to the shared folder.
@@ -104,18 +109,30 @@ type finder struct {
 	found    bool // found is true if an earlier call of find has succeeded.
 }
 
+// dialFunc makes one attempt to connect to the first rank. It is finder.dial except in tests.
+type dialFunc func(context.Context) (conn net.Conn, host string, err error)
+
 // find connects to the first rank, and returns the connection and that rank's host. It retries with backoff for up to
 // the given duration.
-func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logger) (conn net.Conn, host string, err error) {
+//
+// A rank that has been connected before retries for as long as the first rank may be alive. Time during which the
+// network is down therefore does not count. If the first rank's whole machine has died, the launcher ends this rank.
+func (f *finder) find(ctx context.Context, dial dialFunc, patience time.Duration, log *log.Logger) (conn net.Conn, host string, err error) {
 	began, reported := time.Now(), false
 	for pause := minDialPause; ; pause = min(pause*3/2, maxDialPause) {
-		conn, host, err = f.dial(ctx)
+		conn, host, err = dial(ctx)
 		switch waited := time.Since(began); {
 		case err == nil:
 			f.found = true
 			return conn, host, nil
 		case errors.Is(err, errForeign):
 			return nil, "", err
+		case f.found && errors.Is(err, errNoInvitation) && !f.config.Task.Restarts:
+			return nil, "", fmt.Errorf("the launch has ended while rank %d was disconnected; the output of the first rank has its result", f.config.Task.Rank)
+		case f.found && isOutage(err):
+			began = time.Now()
+		case waited > patience && f.found:
+			return nil, "", fmt.Errorf("the first rank has refused rank %d for %s, so it has probably been killed; start the same command again to continue", f.config.Task.Rank, patience)
 		case waited > patience:
 			return nil, "", fmt.Errorf("rank %d has not reached the first rank within %s: %w", f.config.Task.Rank, patience, err)
 		// The error suggests changing the settings. Do not print it if the same settings have already worked once.
@@ -128,6 +145,15 @@ func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logg
 			return nil, "", err
 		}
 	}
+}
+
+// isOutage reports whether an attempt to connect has failed without any answer from the other machine. Such a failure
+// says nothing about the first rank, whereas a refusal suggests that its process is gone.
+func isOutage(err error) bool {
+	if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
+		return !errors.Is(err, syscall.ECONNREFUSED)
+	}
+	return errors.Is(err, context.DeadlineExceeded)
 }
 
 // dial makes one attempt to connect to the first rank. It rereads the invitation file each time, because the first rank
@@ -177,7 +203,7 @@ func (f *finder) invitation() (invited invitation, err error) {
 	}
 	file, err := os.Open(c.invitationPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		return invited, fmt.Errorf("it has left no address in %s; all ranks need the same command and a folder that they share (--state-dir), or else --address and %s", c.Dir, SecretVariable)
+		return invited, fmt.Errorf("%w in %s; all ranks need the same command and a folder that they share (--state-dir), or else --address and %s", errNoInvitation, c.Dir, SecretVariable)
 	}
 	if err != nil {
 		return invited, err

@@ -17,10 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// reconnectPatience is how long a member tries to reconnect to the first rank if the launcher does not restart ranks.
-// Reconnecting can then succeed only after a brief network failure, and waiting longer would just occupy the member's
-// node.
-const reconnectPatience = 10 * time.Second
+// localPatience is how long a member tries to reconnect to a first rank that runs on the same machine and refuses the
+// connection. No network lies between the two, so the first rank has almost certainly died.
+const localPatience = 10 * time.Second
 
 // restartPatience is the minimum time that a member waits for the launcher to replace the first rank.
 //
@@ -43,7 +42,7 @@ func runMember(ctx context.Context, c Config) (int, error) {
 	m.hello.Launch = c.launchID()
 	first, log := finder{config: c, scratch: m.scratch.path}, newLog(c.Log)
 	for patience := c.Wait; ; {
-		conn, host, err := first.find(ctx, patience, log)
+		conn, host, err := first.find(ctx, first.dial, patience, log)
 		if err != nil {
 			return 0, err
 		}
@@ -55,7 +54,7 @@ func runMember(ctx context.Context, c Config) (int, error) {
 		ending, err := m.serve(ctx, newLink(conn))
 		switch {
 		case errors.Is(err, errLinkLost):
-			log.Printf("rank %d: %v", c.Task.Rank, err)
+			log.Printf("rank %d: %v; this rank joins again when the first one answers", c.Task.Rank, err)
 		case err != nil:
 			return 0, err
 		case ending.Code == 0 || !c.Task.Restarts:
@@ -68,8 +67,8 @@ func runMember(ctx context.Context, c Config) (int, error) {
 
 		if c.Task.Restarts {
 			patience = max(patience, restartPatience)
-		} else {
-			patience = min(patience, reconnectPatience)
+		} else if c.Task.OneMachine {
+			patience = min(patience, localPatience)
 		}
 	}
 }

@@ -2,9 +2,11 @@ package launch
 
 import (
 	"fmt"
+	"log"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
@@ -27,6 +29,13 @@ type roster struct {
 
 	mu      sync.Mutex // guards the fields below, and serializes the writes to links
 	members map[int]*enrolled
+	// known holds the latest hello message of every rank that has been connected. A member's name and threads depend on
+	// the other ranks of its machine, including those that have yet to rejoin after an outage.
+	known map[int]hello
+	// copyAdvanced is the last time at which a host of --hosts has received more of the program.
+	copyAdvanced time.Time
+	// log tells the user about members that leave or join while the roster is running. It is nil until reportTo.
+	log *log.Logger
 	// start holds the settings that are the same for all members, in the message that starts their workers. It is nil
 	// while the first rank is still waiting for members to connect.
 	start *start
@@ -65,6 +74,9 @@ func (r *roster) admit(l *link, rank int) bool {
 	defer r.mu.Unlock()
 	if r.members[m.Rank] == m {
 		delete(r.members, m.Rank)
+		if r.log != nil && r.end == nil {
+			r.log.Printf("warning: lost the connection to %s; the others go on, and it joins again when it answers", m.start.Name)
+		}
 	}
 	return true
 }
@@ -86,7 +98,7 @@ func (r *roster) enroll(m *enrolled) {
 		refuse(m.link, "another launch answers at this address, or the ranks differ in their command or in MASTER_ADDR: make those equal, and give each launch its own --first-port")
 		return
 	}
-	if m.Rank >= r.ranks {
+	if m.Rank < 0 || m.Rank >= r.ranks {
 		refuse(m.link, "this task has rank %d, but the first rank counts only %d ranks: give all the same --ranks", m.Rank, r.ranks)
 		return
 	}
@@ -96,13 +108,19 @@ func (r *roster) enroll(m *enrolled) {
 		refuse(earlier.link, "a task on %s has taken over rank %d", m.Host, m.Rank)
 		_ = earlier.link.Close()
 	}
-	r.members[m.Rank] = m
+	if r.known == nil {
+		r.known = map[int]hello{}
+	}
+	r.members[m.Rank], r.known[m.Rank] = m, m.hello
 
 	switch {
 	case r.end != nil:
 		_ = m.link.send(order{End: r.end})
 	case r.start != nil:
 		r.startLocked(m)
+		if r.log != nil {
+			r.log.Printf("%s has joined", m.start.Name)
+		}
 	}
 }
 
@@ -116,6 +134,13 @@ func (r *roster) open(shared start) {
 	}
 }
 
+// reportTo makes a running roster log every member that leaves or joins.
+func (r *roster) reportTo(log *log.Logger) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.log = log
+}
+
 func (r *roster) startLocked(m *enrolled) {
 	m.start = *r.start
 	m.start.Name, m.start.Threads = join.WorkerName(m.Host), r.threads
@@ -123,7 +148,7 @@ func (r *roster) startLocked(m *enrolled) {
 	// Count the members that would get the same worker name, and the members that share this member's CPUs. Ranks that
 	// the launcher has bound to different CPUs do not share them, even on the same machine.
 	namesakes, sharers := 0, 0
-	for _, other := range r.members {
+	for _, other := range r.known {
 		if join.WorkerName(other.Host) == m.start.Name {
 			namesakes++
 		}
@@ -159,6 +184,20 @@ func (r *roster) close(ending end) {
 	for _, m := range r.members {
 		_ = m.link.send(order{End: r.end})
 	}
+}
+
+// noteCopying records that a host has received more of the program.
+func (r *roster) noteCopying() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.copyAdvanced = time.Now()
+}
+
+// isCopying reports whether a host has received more of the program so recently that it can be expected to connect.
+func (r *roster) isCopying() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.copyAdvanced) < greetingTimeout
 }
 
 // present returns copies of the entries of all connected members, in the order of their ranks.

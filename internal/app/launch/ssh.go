@@ -3,13 +3,12 @@ package launch
 import (
 	"bufio"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -26,8 +25,8 @@ import (
 //
 //  1. The first rank runs remoteScript on the host. The script reports the host's platform, and whether the host
 //     already has a copy of this program.
-//  2. If there is no copy, the first rank sends one through standard input. The script then starts the program as
-//     an agent (agent.go).
+//  2. If there is no copy, the first rank sends one through standard input (install.go). The script then starts
+//     the program as an agent (agent.go).
 //  3. The agent multiplexes its link and its worker's connections to the coordinator over standard input and output.
 //     It exits when those streams close, so nothing outlives the first rank. Workers connect to each other directly.
 
@@ -40,23 +39,6 @@ const (
 	scriptGreeting = "lockstep-script"
 	agentGreeting  = "lockstep-agent"
 )
-
-// remoteScript is the shell script that installs this program in a host's cache, if necessary, and starts it as an
-// agent. It also removes cached copies that have been unused for a month. The two format arguments are the program's
-// digest and size.
-//
-// The user's login shell parses the script first, and may be csh or fish. The script must therefore be a single line
-// without single quotes, backslashes or exclamation marks.
-const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; program=$dir/lockstep-%[1]s; ` +
-	`echo; echo ` + scriptGreeting + ` $(uname -s -m) $(test -x "$program" && echo cached); read action; ` +
-	`case $action in ` +
-	`installed) program=lockstep;; ` +
-	`cached) touch -c "$program" 2>/dev/null;; ` +
-	`copy) mkdir -p "$dir" && partial=$(mktemp "$program.XXXXXX") || exit; ` +
-	`find "$dir" -type f -mtime +30 -exec rm -f {} +; ` +
-	`head -c %[2]d >"$partial" && test $(wc -c <"$partial") -eq %[2]d && chmod 700 "$partial" && mv -f "$partial" "$program" || { rm -f "$partial"; exit 1; };; ` +
-	`*) exit 1;; esac; ` +
-	`exec "$program" run --` + AgentFlag
 
 const (
 	// greetingTimeout limits how long we wait for the first line of the script that ssh runs on a host. The same limit
@@ -73,10 +55,18 @@ const (
 // errAgentFailed means that ssh works, but the program does not start on the host. Trying again would not help.
 var errAgentFailed = errors.New("lockstep did not start there")
 
+// errNoScript means that remoteScript has not answered. The caller finds the reason in the exit code and the output of
+// ssh.
+var errNoScript = errors.New("the host needs a POSIX shell")
+
+// errLoginDenied means that ssh has reached the host, but could not log in. The caller must not try again, because many
+// sites ban a user or an address after a few failed logins.
+var errLoginDenied = errors.New("ssh could not log in")
+
 // startHosts starts a member on each machine of --hosts. It reconnects to lost machines until the launch ends or ctx is
 // cancelled.
 func (f *first) startHosts(ctx context.Context) {
-	script, err := scriptFor(f.Program)
+	installer, err := newInstaller(f.Program, f.Log, f.roster.noteCopying)
 	if err != nil {
 		f.abort(err)
 		return
@@ -85,70 +75,68 @@ func (f *first) startHosts(ctx context.Context) {
 	retrying, stopRetrying := context.WithCancel(ctx)
 	f.roster.onClose = stopRetrying
 
-	var unreachable atomic.Int64
+	var unreachable, denied atomic.Int64
 	for rank, name := range f.Hosts {
 		if name == "localhost" {
 			f.background.Go(func() { f.runLocalMember(ctx, rank, ownIP(ctx, "")) })
 			continue
 		}
 
-		host := sshHost{name: name, rank: rank, script: script, first: f}
+		host := sshHost{name: name, rank: rank, installer: installer, first: f}
 		f.background.Go(func() {
-			host.keepConnected(ctx, retrying, func(err error) bool {
+			err := host.keepConnected(ctx, retrying, func(err error) bool {
 				// A single unreachable host may just be rebooting, so keep trying. If no host is reachable, the problem
 				// is probably on this machine, so fail instead of waiting.
-				fatal := errors.Is(err, errAgentFailed) || unreachable.Add(1) == int64(len(f.Hosts))
+				fatal := errors.Is(err, errAgentFailed) || errors.Is(err, errLoginDenied) || unreachable.Add(1) == int64(len(f.Hosts))
 				if fatal {
 					f.abort(err)
 				}
 				return fatal
 			})
+
+			// The user's credentials can expire during a long training, which goes on as long as any host is left.
+			if err != nil {
+				f.log.Printf("warning: giving up on %v", err)
+				if denied.Add(1) == int64(len(f.Hosts)) {
+					f.abort(errors.New("ssh can no longer log in to any of the hosts; renew your credentials, and run the same command again to continue"))
+				}
+			}
 		})
 	}
 }
 
-// scriptFor returns remoteScript, filled in with the digest and size of the program at path.
-func scriptFor(path string) (string, error) {
-	program, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer program.Close()
-
-	digest := sha256.New()
-	size, err := io.Copy(digest, program)
-	return fmt.Sprintf(remoteScript, fmt.Sprintf("%.12x", digest.Sum(nil)), size), err
-}
-
 // sshHost is one of the machines of --hosts.
 type sshHost struct {
-	name   string
-	rank   int
-	script string
-	first  *first
+	name      string
+	rank      int
+	installer *installer
+	first     *first
 }
 
 // keepConnected connects to the host, and reconnects with backoff until the second context is cancelled. If the very
 // first attempt fails, it passes the error to the callback, and stops if the callback returns true.
-func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error) bool) {
+//
+// It also stops if ssh is denied access in a later attempt, and then returns that error.
+func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error) bool) error {
 	pause, down := minSSHPause, false
 	for attempt := 0; ; attempt++ {
 		joined, err := h.connect(ctx, retrying)
 		if retrying.Err() != nil || !joined && attempt == 0 && giveUp(err) {
-			return
+			return nil
 		}
 
 		switch {
 		case joined:
-			h.first.log.Printf("warning: lost the connection to %s; the others go on, and it joins again when it answers", h.name)
 			pause = minSSHPause
+		case errors.Is(err, errLoginDenied):
+			return err
 		case !down:
 			h.first.log.Printf("warning: %v", err)
 		}
 		down = true
 
 		if ctxtime.Sleep(retrying, pause) != nil {
-			return
+			return nil
 		}
 		pause = min(2*pause, maxSSHPause)
 	}
@@ -160,7 +148,7 @@ func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error)
 func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error) {
 	// Run ssh in its own process group, because Ctrl-C must not cut the connection before the worker has handed over
 	// its state. Outside the foreground group, a password prompt would hang. BatchMode makes ssh fail instead.
-	cmd := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", "ServerAliveInterval=15", "--", h.name, "sh -c '"+h.script+"'")
+	cmd := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", "ServerAliveInterval=15", "--", h.name, "sh -c '"+h.installer.script+"'")
 	cmd.SysProcAttr = childAttributes(true)
 	stderr := &hostLog{host: h.name, log: h.first.log}
 	// An ssh ControlMaster process can keep standard error open after ssh exits, so limit the wait for it.
@@ -181,7 +169,7 @@ func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error)
 
 	reader := bufio.NewReader(out)
 	spareAgent := context.AfterFunc(retrying, kill)
-	err = h.startAgent(in, reader, kill)
+	err = h.startAgent(retrying, remoteShell{in, reader, kill})
 	spareAgent()
 	if err == nil {
 		stderr.passOn()
@@ -196,33 +184,44 @@ func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error)
 	}
 
 	// ssh exits with 255 if the connection has failed, and otherwise with the exit code of the script.
-	if code := cmd.ProcessState.ExitCode(); code > 0 && code != 255 {
+	switch code := cmd.ProcessState.ExitCode(); {
+	case code > 0 && code != 255:
 		return false, fmt.Errorf("%s: %w: %s\n  %v", h.name, errAgentFailed, stderr.text(), err)
+	case errors.Is(err, errNoScript) && isDenial(stderr.text()):
+		return false, fmt.Errorf("%s: %w: %s\n  `ssh %[1]s true` must work without asking for a password or about the host's key", h.name, errLoginDenied, stderr.text())
+	case errors.Is(err, errCopyInterrupted):
+		return false, fmt.Errorf("%s: %w: %s\n  check the connection to the host, and that its home directory responds", h.name, errCopyInterrupted, stderr.text())
 	}
 	return false, fmt.Errorf("cannot reach %s: %s\n  correct the name or remove it from --hosts; `ssh %[1]s true` must work without asking for a password or about the host's key", h.name, stderr.text())
 }
 
+// isDenial reports whether the standard error of ssh says that the host has rejected the user's key, or ssh the host's
+// key. OpenSSH has one exit code for all of its failures, so only its messages tell them apart. It never translates them.
+func isDenial(stderr string) bool {
+	return regexp.MustCompile(`Permission denied \(|Too many authentication failures|Host key verification failed`).MatchString(stderr)
+}
+
 // startAgent tells remoteScript which copy of the program to run, sends a copy if necessary, and waits for the agent's
 // greeting. The text of a returned error is advice on what the user should check.
-func (h sshHost) startAgent(in io.Writer, out *bufio.Reader, kill func()) error {
-	facts, err := awaitGreeting(out, scriptGreeting, kill)
-	if err != nil || len(facts) < 2 {
-		return errors.New("the host needs a POSIX shell")
+func (h sshHost) startAgent(ctx context.Context, script remoteShell) error {
+	facts, err := awaitGreeting(script.out, scriptGreeting, script.kill)
+	if err != nil || len(facts) < 3 {
+		return errNoScript
 	}
 
+	action := "cached"
 	advice := "the host needs a home in which programs may run, and this program must be built with CGO_ENABLED=0 unless the host has the same C library"
-	switch platform := platformOf(facts[0], facts[1]); {
-	case platform != runtime.GOOS+"/"+runtime.GOARCH:
+	if platform := platformOf(facts[0], facts[1]); platform != runtime.GOOS+"/"+runtime.GOARCH {
+		action = "installed"
 		advice = fmt.Sprintf("this program is for %s/%s, so install the same release for %s there, in the PATH of `ssh %s lockstep version`", runtime.GOOS, runtime.GOARCH, platform, h.name)
-		_, err = io.WriteString(in, "installed\n")
-	case len(facts) > 2:
-		_, err = io.WriteString(in, "cached\n")
-	default:
-		err = h.copyProgram(in)
+	} else if !hasProgram(facts) {
+		if err := h.installer.install(ctx, h.rank, facts[2], script); err != nil {
+			return fmt.Errorf("%w; the host needs gzip, and a home with free disk space in which programs may run", err)
+		}
 	}
 
-	if err == nil {
-		_, err = awaitGreeting(out, agentGreeting, kill)
+	if _, err = fmt.Fprintln(script.in, action); err == nil {
+		_, err = awaitGreeting(script.out, agentGreeting, script.kill)
 	}
 	if err != nil {
 		return errors.New(advice)
@@ -230,27 +229,17 @@ func (h sshHost) startAgent(in io.Writer, out *bufio.Reader, kill func()) error 
 	return nil
 }
 
-func (h sshHost) copyProgram(in io.Writer) error {
-	program, err := os.Open(h.first.Program)
-	if err != nil {
-		return err
-	}
-	defer program.Close()
-
-	_, err = io.Copy(in, io.MultiReader(strings.NewReader("copy\n"), program))
-	return err
-}
-
 // awaitGreeting skips lines until one begins with the given greeting, and returns the remaining words of that line. It
 // calls kill if the greeting does not arrive within greetingTimeout.
 func awaitGreeting(out *bufio.Reader, greeting string, kill func()) ([]string, error) {
 	defer time.AfterFunc(greetingTimeout, kill).Stop()
 	for {
-		line, err := out.ReadString('\n')
+		// ReadLine returns a long line in pieces, so that endless output cannot fill the memory.
+		line, _, err := out.ReadLine()
 		if err != nil {
 			return nil, err
 		}
-		if words := strings.Fields(line); len(words) > 0 && words[0] == greeting {
+		if words := strings.Fields(string(line)); len(words) > 0 && words[0] == greeting {
 			return words[1:], nil
 		}
 	}

@@ -194,12 +194,18 @@ func TestSSHFailsClearlyAndLeavesNothing(t *testing.T) {
 	s.crash("c")
 	s.run("c", "true").ends(1, "cannot reach c: .*Connection refused")
 
+	// A rejected key ends the launch although the other host works.
+	config := readFile(t, s.path("ssh_config"))
+	s.write("ssh_config", config+"Host b\nPubkeyAuthentication no\n")
+	s.run("a,b", "true").ends(1, `b: ssh could not log in: .*Permission denied`)
+	s.write("ssh_config", config)
+
 	// A machine of another platform needs an installed program.
 	noError(t, os.WriteFile(s.path("b/uname"), []byte("#!/bin/sh\necho Linux riscv64\n"), 0o755))
 	s.write("b/.bashrc", "PATH=$HOME:/usr/bin:/bin\n")
 	s.run("a,b", "true").ends(1, "b: lockstep did not start there", "install the same release for linux/riscv64")
 	s.run("a", "true").ends(0)
-	copied := s.glob("a/.cache/lockstep/programs/*")
+	copied := s.glob("a/.cache/lockstep/programs/*/lockstep")
 	if len(copied) != 1 {
 		t.Fatalf("the copies of the program on a: %v", copied)
 	}
