@@ -25,6 +25,8 @@ var ErrStopped = errors.New("stopped by successive halving")
 type Study struct {
 	// Defaults is the version of the job defaults that the trials get. It is recorded in the study file.
 	Defaults defaults.Version
+	// Validated is true if the trials have a validation set. It is recorded in the study file too.
+	Validated bool
 	// ID identifies the study in the recorded runs of its trials. When Do resumes a study, it replaces ID with the
 	// stored value.
 	ID     string

@@ -27,6 +27,8 @@ type studyFile struct {
 	Search  string `json:"search"` // the hash that identifies the search; see Study.key
 	// Defaults is the version of the job defaults that the trials get. It is 0 in files of releases up to 0.7.
 	Defaults defaults.Version `json:"defaults,omitempty"`
+	// Validated is true if the trials have a validation set. It is false in files of releases up to 0.11.
+	Validated bool `json:"validated,omitempty"`
 	// Data holds the digest of each data file. It is nil in study files from builds that did not record digests.
 	Data     map[string]string `json:"data,omitempty"`
 	Baseline Trial             `json:"baseline,omitzero"`
@@ -177,7 +179,8 @@ func (s *Study) saveLocked() error {
 	if s.File == "" {
 		return nil
 	}
-	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Defaults: s.Defaults, Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
+	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Defaults: s.Defaults, Validated: s.Validated,
+		Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
 	if err != nil {
 		return err
 	}
@@ -191,6 +194,8 @@ type Beginning struct {
 	Defaults defaults.Version
 	// Edition is the oldest numerics version among the results of the trials.
 	Edition uint32
+	// Validated is true if the study file records that the trials have a validation set.
+	Validated bool
 }
 
 // Begun returns the versions with which the search in a study file was started. It returns false if the file has no
@@ -203,7 +208,7 @@ func Begun(file string) (b Beginning, ok bool) {
 	}
 	for _, t := range f.Trials {
 		if t.Done && t.Error == "" && (!ok || t.Edition < b.Edition) {
-			b, ok = Beginning{f.Defaults, t.Edition}, true
+			b, ok = Beginning{f.Defaults, t.Edition, f.Validated}, true
 		}
 	}
 	return b, ok
