@@ -7,7 +7,8 @@
 # The working directory must be on a file system that all nodes share. The model of a job appears there as
 # lockstep-JOBID.safetensors, unless --out names another file. It also holds the state, from which the training
 # continues after a requeue, or when you submit the same line again after scancel. Shortly before its time limit,
-# the job saves its state and requeues itself. If a node fails, the others go on; if it is the first, the job is requeued.
+# the job saves its state and requeues itself, unless three starts in a row have made no progress. If a node fails,
+# the others go on; if it is the first, the job is requeued.
 #
 # LOCKSTEP names the program if it is not in PATH, and PORT the first of the ports to use.
 #
@@ -33,12 +34,45 @@ fi
 job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TASK_ID}
 # srun reports the worst exit code of its tasks, even that of a lost worker, so a file records that the command has succeeded.
 succeeded=.lockstep-$SLURM_JOB_ID-succeeded
-# Before the time limit, SIGTERM makes the workers hand over their state.
-trap 'scancel --signal=TERM "$job"; wait; [ -e "$succeeded" ] || scontrol requeue "$job"' USR1
+
+# Between two starts, this file holds the hash of the latest finished model, the most steps that the unfinished jobs have
+# reached since then, and the number of starts in a row that have advanced neither.
+progress=$PWD/.lockstep-$SLURM_JOB_ID-progress
+[ ! -e "$progress" ] || read -r best_model best_steps idle_starts <"$progress" || true
+rm -f "$progress"
+
+requeue_before_time_limit() {
+	# SIGTERM makes the workers hand over their state. If the file exists, lockstep then writes its model and steps there.
+	: >"$progress"
+	unset "${!SCANCEL_@}" # A default such as SCANCEL_PARTITION could make scancel skip this job.
+	scancel --signal=TERM "$job"
+	wait
+	read -r model steps <"$progress" || { model=none; steps=0; }
+	rm "$progress"
+	[ ! -e "$succeeded" ] || return 0
+
+	if [[ $model != none && $model != "${best_model:-}" ]] || [ "$steps" -gt "${best_steps:-0}" ]; then
+		best_steps=$steps idle_starts=0
+		[ "$model" = none ] || best_model=$model
+	else
+		idle_starts=$((${idle_starts:-0} + 1))
+	fi
+	if [ "$idle_starts" -ge 3 ]; then
+		echo "lockstep: job $job is not requeued, because its last 3 starts have made no progress." \
+			"Submit it with a longer --time, and check above that each start continues the one before." >&2
+		exit 1
+	fi
+	echo "${best_model:-none} ${best_steps:-0} $idle_starts" >"$progress"
+	scontrol requeue "$job"
+}
+trap requeue_before_time_limit USR1
+export LOCKSTEP_PROGRESS_FILE=$progress
 
 # With --no-kill, Slurm keeps a job running even after the node of this script has failed. Another node then requeues it.
+# A default such as SQUEUE_PARTITION could hide the job from squeue, which would look like such a failure.
 # shellcheck disable=SC2016
 [ "$SLURM_JOB_NUM_NODES" = 1 ] || srun --job-name=watchdog --overlap --nodes=1 --ntasks=1 --exclude="$SLURMD_NODENAME" bash -c '
+	unset "${!SQUEUE_@}"
 	until found=$(squeue --noheader --jobs "$0" --nodelist "$1") && [ -z "$found" ]; do sleep 30; done
 	scontrol requeue "$0"' "$job" "$SLURMD_NODENAME" &>/dev/null &
 
