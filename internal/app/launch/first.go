@@ -105,6 +105,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 			ending.Code = failureCode
 		}
 		f.dismiss(serving, ending, keep)
+		f.recordProgress(serving)
 	}
 	stopServing()
 	f.background.Wait()
