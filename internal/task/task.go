@@ -32,7 +32,6 @@ package task
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -142,10 +141,8 @@ type Pending struct {
 	Err error
 	// Sentence holds the words and token windows of a record for token classification. It is nil for other records.
 	Sentence *dataset.Sentence
-	// Shared and Reported describe data drift: columns that differ from the training data in most records of the input
-	// stream. Shared lists the changed columns that affect this record. Reported lists the changed columns for which
-	// this record should carry the warning.
-	Shared, Reported []drift.Change
+	// Drifted names the columns of the record whose dates or years have moved on since training.
+	Drifted []string
 }
 
 // Network gives a [Decode] function access to the trained network.

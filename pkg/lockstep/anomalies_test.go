@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -135,22 +134,17 @@ func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
 	}
 }
 
-// Each column in turn changes in 100 new invoices, of which the first has a wrong amount and the second a wrong year.
-func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
-	tier.From(t, tier.CI)
+// Each column in turn changes in 30 new invoices. Only the passing of time is not an anomaly.
+func TestAnomalyScoresDoNotDependOnOtherRows(t *testing.T) {
 	tier.Compute(t)
-	r, names := rand.New(rand.NewPCG(1, 2)), []string{"year", "day", "currency", "region", "km", "hours", "amount"}
+	r, names := rand.New(rand.NewPCG(1, 2)), []string{"year", "fy", "day", "fee", "currency", "region", "hours", "amount"}
 	invoices := func(n int, change func(row map[string]any)) (file string, rows []any) {
 		text := strings.Join(names, ",") + "\n"
 		for i := range n {
 			hours := float64(30+r.IntN(90)) / 10
-			row := map[string]any{"year": 2024, "day": time.Date(2024, 1, 1+r.IntN(366), 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
-				"currency": "EUR", "region": "NSE"[i%3:][:1], "km": 20 + r.IntN(80), "hours": hours, "amount": math.Round(80 * hours)}
-			if change != nil {
-				if change(row); i < 2 {
-					row[[]string{"amount", "year"}[i]] = []int{-500, 2052}[i]
-				}
-			}
+			row := map[string]any{"year": 2024, "fy": 2023 + r.IntN(2), "day": time.Date(2024, 1, 1+r.IntN(366), 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
+				"fee": 2000, "currency": "EUR", "region": "NSE"[i%3:][:1], "hours": hours, "amount": math.Round(80 * hours)}
+			change(row)
 			for _, name := range names {
 				text += fmt.Sprint(row[name], ",")
 			}
@@ -160,75 +154,70 @@ func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
 		write(t, file, text)
 		return file, rows
 	}
-	file, _ := invoices(600, nil)
-	_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+	file, _ := invoices(600, func(map[string]any) {})
+	_, trained := train(t, lockstep.Job{File: file, Anomalies: true, Set: []string{"data.columns.fy=category"}}, lockstep.Options{})
 	m, err := model.Open(trained, model.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	for want, change := range map[string]func(map[string]any){
-		`"year" is unlike the training data, such as "2025", in 99 of 100`: func(row map[string]any) { row["year"] = 2025 },
-		`"currency" is unlike the training data, such as "USD", in 100`:    func(row map[string]any) { row["currency"] = "USD" },
-		`"day" is unlike`:     func(row map[string]any) { row["day"] = "2052" + row["day"].(string)[4:] }, // with the same weekdays
-		`"km" is unlike`:      func(row map[string]any) { row["km"] = 1000 * row["km"].(int) },
-		`"region" is missing`: func(row map[string]any) { row["region"] = "" },
+
+	for name, c := range map[string]struct {
+		isAnomaly bool
+		change    func(row map[string]any)
+	}{
+		"nothing":                   {false, func(map[string]any) {}},
+		"the next year":             {false, func(row map[string]any) { row["year"], row["day"] = 2025, "2025-03-12" }},
+		"the next year as category": {false, func(row map[string]any) { row["fy"] = 2025 }},
+		"hundredfold amounts":       {true, func(row map[string]any) { row["amount"] = 100 * row["amount"].(float64) }},
+		"wrong amounts next year":   {true, func(row map[string]any) { row["year"], row["amount"] = 2025, -500 }},
+		"another currency":          {true, func(row map[string]any) { row["currency"] = "USD" }},
+		"no region":                 {true, func(row map[string]any) { row["region"] = "" }},
+		"a fee like a year":         {true, func(row map[string]any) { row["fee"] = 2001 }},
+		"an earlier year":           {true, func(row map[string]any) { row["year"] = 2023 }},
+		"a mistyped year":           {true, func(row map[string]any) { row["year"] = 2052 }},
+		"a mistyped date":           {true, func(row map[string]any) { row["day"] = "2052-03-12" }},
 	} {
-		file, rows := invoices(100, change)
-		values, err := m.Predict(rows...)
+		file, rows := invoices(30, c.change)
+		together, err := m.Predict(rows...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var warnings []string
 		unusual := 0
 		for p, err := range m.PredictFile(t.Context(), file) {
-			if err != nil || p.Anomaly.Score != values[p.Record].Anomaly.Score {
-				t.Fatalf("%s: the file gives %+v, %v, and the values %+v", want, p.Anomaly, err, values[p.Record].Anomaly)
+			alone, aloneErr := m.Predict(rows[p.Record])
+			if err := cmp.Or(err, aloneErr); err != nil {
+				t.Fatal(err)
+			}
+			if score := alone[0].Anomaly.Score; p.Anomaly.Score != score || together[p.Record].Anomaly.Score != score {
+				t.Fatalf("%s: a row scores %v alone, %v in a file and %v in a list", name, score, p.Anomaly.Score, together[p.Record].Anomaly.Score)
+			}
+			if !c.isAnomaly && len(p.Warnings) > 0 {
+				t.Errorf("%s: a row has the warnings %v", name, p.Warnings)
 			}
 			if p.Anomaly.Score > 1 {
 				unusual++
 			}
-			for _, w := range p.Warnings {
-				warnings = append(warnings, w.Message)
-			}
 		}
-		if len(warnings) != 1 || !strings.Contains(warnings[0], want) || unusual > 20 || values[0].Anomaly.Score < 5 || values[1].Anomaly.Score < 30 {
-			t.Errorf("%s: %d rows are unusual, the wrong ones have %+v and %+v, and the warnings are %q", want, unusual, values[0].Anomaly, values[1].Anomaly, warnings)
+		if c.isAnomaly && unusual < len(rows) || !c.isAnomaly && unusual > len(rows)/5 {
+			t.Errorf("%s: %d of %d rows are unusual", name, unusual, len(rows))
 		}
-	}
-
-	// The change begins after more warnings than a log keeps.
-	_, rows := invoices(100, nil)
-	for i, row := range rows {
-		if row := row.(map[string]any); i < 40 {
-			row["currency"] = fmt.Sprint("X", i)
-		} else {
-			row["currency"] = "USD"
-		}
-	}
-	all, err := m.Predict(rows...)
-	var log dataset.WarningLog
-	for _, p := range all {
-		log.Add(p.Warnings...)
-	}
-	if got := fmt.Sprint(log.Warnings()); err != nil || !strings.Contains(got, `"USD", in 60 of 100 rows`) {
-		t.Errorf("the warnings are %s; %v", got, err)
 	}
 }
 
-// The first of the new rows has a wrong year, and all have vectors in another unit.
+// The first of the new rows has a wrong year. Only the dates show that the column "period" holds years.
 func TestNewYearIsNotUnusualBesideAMonth(t *testing.T) {
 	tier.From(t, tier.CI)
 	tier.Compute(t)
 	for _, years := range []int{1, 8} {
-		r, text, rows := rand.New(rand.NewPCG(1, 2)), "day,year,month,v\n", []any{}
+		r, text, rows := rand.New(rand.NewPCG(1, 2)), "day,period,month,v\n", []any{}
 		for range 400 {
 			day := time.Date(2025-years, 1, 1+r.IntN(365*years), 0, 0, 0, 0, time.UTC)
 			text += fmt.Sprintf("%s,%d,%d,\"[%.3f, %.3f]\"\n", day.Format(time.DateOnly), day.Year(), day.Month(), r.Float64(), r.Float64())
 		}
 		for i := range 60 {
 			day := time.Date(2025, 1, 1+i, 0, 0, 0, 0, time.UTC)
-			rows = append(rows, map[string]any{"day": day.Format(time.DateOnly), "year": 2025, "month": int(day.Month()), "v": []float64{50 + r.Float64(), 50}})
+			rows = append(rows, map[string]any{"day": day.Format(time.DateOnly), "period": 2025, "month": int(day.Month()), "v": []float64{r.Float64(), r.Float64()}})
 		}
 		rows[0].(map[string]any)["day"] = "2052-01-01"
 		file := filepath.Join(t.TempDir(), "t.csv")
@@ -244,10 +233,8 @@ func TestNewYearIsNotUnusualBesideAMonth(t *testing.T) {
 			t.Fatal(err)
 		}
 		unusual := len(slices.DeleteFunc(slices.Clone(all), func(p model.Prediction) bool { return p.Anomaly.Score <= 1 }))
-		warnings := fmt.Sprint(all[0].Warnings)
-		if unusual > 15 || all[0].Anomaly.Score < 3 || !strings.Contains(warnings, `"day" is later than the training data in 59 of 60`) ||
-			!strings.Contains(warnings, `"year" is unlike`) || !strings.Contains(warnings, `"v" is unlike`) {
-			t.Errorf("after %d years %d rows are unusual, the wrong one has %+v, and the warnings are %s", years, unusual, all[0].Anomaly, warnings)
+		if unusual > 15 || all[0].Anomaly.Score < 3 {
+			t.Errorf("after %d years %d rows are unusual, and the wrong one has %+v", years, unusual, all[0].Anomaly)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, batchSize int, f fu
 	}
 	err := s.Each(ctx, func(r *dataset.Record) error {
 		a := task.Pending{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, ID: r.ID, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast, User: r.User}, Row: rows, Sentence: r.Sentence}
-		a.Shared, a.Reported = drift.Of(r)
+		a.Drifted = drift.Of(r)
 		if r.Err != nil {
 			a.Err = &RecordError{r.Err}
 		} else {

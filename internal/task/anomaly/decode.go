@@ -2,11 +2,8 @@ package anomaly
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
@@ -30,10 +27,10 @@ func decoder(m task.Model) (task.Decode, error) {
 // score computes the anomaly score of each row in a batch.
 func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	width := d.Width()
-	x, changed := b.Data.Inputs[0].F32[:b.Rows*width], changedColumns(d, b)
+	x, drifted := b.Data.Inputs[0].F32[:b.Rows*width], driftedCells(d, b)
 	var y []float32
 	err := net.Run(b.Rows, func(e *nn.Executor) (err error) {
-		if x, err = d.Impute(x, changed, e.Predict); err == nil {
+		if x, err = d.Impute(x, drifted, e.Predict); err == nil {
 			y, err = d.Reconstruct(x, e.Predict)
 		}
 		return err
@@ -53,50 +50,23 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	return nil
 }
 
-// changedColumns returns the cells of a batch that should not be scored, because their column differs from the training
-// data in most input records. It also replaces the warnings about the individual new values with one warning for each
-// such column.
-func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
-	isUsual := func(c drift.Change) bool {
-		return c.IsMissing() && d.IsOftenMissing(c.Column) || c.Later && !d.Imputes()
+// driftedCells returns the cells of a batch that should not be scored, because they hold dates or years that have
+// merely moved on since training. It also drops the warnings that these values are new.
+func driftedCells(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
+	if !d.Imputes() {
+		return nil
 	}
 	for i := range b.Answers {
 		a := &b.Answers[i]
 		if a.Err != nil {
 			continue
 		}
-		for _, c := range a.Shared {
-			// Drop the record's own warning about an unseen value, because one warning for the whole column replaces
-			// it. A warning about a missing value stays, because it explains why the value could not be read.
-			if c.Example != "" {
-				a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == columnField+c.Column })
-			}
-			if d.Imputes() && !isUsual(c) {
-				cells = append(cells, detector.Cell{Row: a.Row, Column: c.Column})
-			}
-		}
-		for _, c := range slices.Backward(a.Reported) {
-			if !isUsual(c) {
-				a.Warnings = append([]dataset.Warning{{Field: columnField + c.Column, Message: describeChange(c, d.Imputes())}}, a.Warnings...)
+		for _, name := range a.Drifted {
+			cells = append(cells, detector.Cell{Row: a.Row, Column: name})
+			if !d.IsDate(name) { // A warning about a date concerns its spelling or its time zone, so it stays.
+				a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == "data.columns."+name })
 			}
 		}
 	}
 	return cells
-}
-
-const columnField = "data.columns."
-
-func describeChange(c drift.Change, imputed bool) string {
-	if c.Later {
-		return fmt.Sprintf("column %q is later than the training data in %d of %d rows, so their time is not scored; their weekday and month still are", c.Column, c.Rows, c.Of)
-	}
-	what, effect := fmt.Sprintf("is unlike the training data, such as %q,", c.Example), "which makes each of them unusual"
-	if c.IsMissing() {
-		what = "is missing"
-	}
-	if imputed {
-		effect = "so this change is not scored"
-	}
-	return fmt.Sprintf("column %q %s in %d of %d rows, %s; train again on such rows, or with %s",
-		c.Column, what, c.Rows, c.Of, effect, remedy.Column(c.Column, "ignore"))
 }

@@ -12,16 +12,12 @@ type Cell struct {
 	Column string
 }
 
-// Imputes reports whether a column that differs from the training data in most new rows should be replaced by the
-// model's predictions, so that it hardly affects the anomaly scores. Models from before release 0.6 score such a column
-// like any other.
+// Imputes reports whether a date or a year that has moved on since training should be replaced by the model's
+// prediction, so that it hardly affects the anomaly score. Models from before release 0.6 score it like any other value.
 func (d *Detector) Imputes() bool { return d.scales.Sample.SumsErrors() }
 
-// IsOftenMissing reports whether a column is missing in so many training rows that a missing value is not unusual.
-func (d *Detector) IsOftenMissing(name string) bool {
-	c := d.column(name)
-	return c == nil || !c.Indicator || d.scales.Features[c.to-1] > 1-usualRows
-}
+// IsDate reports whether the named column holds dates.
+func (d *Detector) IsDate(name string) bool { return d.column(name).Type == "date" }
 
 func (d *Detector) column(name string) *column {
 	if i := slices.IndexFunc(d.columns, func(c column) bool { return c.Name == name }); i >= 0 {
@@ -31,8 +27,8 @@ func (d *Detector) column(name string) *column {
 }
 
 // Impute returns the rows in x with the given cells replaced by the model's predictions, so that those cells add little
-// to the scores. x has Width features per row. For a date that is present, only the linear time feature is replaced,
-// and features such as the weekday are kept.
+// to the scores. x has Width features per row, and the cells must not be missing. For a date, only the linear time
+// feature is replaced, and features such as the weekday are kept.
 func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int) ([]float32, error)) ([]float32, error) {
 	if len(cells) == 0 {
 		return x, nil
@@ -42,9 +38,7 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 	for i, cell := range cells {
 		c, row := d.column(cell.Column), x[cell.Row*d.width:]
 		replaced[i] = c.parts
-		if c.isMissing(row) {
-			row[c.to-1] = 0
-		} else if c.Type == "date" {
+		if c.Type == "date" {
 			replaced[i] = c.parts[:1]
 		}
 		for _, p := range replaced[i] {
@@ -68,9 +62,9 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 func (p part) impute(x, y []float32) {
 	switch likeliest := slices.Index(y, slices.Max(y)); {
 	case likeliest < 0: // The output is NaN because the model has diverged, so keep the zeros.
-	case p.kind == oneHot, p.kind == flag && y[0] > 0.5:
+	case p.kind == oneHot:
 		x[likeliest] = 1
-	case p.kind != flag:
+	default:
 		copy(x, y)
 	}
 }

@@ -38,16 +38,15 @@ type Record struct {
 	Prompt []int32
 
 	data recordData
-	changes
+	drifted
 }
 
-// changes is an unexported alias, so that Record can embed drift.Changes without adding a field to the public API.
+// drifted is an unexported alias, so that Record can embed drift.Columns without adding a field to the public API.
 // drift.Of reads the embedded value.
-type changes = drift.Changes
+type drifted = drift.Columns
 
-// SetChanges attaches information about data drift to the record: the columns of the input table that have drifted from
-// the training set. drift.Of reads it back.
-func SetChanges(r *Record, c drift.Changes) { r.changes = c }
+// SetDrifted attaches to the record the dates and years that have moved on since training. drift.Of reads them back.
+func SetDrifted(r *Record, c drift.Columns) { r.drifted = c }
 
 // recordData holds the fields of a Record that are not part of the public API.
 type recordData struct {

@@ -32,7 +32,7 @@ type csvColumn struct {
 	queued    int
 	similar   *cell.Similar // finds categories regardless of case and spacing; built on first use
 	isUnknown bool          // The current row's category is not in the training set.
-	latest    float64       // the last date that was encoded, in Unix seconds, or the most extreme element of the last vector
+	latest    float64       // the last date that was encoded, in Unix seconds
 	stats.Accumulator
 	lookalike cell.Lookalike // detects values that parse as dates but may be something else
 	otherZone string         // warning about the first timestamp whose time zone contradicts data.zones

@@ -55,7 +55,6 @@ type RowEncoder struct {
 	records     iter.Seq[any]      // all records, if they are passed as Go values; nil for a file
 	given       map[string]any     // the current row, if it is a Go value
 	absent      map[string]string  // warning for each input whose key is absent from the current row
-	changes     []change           // columns in which the new records as a whole have drifted from the training set
 	durations   []string           // columns that WarnOfDurations has already warned about
 
 	Seen           *core.Part // receives a summary of the split after the last row; may be nil
@@ -107,11 +106,11 @@ func (c *RowEncoder) emitAll(kept keptColumns) error {
 		if c.Opts.unlabelled {
 			r.Warnings = core.NewNotes(rows)
 		}
-		core.SetChanges(r, drift.Changes{})
+		core.SetDrifted(r, drift.Columns{})
 		core.DataOf(r).Blank = r.Err != nil && rows.IsBlank()
 		if r.Err == nil {
 			r.Warnings = append(r.Warnings, c.RowWarnings...)
-			core.SetChanges(r, c.rowChanges())
+			core.SetDrifted(r, c.drifted())
 		}
 		if err := c.queue.add(r); err != nil {
 			return err

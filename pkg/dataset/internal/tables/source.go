@@ -150,7 +150,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		return err
 	}
 	c.ctx, c.images = ctx, images
-	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
+	c.holdout = s.Holdout
 	c.Observe(s.Seen)
 	kept, err := findKept(rows, s.Keep)
 	if err != nil {

@@ -47,7 +47,7 @@ func (c *RowEncoder) encodeVector(col *csvColumn, field string) error {
 	if r.Err != nil {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; correct it", col.Name, wording.Clip(field), r.Err)
 	}
-	col.Present, col.latest = col.Present+1, r.Extreme
+	col.Present++
 	c.checkRange(col, r.Extreme)
 	return nil
 }

@@ -29,7 +29,7 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		return nil, err
 	}
 	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == core.ColText
-	begin := c.Restarting(func(record any) (core.Record, error) {
+	return c.Restarting(func(record any) (core.Record, error) {
 		if s, ok := record.(string); ok && text {
 			record = map[string]any{c.Rows.Names[0]: s}
 		}
@@ -37,15 +37,10 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		r := core.NewRecord(c.Planes...)
 		r.Warnings = c.RowWarnings
 		if err == nil {
-			core.SetChanges(&r, c.rowChanges())
+			core.SetDrifted(&r, c.drifted())
 		}
 		return r, err
-	})
-	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
-		begin(ctx, records)
-		c.changes = c.changesInValues(records)
-		return begin(ctx, records)
-	}, nil
+	}), nil
 }
 
 // Restarting wraps an encoding function in a ValueEncoder that resets the RowEncoder at the start of each stream of
