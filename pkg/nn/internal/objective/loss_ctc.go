@@ -2,6 +2,7 @@ package objective
 
 import (
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
@@ -82,16 +83,22 @@ func (l CTC) Compute(p *LossPass) {
 		if p.DX != nil {
 			c.dx = p.DX[r*each:][:each]
 		}
+		// A NaN or an infinite logit means that the training has diverged. A NaN loss makes the step fail.
+		if slices.ContainsFunc(c.sums, isNotFinite) {
+			p.Loss[r] = float32(math.NaN())
+			continue
+		}
 		if loss := c.compute(); loss < -Never/2 {
 			p.Loss[r] = float32(loss)
 			continue
 		}
-		// The labels have no valid alignment, because the sequence is too short for them, or the loss is NaN. Ignore
-		// the record.
+		// The labels have no valid alignment, because the sequence is too short for them. Ignore the record.
 		p.Loss[r], p.Weight[r], p.Counts[r] = 0, 0, 0
 		clear(c.dx)
 	}
 }
+
+func isNotFinite(x float32) bool { return math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) }
 
 // trim removes the blanks at the end of the labels.
 func (l CTC) trim(labels []int32) []int32 {
