@@ -3,6 +3,7 @@ package resolve
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -23,13 +24,23 @@ func Data(spec *job.Spec, root string) dataset.Spec {
 		return data
 	}
 
-	// A job keeps the record order of its start model, because that model's training records are recognized by a digest
-	// that depends on the order.
 	start, _ := startmodel.Read(spec, root) // Ignore the error: it is reported later, when the weights are loaded.
-	if start.Training == nil || start.Training.Data.Preshuffle == dataset.PreshuffleAlways {
+	if !keepsOrderOf(start.Training, markOf(spec).Version.Table()) {
 		data.Preshuffle = dataset.PreshuffleLarge
 	}
 	return data
+}
+
+// keepsOrderOf reports whether a job must leave its records in the order of their files, because the job that trained
+// its start model did so. That earlier job may be nil.
+func keepsOrderOf(earlier *job.Spec, t defaults.Table) bool {
+	switch {
+	case earlier == nil:
+		return false
+	case t.MixesSortedData: // Records that hold several epochs back to back must stay in order; see resolver.draws.
+		return earlier.Draws > 1
+	}
+	return earlier.Data.Preshuffle != dataset.PreshuffleAlways
 }
 
 func leavesPreshuffleOpen(spec *job.Spec) bool {
