@@ -3,6 +3,7 @@ package table
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,9 @@ const (
 	// A column whose values repeat still counts as text if they have at least sentenceWords words on average. The
 	// queries in query-document pairs are an example.
 	sentenceWords = 4
+	// A column of shorter phrases may hold queries if it has at least minQueries different values, with at least
+	// phraseWords words on average. An ordinary category has fewer values.
+	minQueries, phraseWords = 20, 1.5
 	// fusionWidth is the width of the layer that combines a fine-tuned encoder with other inputs.
 	fusionWidth = 256
 )
@@ -47,13 +51,67 @@ func (a *auto) findTexts() {
 		}
 	}
 	for _, c := range candidates {
-		if words := meanWords(c); words >= sentenceWords || len(candidates)+others == 1 {
-			if c.Type == profile.Ignore { // Remove the column's warnings, which state that it is ignored.
-				a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
-			}
-			c.Type, c.Reason, c.Words, c.HighCardinality = profile.Text, "words, for the encoder", words, false
+		if meanWords(c) >= sentenceWords || len(candidates)+others == 1 {
+			a.readAsText(c)
 		}
 	}
+	if a.Defaults().ReadsBothTexts {
+		a.findQueries()
+	}
+}
+
+// queryName matches the usual names of a column of queries.
+var queryName = regexp.MustCompile(`(?i)^(q|.*quer(y|ies)([ _-]?(text|string))?|questions?|search([ _-]?(terms?|phrase|text))?)$`)
+
+// findQueries finds the queries of query-document pairs that findTexts has missed. Queries repeat and may be short, so
+// they look like categories. They are also ignored by default if they group the rows for the split.
+//
+// A column holds queries if its name says so, if it has sentences, or if it has phrases that complete a pair of texts.
+// Names of people and places do not count as sentences or phrases, so a split by author does not reveal the author.
+func (a *auto) findQueries() {
+	types, _ := a.Value("data.columns").(object) // In contrast to the decoded options, this has only the user's types.
+	var phrases []*profile.Column
+	texts := 0
+	for i := range a.Table.Columns {
+		c := &a.Table.Columns[i]
+		isOpen := c.Task == "" && c.Name != "" && types[c.Name] == nil && (c.Type == profile.Category || c.Type == profile.Ignore)
+		switch words := meanWords(c); {
+		case !isOpen || c.Distinct < 2:
+		case queryName.MatchString(c.Name) && words >= 0.5, words >= sentenceWords && !hasProperNames(c):
+			a.readAsText(c)
+		case words >= phraseWords && c.Distinct >= minQueries && !hasProperNames(c):
+			phrases = append(phrases, c)
+		}
+		if c.Type == profile.Text {
+			texts++
+		}
+	}
+
+	if texts+len(phrases) == 2 {
+		for _, c := range phrases {
+			a.readAsText(c)
+		}
+	}
+}
+
+// readAsText gives a column the type text, so that the encoder reads it.
+func (a *auto) readAsText(c *profile.Column) {
+	if c.Type == profile.Ignore { // Remove the column's warnings, which state that it is ignored.
+		a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
+	}
+	c.Type, c.Reason, c.Words, c.HighCardinality = profile.Text, "words, for the encoder", meanWords(c), false
+}
+
+// hasProperNames reports whether most of a column's sample values end in a capitalized word, as "Ada Lovelace" does.
+func hasProperNames(c *profile.Column) bool {
+	names := 0
+	for _, e := range c.Examples {
+		last := e.Value[strings.LastIndex(e.Value, " ")+1:]
+		if unicode15.ToLower(last) != last {
+			names++
+		}
+	}
+	return 2*names > len(c.Examples)
 }
 
 // meanWords returns the mean number of words in a column's sample values. Codes that contain digits do not count as
