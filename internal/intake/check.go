@@ -70,6 +70,9 @@ type Checked struct {
 	// StartWarnings holds the warnings about the model that the job starts from. They are also shown if the job is used
 	// for a hyperparameter search.
 	StartWarnings []string
+	// Validations lists the ways to give the job a validation set for a hyperparameter search, best first. Each way is
+	// a list of overrides. It is empty if the job needs none.
+	Validations [][]string
 }
 
 // Check validates a submitted job: it reads the job's data, and sizes the network to match them.
@@ -189,6 +192,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		return nil, err
 	}
 	notes := append(j.Notes(), resolve.ClusterNotes(j, spec, available)...)
+	validations := resolve.SearchValidations(spec, j.Spec, j.Train.Manifest.Records)
 	if r.Benchmark != nil {
 		if j, err = shorten(j, r.Benchmark); err != nil {
 			return nil, err
@@ -226,6 +230,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if spec.Edition > edition.First {
 		op.MinEdition = uint32(spec.Edition)
 	}
+	op.Validations = validations
 	if j.Start != nil {
 		op.StartWarnings = search.StartWarnings(j.Warnings())
 		spec.PinWeights(j.Start.SHA256)

@@ -47,6 +47,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
 		{(*resolver).chats, defaults.Default, "the conversations need it"},
 		labels,
+		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
 	}
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{
@@ -231,6 +232,10 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 		return r.finish(ctx, training)
 	}
 
+	if err := r.checkTypedColumns(read.summary.Train); err != nil {
+		return nil, err
+	}
+
 	r.data = read.manifests
 	r.prefix = *finding.PrefixOf(read.summary.Train)
 	r.spec = recognizeByGroups(r.spec)
@@ -271,7 +276,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 // NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be
 // chosen by reading its data.
 func NeedsData(spec *job.Spec) bool {
-	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec)
+	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec)
 }
 
 // object and list are the mappings and lists of a job file.

@@ -12,11 +12,41 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A job that continues a model keeps that model's input columns. This file produces warnings for cases in which the new
-// data would call for different columns.
+// A job that continues a model keeps that model's input columns. This file handles the cases in which the new data or
+// the job's settings call for different columns.
+
+// checkTypedColumns returns an error if the job gives a type to a column that is not among the inputs of the model that
+// it continues. The user expects the model to learn from such a column, but the model has no weights for it.
+func (r *resolver) checkTypedColumns(train *dataset.Part) error {
+	if r.start.Job == nil || !r.defaults().RefusesUnreadColumns {
+		return nil
+	}
+	types, _ := r.spec.Value("data.columns").(object)
+	oldTypes, _ := r.start.Job.Value("data.columns").(object)
+	for _, c := range train.Columns {
+		kind := types[c.Name]
+		isNewType := kind != nil && kind != profile.Ignore && kind != oldTypes[c.Name]
+		isRead := c.Type != profile.Ignore
+		if isNewType && !isRead && !slices.Contains(r.splitColumns(), c.Name) {
+			return r.spec.Explain(nn.Error{Path: "data.columns." + c.Name, Msg: fmt.Sprintf(
+				"has the type %v, but %s does not read this column, and a continued model cannot get new inputs; "+
+					"train a new model to learn from the column, or use %s", kind, r.spec.Start.Weights, remedy.Column(c.Name, profile.Ignore))})
+		}
+	}
+	return nil
+}
+
+// splitColumns returns the columns by which the job orders, groups or splits its rows.
+func (r *resolver) splitColumns() (names []string) {
+	for _, field := range []string{"time", "by", "test.group", "test.time", "validation.group", "validation.time"} {
+		names = append(names, draft.Texts(r.spec.Value("data."+field))...)
+	}
+	return names
+}
 
 // stillIgnored warns about columns that are ignored because the continued model ignored them, although a new model
 // would learn from them. An example is a column that used to be constant. A model file does not record why a column is
@@ -28,10 +58,7 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 	}
 
 	oldTypes, _ := old.Job.Value("data.columns").(object)
-	named := r.given.Keys("data.columns")
-	for _, field := range []string{"time", "by", "test.group", "test.time", "validation.group", "validation.time"} {
-		named = append(named, draft.Texts(r.spec.Value("data."+field))...)
-	}
+	named := slices.Concat(r.given.Keys("data.columns"), r.splitColumns())
 	var ignored []string
 	for _, c := range train.Columns {
 		if c.Type == profile.Ignore && oldTypes[c.Name] == profile.Ignore && !slices.Contains(named, c.Name) {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -44,6 +45,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	var baseline *intake.Checked
 	err = l.submissions.CheckListed(ctx, r.Job, func(ctx context.Context) (err error) {
 		baseline, err = s.c.checker.Check(ctx, r.Job)
+		if err == nil {
+			r.Job, baseline, err = s.withValidation(ctx, r.Job, baseline)
+		}
 		return err
 	})
 	if err != nil {
@@ -246,4 +250,18 @@ func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, er
 func (l trialJobs) propose(op cluster.Op) (string, error) {
 	defer l.wake()
 	return l.c.propose(op)
+}
+
+// withValidation gives the baseline job of a search a validation set if it has none, so that the trials are not ranked
+// on the test set. It returns the request with the overrides that this needs, and the result of checking it.
+func (s *searches) withValidation(ctx context.Context, r *pb.SubmitRequest, given *intake.Checked) (*pb.SubmitRequest, *intake.Checked, error) {
+	for _, overrides := range given.Validations {
+		validated := proto.CloneOf(r)
+		validated.Overrides = append(validated.Overrides, overrides...)
+		checked, err := s.c.checker.Check(ctx, validated)
+		if status.Code(err) != codes.InvalidArgument { // Try the next way only if the data do not allow this one.
+			return validated, checked, err
+		}
+	}
+	return r, given, nil
 }

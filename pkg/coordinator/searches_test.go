@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -177,4 +178,35 @@ func restoreSearch(t *testing.T, saved [][]byte, p *blobstore.Upload) {
 	}
 	fail("diverged") // the resumed job, with its data
 	g.eventually("failed trial", func() bool { return strings.Contains(get().Trials[0].Error, "diverged") })
+}
+
+func TestSearchGetsAValidationSet(t *testing.T) { synctest.Test(t, testSearchGetsAValidationSet) }
+
+func testSearchGetsAValidationSet(t *testing.T) {
+	g := newGroup(t, 1)
+	leader, searches := g.nodes[g.leader()].c, pb.NewSearchesClient(g.dial(g.leader()))
+	leader.checker.Prepare = leader.checker.Receive
+	for rows, want := range map[int]string{200: "data.validation={fraction: 0.1}", 50: "data.validation={fraction: 0.2} data.test=null"} {
+		table := flats
+		for i := range rows {
+			table += fmt.Sprintf("%d,%d\n", 50+i, i*i%97)
+		}
+		r := flatsSearch("{method: grid, fields: {seed: [1, 2]}}")
+		r.Job.JobYaml, r.Job.DataRoot = []byte(strings.Replace(flatsJob, "{name: flats, ", "{test: {fraction: 0.2}, ", 1)), t.TempDir()
+		if err := os.WriteFile(filepath.Join(r.Job.DataRoot, "train.csv"), []byte(table), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		made, err := searches.Submit(g.ctx(), r)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		got, err := searches.Get(g.ctx(), &pb.GetSearchRequest{SearchId: made.SearchId})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if added := strings.Join(got.Search.Request.Job.Overrides, " "); got.Search.Split != "validation" || added != want {
+			t.Errorf("with %d rows, trials get %q, and are ranked on the %s data", rows, added, got.Search.Split)
+		}
+	}
 }

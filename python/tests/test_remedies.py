@@ -19,7 +19,7 @@ loss: mse
 optimizer: {adam: 0.01}
 epochs: 1
 global_batch: 8
-early_stop: {}
+schedule: plateau
 """
 
 

@@ -69,7 +69,7 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 		if !t.Attended {
 			fmt.Fprintf(t.On.Log, "search %s runs on the cluster, and continues if this command ends\n", id)
 		}
-		r, err = t.follow(ctx, c, id)
+		r, err = t.follow(ctx, c, id, len(request.Overrides))
 		return err
 	})
 	return r, err
@@ -207,7 +207,7 @@ func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error)
 			err = t.adopt(ctx, s)
 		}
 		if err == nil {
-			r, err = t.follow(ctx, c, s.GetId())
+			r, err = t.follow(ctx, c, s.GetId(), len(t.File.Overrides))
 		}
 		return err
 	})
@@ -231,13 +231,20 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 
 // follow watches a search on the cluster, and reports each trial when it finishes. When the search succeeds, it writes
 // the best job file and returns the result.
-func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result, error) {
+//
+// known is how many of the search's overrides this process has already. The leader appends more if the job needs a
+// validation set.
+func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known int) (*Result, error) {
 	var last *pb.Search
 	var report tune.Report
 	shown := map[int]bool{}
 	err := c.WatchSearch(ctx, id, func(s *pb.Search) error {
 		if reason := s.GetReason(); reason != "" && reason != last.GetReason() && s.GetEndedAt() == nil {
 			fmt.Fprintln(t.On.Log, display.OneLine(reason))
+		}
+		if all := s.GetRequest().GetJob().GetOverrides(); len(all) > known {
+			t.useValidation(all[known:])
+			known = len(all)
 		}
 		last = s
 		t.Objective, report = tune.FromProto(s)

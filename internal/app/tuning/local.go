@@ -37,6 +37,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.addValidation(ctx, request.GetDataRoot())
 	warnings, err := t.job.Check(t.Plan)
 	if err != nil {
 		return nil, usererr.Usage(err)
@@ -130,6 +131,7 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 		return nil, err
 	}
 	s.Defaults = defaults.Of(t.job.Resolved).Version
+	s.Validated = !t.job.Resolved.Data.Validation.IsZero()
 	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
 	s.Finished = func(trial tune.Trial) {

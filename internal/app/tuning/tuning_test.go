@@ -124,3 +124,42 @@ func TestStudyOfRelease06KeepsItsColumns(t *testing.T) {
 		t.Errorf("trials have the rules %d, and the study is of\n%s\n%v", spec.Data.Rules(), key, err)
 	}
 }
+
+func TestLocalSearchGetsAValidationSet(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const text = `{name: t, data: {format: csv, train: t.csv, test: {fraction: 0.2}, target: y}, model: [dense], loss: mse,
+  optimizer: adam, epochs: 2, global_batch: 8, search: {fields: {seed: [1, 2]}}}`
+	for _, c := range []struct {
+		rows                 int
+		study                string
+		wantSplit, wantAdded string
+	}{
+		{200, "", "validation", "data.validation={fraction: 0.1}"},
+		{50, "", "validation", "data.validation={fraction: 0.2} data.test=null"},
+		{200, `{"validated": true, "trials": [{"done": true}]}`, "validation", "data.validation={fraction: 0.1}"},
+		{200, `{"trials": [{"done": true}]}`, "test", ""},
+	} {
+		for name, text := range map[string]string{"t.csv": "x,y\n" + numberedRows(c.rows), "study": c.study, "job.yaml": text} {
+			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s := Tuning{File: jobfile.File{Path: "job.yaml"}, StudyFile: "study"}
+		s.On.Log = io.Discard
+		if _, _, err := s.prepare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		s.addValidation(t.Context(), ".")
+		if added := strings.Join(s.File.Overrides, " "); s.Objective.Split != c.wantSplit || added != c.wantAdded {
+			t.Errorf("%+v: trials get %q, and are ranked on the %s data", c, added, s.Objective.Split)
+		}
+	}
+}
+
+func numberedRows(n int) (rows string) {
+	for i := range n {
+		rows += fmt.Sprintf("%d,%d\n", i, i*i%97)
+	}
+	return rows
+}

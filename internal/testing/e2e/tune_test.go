@@ -28,10 +28,15 @@ func TestTune(t *testing.T) {
 	}
 	const job = "name: tuned\ndata: {format: csv, train: t.csv, validation: {fraction: 0.3}, target: y, columns: {y: category}}\n" +
 		"model: [dense: 4, relu, dense: 2]\nloss: cross_entropy\nmetrics: [accuracy]\noptimizer: adam\nepochs: 4\nglobal_batch: 16\nlanes: 2\n"
-	for name, rest := range map[string]string{"last epoch": "", "restored epoch": "early_stop: {patience: 9}\n"} {
+	for name, job := range map[string]string{
+		"last epoch":          job,
+		"restored epoch":      job + "early_stop: {patience: 9}\n",
+		"no validation set":   strings.Replace(job, "validation: {fraction: 0.3}", "test: {fraction: 0.1}", 1),
+		"too few rows for it": strings.Replace(job, "validation:", "test:", 1),
+	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			for name, text := range map[string]string{"job.yaml": job + rest + search, "t.csv": rows.String()} {
+			for name, text := range map[string]string{"job.yaml": job + search, "t.csv": rows.String()} {
 				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 					t.Fatal(err)
 				}

@@ -1,0 +1,93 @@
+package resolve
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// Early stopping and hyperparameter searches choose the model with the best score on some records. That score is too
+// optimistic, so those records must not be reported as a test set. This file gives such jobs a validation set.
+
+// SearchValidations is like validations, but returns each way as a list of overrides for the job of a search. given is
+// that job as the user wrote it, and resolved is the same job with its defaults filled in.
+//
+// A job without a version gets a validation set even if it specifies all other settings. Training such a job must give
+// the same model as in earlier releases, but the trials of a search are new jobs.
+func SearchValidations(given, resolved *job.Spec, records int64) (ways [][]string) {
+	if !defaults.Of(given).Version.Table().ValidatesChoices || !resolved.Data.Validation.IsZero() {
+		return nil
+	}
+	for _, settings := range validations(resolved, records) {
+		var overrides []string
+		for _, s := range settings {
+			overrides = append(overrides, s.Override())
+		}
+		ways = append(ways, overrides)
+	}
+	return ways
+}
+
+// validations returns the ways to give a job a validation set, best first. Each way is a list of settings. The caller
+// should use the first one with which the job's data can be read, because a time series, for example, may be too short
+// for another split. records is the number of training records.
+//
+// The best way is to hold out some of the training records. If they cannot be spared, the test set becomes the
+// validation set, and the job reports no test score.
+func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
+	test := spec.Data.Test
+	isFold := test.Folds > 0 // Cross-validation needs its test set, however few the records are.
+	// If a script has decided on the batches, removing records would mix them up.
+	isDivisible := !spec.InOrder && spec.Draws <= 1 && spec.FeedSteps == 0
+
+	if isDivisible && (records >= draft.MinValidated || isFold) {
+		split := object{"fraction": draft.HeldOutFraction(markOf(spec).Version.Table().ValidationFraction, int(records))}
+		if test.Last > 0 {
+			split = object{"last": test.Last}
+		}
+		if test.Stratify {
+			split["stratify"] = true
+		}
+		ways = append(ways, []job.Setting{{Path: "data.validation", Value: split}})
+	}
+	if !test.IsZero() && !isFold {
+		ways = append(ways, []job.Setting{{Path: "data.validation", Value: spec.Value("data.test")}, {Path: "data.test"}})
+	}
+	return ways
+}
+
+// stopsWithoutValidation reports whether a job has early stopping, and still needs a validation set for it.
+func stopsWithoutValidation(spec *job.Spec) bool {
+	mark := markOf(spec)
+	return spec.Net.EarlyStop != nil && spec.Data.Validation.IsZero() && mark.Version.Table().ValidatesChoices && !mark.EndsDefaults()
+}
+
+// validation gives a validation set to a job with early stopping that has none.
+func (r *resolver) validation(ctx context.Context) (*job.Spec, error) {
+	if !stopsWithoutValidation(r.spec) {
+		return r.spec, nil
+	}
+	data, err := ReadData(ctx, r.spec, r.root)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, settings := range validations(r.spec, data.Train.Records) {
+		d := r.draft()
+		d.Settings = settings
+		if _, err = d.Apply(); err == nil {
+			_, err = ReadData(ctx, d.Spec, r.root)
+		}
+		if err != nil {
+			continue
+		}
+
+		if d.Data.Test != r.spec.Data.Test {
+			d.Note("early_stop needs a validation set, and no training records can be spared, so the test set is used and reported as validation")
+		}
+		return d.Spec, nil
+	}
+	return r.spec, err
+}
