@@ -405,7 +405,7 @@ func TestAutomaticJobContinues(t *testing.T) {
 	}{
 		{text, []string{fromFirst, "data.train=wider.csv"}, true},
 		{fromFile, nil, true},
-		{fromFile, []string{"data.columns.age=number"}, true},
+		{fromFile, []string{"data.columns.age=number", "version=0.11"}, true},
 		{fromFile, []string{"data.columns.age=ignore"}, false},
 		{fromFile, []string{"data.train=numbers.csv"}, false},
 	} {

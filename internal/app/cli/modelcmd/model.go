@@ -332,7 +332,11 @@ func (u *modelUse) otherData(why error) error {
 func (o *opened) manifest() (*shard.Manifest, error) {
 	m := map[string]*shard.Manifest{"train": o.checked.Train, "validation": o.checked.Valid, "test": o.checked.Test}[o.use.split]
 	if m == nil {
-		return nil, usererr.Usage(fmt.Errorf("%s has no %s data; use --data train", o.use.job.Path, o.use.split))
+		other := "train"
+		if o.checked.Valid != nil {
+			other = "validation"
+		}
+		return nil, usererr.Usage(fmt.Errorf("%s has no %s data; use --data %s", o.use.job.Path, o.use.split, other))
 	}
 	return m, nil
 }
