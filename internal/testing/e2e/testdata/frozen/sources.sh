@@ -244,3 +244,6 @@ short version-11 'version: "0.11"' "data: {$numbers, target: c1}" "$mlp" 'loss: 
 # Edition 13: shared_prefix, which these jobs get by default.
 short prefix-lora "data: {train: prompts.jsonl, $held}" 'model: {pretrained: wider-llama}' 'precision: mixed'
 short prefix-full "data: {train: prompts.jsonl, $held}" 'model: {pretrained: gemma3, mode: full}'
+
+# Version 0.12: early stopping gets a validation set.
+short early-stop-validated 'version: "0.12"' "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam' 'early_stop: {patience: 2}'
