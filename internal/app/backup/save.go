@@ -67,7 +67,7 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 	if a.index, err = indexOf(state); err != nil {
 		return err
 	}
-	err = outfile.Replace(path, func(w io.Writer) (err error) {
+	err = outfile.ReplacePrivate(path, func(w io.Writer) (err error) {
 		if models {
 			err = a.write(ctx, w, state)
 		} else {

@@ -1,6 +1,7 @@
 // Package outfile writes a command's output files, such as models, predictions and job files. Files are replaced
 // atomically, and models may also be written to S3. [Check] tests whether a path is writable before a long computation
-// starts. [Guard] rejects an output that would overwrite one of the command's inputs.
+// starts. [Guard] rejects an output that would overwrite one of the command's inputs. [Origin] keeps an existing file
+// from being replaced by an output whose name the user did not type.
 package outfile
 
 import (
@@ -14,6 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
+// private is the mode of a file that only its owner may read and write.
+const private = 0o600
+
 // Check returns an error if [Replace] could not write to path. Commands call it before long computations, to fail
 // early.
 func Check(path string) error {
@@ -21,7 +25,7 @@ func Check(path string) error {
 	if err != nil || inPlace {
 		return err
 	}
-	f, err := createBeside(path)
+	f, err := createBeside(path, private)
 	if err != nil {
 		return err
 	}
@@ -47,11 +51,11 @@ func destination(path string) (file string, inPlace bool, err error) {
 }
 
 // createBeside creates a temporary file in the same directory as path. It creates the directory if necessary.
-func createBeside(path string) (*os.File, error) {
-	err := os.MkdirAll(filepath.Dir(path), 0o755)
+func createBeside(path string, mode os.FileMode) (*os.File, error) {
+	err := os.MkdirAll(filepath.Dir(path), 0o777)
 	if err == nil {
 		var f *os.File
-		if f, err = os.CreateTemp(filepath.Dir(path), ".lockstep-*"); err == nil {
+		if f, err = atomicfile.CreateTemp(filepath.Dir(path), mode); err == nil {
 			return f, nil
 		}
 	}
@@ -59,9 +63,20 @@ func createBeside(path string) (*os.File, error) {
 }
 
 // Replace atomically replaces the file at path with the output of the given function, and preserves the file's owner
-// and permissions. If it fails, the old file is unchanged. A special file such as a pipe or /dev/null is written in
-// place instead.
+// and permissions. A new file obeys the umask. If Replace fails, the old file is unchanged. A special file such as a
+// pipe or /dev/null is written in place instead.
 func Replace(path string, write func(io.Writer) error) error {
+	return replace(path, os.ModePerm, write)
+}
+
+// ReplacePrivate is like [Replace], but only the owner gets access to the file, whatever the umask or the old file
+// allows.
+func ReplacePrivate(path string, write func(io.Writer) error) error {
+	return replace(path, private, write)
+}
+
+// replace implements Replace. The file gets no permission beyond those that are allowed.
+func replace(path string, allowed os.FileMode, write func(io.Writer) error) error {
 	path, inPlace, err := destination(path)
 	if err != nil {
 		return err
@@ -73,19 +88,26 @@ func Replace(path string, write func(io.Writer) error) error {
 		}
 		return errors.Join(write(f), f.Close())
 	}
-	f, err := createBeside(path)
+
+	old, absent := os.Stat(path) // Read the old file's owner and mode now, because the write function may rename that file.
+	if absent != nil {
+		f, err := createBeside(path, allowed&0o666)
+		if err != nil {
+			return err
+		}
+		return atomicfile.WriteVia(f, path, write)
+	}
+
+	// The old file may be private, so others must not be able to open the new one while it is being written.
+	f, err := createBeside(path, private)
 	if err != nil {
 		return err
 	}
-	old, absent := os.Stat(path) // Read the old file's owner and mode now, because the write function may rename that file.
 	return atomicfile.WriteVia(f, path, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}
-		if absent != nil {
-			return f.Chmod(0o644)
-		}
 		keepOwner(f, old)
-		return f.Chmod(old.Mode().Perm())
+		return f.Chmod(allowed & old.Mode().Perm())
 	})
 }

@@ -10,6 +10,7 @@ package atomicfile
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
@@ -38,6 +39,7 @@ const (
 
 // Write durably replaces the file at path with the output of the write callback. If the callback fails or the disk is
 // full, the old file is unchanged and no temporary file remains. Concurrent writes to the same path are not allowed.
+// The new file obeys the umask, and gives others no permission that the old file denied them.
 func Write(path string, write func(io.Writer) error) error { return writeTemp(path, write, true) }
 
 // WriteUnsynced is like [Write], but skips fsync. Use it for files that may be lost in a power failure.
@@ -49,6 +51,12 @@ func WriteUnsynced(path string, write func(io.Writer) error) error {
 // That file must be in the same directory as path. WriteVia closes it, and removes it after an error.
 func WriteVia(tmp *os.File, path string, write func(io.Writer) error) error {
 	return commit(tmp, path, write, true)
+}
+
+// CreateTemp creates a hidden file with a unique name in dir, for [WriteVia]. Unlike os.CreateTemp, it gives the file
+// the given mode, less the umask.
+func CreateTemp(dir string, mode fs.FileMode) (*os.File, error) {
+	return os.OpenFile(filepath.Join(dir, ".lockstep-"+rand.Text()+TempSuffix), os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
 }
 
 // WritePrivate durably replaces a file, and makes it readable only by its owner. Several processes may write the same
@@ -70,7 +78,12 @@ func Bytes(data []byte) func(io.Writer) error {
 }
 
 func writeTemp(path string, write func(io.Writer) error, sync bool) error {
-	tmp, err := os.OpenFile(path+TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	mode := fs.FileMode(0o666)
+	if old, err := os.Stat(path); err == nil {
+		// The owner keeps write permission, so that the next write can truncate a leftover temporary file.
+		mode &= old.Mode().Perm() | 0o200
+	}
+	tmp, err := os.OpenFile(path+TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
 	if err != nil {
 		return err
 	}

@@ -113,12 +113,10 @@ func replaceFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), ".*"+atomicfile.TempSuffix)
+	tmp, err := atomicfile.CreateTemp(filepath.Dir(path), 0o666)
 	if err != nil {
 		return err
 	}
-	// Let other users of a shared cache read the file. Ignore the error, because not every file system supports modes.
-	_ = tmp.Chmod(0o644)
 	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(data))
 }
 

@@ -81,9 +81,13 @@ type server interface {
 
 // lock acquires the directory's lock, waiting until no other process is downloading into it.
 func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
-	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
+	// Downloads may have needed the user's credentials, so close a directory that an earlier release left open to others.
+	// Ignore the error, because not every file system supports modes.
+	_ = os.Chmod(c.Dir, 0o700)
+
 	for {
 		lock, err := filelock.TryLock(filepath.Join(c.Dir, "lock"))
 		if !errors.Is(err, filelock.ErrLocked) {
@@ -184,7 +188,7 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 		return errors.Join(context.Cause(ctx), err)
 	}
 	defer r.Close()
-	f, err := os.OpenFile(part, os.O_CREATE|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(part, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}

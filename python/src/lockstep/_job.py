@@ -1,7 +1,6 @@
 """A job on the cluster: watching, controlling and using it."""
 
 import hashlib
-import uuid
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import timezone
@@ -10,7 +9,7 @@ from typing import Any
 
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, FailedPrecondition, JobCancelled, JobFailed
-from lockstep._outfile import check_output
+from lockstep._outfile import check_output, replacing
 from lockstep._predict import F, predict
 from lockstep._progress import bytes_bar, log_steps, set_status, steps_bar
 from lockstep._remedy import spell
@@ -134,8 +133,7 @@ class Job:
         """
         path, deadline = Path(path), Deadline(timeout)
         check_output(path, certificates=self._connection.certificates)
-        partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
-        try:
+        with replacing(path) as partial:
             got, want = self._receive(partial, unfinished, deadline, progress)
             if not want:
                 request = jobs_pb2.GetRequest(job_id=self._reference)
@@ -148,15 +146,13 @@ class Job:
                 )
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
-            return partial.replace(path)
-        finally:
-            partial.unlink(missing_ok=True)
+        return path
 
     def _receive(self, path: Path, unfinished: bool, deadline: Deadline, progress: bool | None) -> tuple[str, str]:
         """Write the model to a file. Return its hex digest, and the digest that the cluster announces for an unfinished model."""
         request, digest = jobs_pb2.DownloadRequest(job_id=self._reference, unfinished=unfinished), hashlib.sha256()
         announced = ""
-        with path.open("xb") as file, bytes_bar(progress, "downloading") as shown:
+        with path.open("wb") as file, bytes_bar(progress, "downloading") as shown:
 
             def attempt(endpoint: Endpoint) -> Iterator[bytes]:
                 nonlocal announced

@@ -9,7 +9,6 @@ import os
 import shutil
 import tempfile
 import threading
-import uuid
 import weakref
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -20,7 +19,7 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._image_records import Images
 from lockstep._metadata import base_files
-from lockstep._outfile import check_output
+from lockstep._outfile import check_output, replacing
 from lockstep._pipe import Child, Reply
 from lockstep._predict import F, apply, command, kept_columns
 from lockstep._snapshot import Snapshot
@@ -127,15 +126,11 @@ class Model:
         check_output(path, base=base_files(self._snapshot.metadata) if self._snapshot else ())
         if not self._snapshot:
             raise Error(f"{self._path} is not a model file, so there is nothing to save")
-        partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
-        try:
-            with partial.open("wb") as file:
-                file.writelines(self._snapshot.chunks())
-                file.flush()
-                os.fsync(file.fileno())
-            return partial.replace(path)
-        finally:
-            partial.unlink(missing_ok=True)
+        with replacing(path) as partial, partial.open("wb") as file:
+            file.writelines(self._snapshot.chunks())
+            file.flush()
+            os.fsync(file.fileno())
+        return path
 
     def close(self) -> None:
         """End the process, which frees its memory. Another prediction starts a new one."""

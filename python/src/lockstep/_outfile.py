@@ -1,8 +1,11 @@
-"""Checks the path of a model file that this package writes itself. The program checks the outputs of its commands."""
+"""Checks and replaces the model files that this package writes itself. The program does so for the outputs of its commands."""
 
 import hashlib
 import os
-from collections.abc import Iterable
+import shutil
+import uuid
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lockstep._connection import StrPath
@@ -19,6 +22,21 @@ def check_output(path: Path, *, certificates: Iterable[StrPath | None] = (), bas
         raise Error(f"{path} is a certificate or key of this client, which the model would replace; name another file")
     if any(path.stat().st_size == size and _sha256(path) == digest for size, digest in base):
         raise Error(f"{path} is the base of the model, which cannot be used without it; name another file")
+
+
+@contextmanager
+def replacing(path: Path) -> Iterator[Path]:
+    """Yield an empty file that replaces path if the block succeeds. It gets the mode of the old file, or else obeys the umask."""
+    partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
+    # The old file may be private, so others must not be able to open the new one while it is being written.
+    partial.touch(0o600 if path.exists() else 0o666, exist_ok=False)
+    try:
+        yield partial
+        with suppress(OSError):  # There may be no old file, and not every file system supports modes.
+            shutil.copymode(path, partial)
+        partial.replace(path)
+    finally:
+        partial.unlink(missing_ok=True)
 
 
 def _sha256(path: Path) -> str:
