@@ -23,7 +23,7 @@ func TestPredictListsTheMostUnusualRows(t *testing.T) {
 	predict := func(args ...string) string {
 		t.Helper()
 		out, err := typed(t, append([]string{"predict", model, "--records", records, "--keep", "id"}, args...)...)
-		if err != nil {
+		if !failedRecords(err, "1 of 13") {
 			t.Fatal(err)
 		}
 		return out
@@ -119,7 +119,7 @@ func TestARowWithoutValuesIsAnsweredInItsPlace(t *testing.T) {
 	model, file := tableModel(t, anomalyJob), filepath.Join(t.TempDir(), "new.csv")
 	write(t, file, records)
 	out, err := typed(t, "predict", model, "--records", file, "--json")
-	if lines := strings.Split(out, "\n"); err != nil || len(lines) < 3 || !strings.Contains(lines[1], `"error"`) || !strings.Contains(lines[2], `"score"`) {
+	if lines := strings.Split(out, "\n"); !failedRecords(err, "1 of 3") || len(lines) < 3 || !strings.Contains(lines[1], `"error"`) || !strings.Contains(lines[2], `"score"`) {
 		t.Errorf("predict: %v\n%s", err, out)
 	}
 	if rows := postRecords(t, served(t, model)+"/predict", []byte(records)).Predictions; len(rows) != 3 || rows[1]["error"] == nil || rows[2]["score"] == nil {

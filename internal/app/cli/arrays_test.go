@@ -50,11 +50,16 @@ func trainedOnArrays(t *testing.T, ids, y string, set ...string) {
 	}
 }
 
-// predictedArray returns the file that predict writes for new.npy.
-func predictedArray(t *testing.T, flags ...string) string {
+// predictedArray returns the file that predict writes for new.npy. The argument failed is the number of records that
+// must fail, such as "1 of 2", or "" if none may.
+func predictedArray(t *testing.T, failed string, flags ...string) string {
 	t.Helper()
-	if out, err := typed(t, append([]string{"predict", "m.safetensors", "--records", "new.npy", "--out", "y.npy"}, flags...)...); err != nil || !strings.HasSuffix(out, " to y.npy\n") {
-		t.Fatalf("%v\n%s", err, out)
+	out, err := typed(t, append([]string{"predict", "m.safetensors", "--records", "new.npy", "--out", "y.npy"}, flags...)...)
+	if failed == "" && err != nil || failed != "" && !failedRecords(err, failed) {
+		t.Fatalf("error %v, want one for %q records\n%s", err, failed, out)
+	}
+	if !strings.HasSuffix(out, " to y.npy\n") {
+		t.Fatal(out)
 	}
 	return readText(t, "y.npy")
 }
@@ -72,7 +77,7 @@ func TestClassesOfPositions(t *testing.T) {
 		t.Errorf("predicted %+v", first)
 	}
 	write(t, "new.npy", integerArray([]int{2, 2, 2}, 0, 0, 3, 0, 2, 1, 0, 2))
-	if got, want := predictedArray(t), integerArray([]int{2, 2, 2}, -1, -1, -1, -1, 0, 2, 1, 0); got != want {
+	if got, want := predictedArray(t, "1 of 2"), integerArray([]int{2, 2, 2}, -1, -1, -1, -1, 0, 2, 1, 0); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
@@ -89,10 +94,10 @@ func TestClassesOfPositions(t *testing.T) {
 func TestClassesOfRecordsAsAnArray(t *testing.T) {
 	trainedOnArrays(t, integerArray([]int{4}, 0, 1, 1, 1), integerArray([]int{4}, 1, -100, 2, -100), "model=[embedding: 4, flatten, dense: 3]", "global_batch=4")
 	write(t, "new.npy", integerArray([]int{2}, 1, 0))
-	if got, want := predictedArray(t), integerArray([]int{2}, 2, 1); got != want {
+	if got, want := predictedArray(t, ""), integerArray([]int{2}, 2, 1); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	body, ok := bytes.CutPrefix([]byte(predictedArray(t, "--top", "all")), npy.AppendHeader(nil, "<f4", []int{2, 3}))
+	body, ok := bytes.CutPrefix([]byte(predictedArray(t, "", "--top", "all")), npy.AppendHeader(nil, "<f4", []int{2, 3}))
 	if !ok || len(body) != 24 || math.Float32frombits(binary.LittleEndian.Uint32(body[8:])) < 0.9 {
 		t.Errorf("the probabilities are %q", body)
 	}
@@ -110,7 +115,7 @@ func TestColumnOfClassesAndInfiniteInputs(t *testing.T) {
 	for _, model := range []string{"model=[gelu, dense: 8, relu, dense: 3]", "model=[dense: 8, tanh, dense: 3]"} { // NaN, and saturation
 		trainedOnArrays(t, floatArray([]int{2, 1}, -1, 1), integerArray([]int{2, 1}, 1, 2), data, model)
 		write(t, "new.npy", infinite)
-		if got, want := predictedArray(t), integerArray([]int{2}, -1, 2); got != want {
+		if got, want := predictedArray(t, "1 of 2"), integerArray([]int{2}, -1, 2); got != want {
 			t.Errorf("%s: got %q, want %q", model, got, want)
 		}
 	}

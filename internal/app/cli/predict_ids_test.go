@@ -22,9 +22,16 @@ func TestPredictionsKeepTheIDsOfJSON(t *testing.T) {
 	write(t, filepath.Join(dir, "t.csv"), "x,y\n1,2\n4,1\n2,7\n9,3\n")
 	write(t, filepath.Join(dir, "job.yaml"), keyedJob)
 	model, records := begin(t, filepath.Join(dir, "job.yaml")), filepath.Join(dir, "new.json")
+	hasBadRecord := true
 	check := func(line string, want ...string) {
 		t.Helper()
 		got, err := typed(t, append(strings.Fields(line), model, "--records", records)...)
+		if strings.HasPrefix(line, "predict") && hasBadRecord {
+			if !failedRecords(err, "1 of 3") {
+				t.Errorf("%s: error %v, want one for the bad record", line, err)
+			}
+			err = nil
+		}
 		for _, w := range want {
 			if err != nil || !strings.Contains(got, w) {
 				t.Errorf("%s: no %q in\n%s\n%v", line, w, got, err)
@@ -53,6 +60,7 @@ func TestPredictionsKeepTheIDsOfJSON(t *testing.T) {
 		}
 	}
 
+	hasBadRecord = false
 	write(t, records, `{"1a": {"x": 1, "id": "inner"}, "2b": {"x": 2, "id": "other"}}`)
 	check("predict --format csv --keep id", "line,record_id,id,", "\n1,1a,inner,")
 

@@ -22,7 +22,7 @@ func TestPredictSeveralFilesToParquet(t *testing.T) {
 	write(t, filepath.Join(dir, "new-2.csv"), "x,id\n2,8\nmany,9\n")
 	args := []string{"predict", begin(t, job), "--records", filepath.Join(dir, "new-*.csv"), "--keep", "id"}
 	text, err := typed(t, append(args, "--format", "csv")...)
-	if err != nil {
+	if !failedRecords(err, "1 of 3") {
 		t.Fatal(err)
 	}
 	reader := csv.NewReader(strings.NewReader(text))
@@ -31,7 +31,7 @@ func TestPredictSeveralFilesToParquet(t *testing.T) {
 	if len(want) < 4 || filepath.Base(want[2][0]) != "new-2.csv" || want[2][1] != "2" || want[2][2] != "8" {
 		t.Fatalf("predictions:\n%s", text)
 	}
-	if _, err := typed(t, append(args, "--out", out)...); err != nil {
+	if _, err := typed(t, append(args, "--out", out)...); !failedRecords(err, "1 of 3") {
 		t.Fatal(err)
 	}
 	data, err := os.ReadFile(out)

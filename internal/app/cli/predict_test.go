@@ -154,6 +154,11 @@ func TestPredictNewRecords(t *testing.T) {
 	}
 }
 
+// failedRecords reports whether err is the error of predict for a number of failed records, such as "1 of 3".
+func failedRecords(err error, count string) bool {
+	return usererr.IsUsage(err) && strings.HasPrefix(err.Error(), count+" records could not be predicted; the first error: ")
+}
+
 // Each record gets a prediction or an error, in order, with its line and the kept columns.
 func TestPredictFormats(t *testing.T) {
 	dir := t.TempDir()
@@ -182,22 +187,27 @@ func TestPredictFormats(t *testing.T) {
 	} {
 		args := append([]string{"predict", path, "--records", filepath.Join(dir, "new.csv"), "--keep", "id"}, strings.Fields(args)...)
 		got, err := typed(t, args...)
-		got = strings.TrimSuffix(got, "lockstep: warning: 1 of 3 records could not be predicted\n")
-		if diff := cmp.Diff(want, got); err != nil || diff != "" {
-			t.Errorf("%v: %v (-want +got)\n%s", args, err, diff)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%v (-want +got)\n%s", args, diff)
+		}
+		// With --limit 1, the command stops before the bad record.
+		if slices.Contains(args, "--limit") && err != nil || !slices.Contains(args, "--limit") && !failedRecords(err, "1 of 3") {
+			t.Errorf("%v: error %v", args, err)
 		}
 	}
 	file := filepath.Join(dir, "out", "p.jsonl")
-	if _, err := typed(t, "predict", path, "--records", filepath.Join(dir, "new.csv"), "--keep", "id", "--out", file); err != nil || readText(t, file) != first+"\n"+second+"\n"+last+"\n" {
+	if _, err := typed(t, "predict", path, "--records", filepath.Join(dir, "new.csv"), "--keep", "id", "--out", file); !failedRecords(err, "1 of 3") || readText(t, file) != first+"\n"+second+"\n"+last+"\n" {
 		t.Errorf("to a file: %v\n%s", err, readText(t, file))
 	}
 	t.Chdir(dir)
+	if got, err := typed(t, "predict", path, "new.csv", "--out", "p.csv"); !failedRecords(err, "1 of 3") || got != "wrote 2 predictions to p.csv\n" {
+		t.Errorf("to a CSV file: %v\n%s", err, got)
+	}
 	write(t, "one.csv", "weight,kind\n150,apple\n")
 	for args, want := range map[string]string{
-		"predict new.csv --out p.csv":                  "could not be predicted\nwrote 2 predictions to p.csv\n",
 		"predict one.csv --out p.csv":                  "wrote 1 prediction to p.csv\n",
 		"predict one.csv --tally --json --out t.jsonl": "wrote the tally of 1 prediction to t.jsonl\n",
-		"eval one.csv":                                 "1 new record\n",
+		"eval one.csv": "1 new record\n",
 	} {
 		if got, err := typed(t, slices.Insert(strings.Fields(args), 1, path)...); err != nil || !strings.Contains(got, want) {
 			t.Errorf("%s: %v\n%s\nwant %q", args, err, got, want)

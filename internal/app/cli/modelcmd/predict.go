@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -31,7 +32,8 @@ probability, or the predicted values in the units of the data.
 FILE, or --records FILE, has new records in the format of the training data: a table, arrays,
 an IDX file, an image, or a folder or archive of images. It may be a pipe, or - for standard
 input. Targets are not needed, and columns that the model does not know are ignored. The
-model file holds all that is needed to encode the records.
+model file holds all that is needed to encode the records. A record that cannot be predicted
+gets an error in its place, and the command exits with code 2 after it has written all records.
 
 For a forecaster, FILE is the history, and each step of each series' future gets a line:
 series, time, step, and the forecast of each column with its quantiles. Rows with empty
@@ -215,44 +217,56 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return usererr.Usage(errors.New("npy needs a model of format arrays with one output; write .csv, .jsonl or .parquet"))
 	case p.out == "" && (p.format == formatParquet || p.format == formatArray) && display.IsTerminal(out):
 		return usererr.Usage(fmt.Errorf("--format %s is binary; add --out FILE", p.format))
-	case p.out != "":
-		return p.save(ctx, warn, m)
 	}
-	_, err := p.print(ctx, out, warn, m)
-	return err
-}
 
-// save writes the predictions to the file given by --out, and reports how many it wrote.
-func (p *predicting) save(ctx context.Context, warn io.Writer, m *opened) error {
-	var n int64
-	err := outfile.Replace(p.out, func(w io.Writer) (err error) {
-		n, err = p.print(ctx, w, warn, m)
-		return err
-	})
+	var c failures
+	var err error
+	if p.out == "" {
+		c, err = p.print(ctx, out, warn, m)
+	} else {
+		c, err = p.save(ctx, warn, m)
+	}
 	if err != nil {
 		return err
 	}
 
-	what := display.Count(n, "prediction", "predictions")
+	// An error would make the Python package raise an exception instead of returning the rows.
+	if p.repeat || pipe.Of(warn) != nil {
+		return c.tolerate(warn)
+	}
+	return c.err()
+}
+
+// save writes the predictions to the file given by --out, and reports how many it wrote.
+func (p *predicting) save(ctx context.Context, warn io.Writer, m *opened) (c failures, err error) {
+	err = outfile.Replace(p.out, func(w io.Writer) (err error) {
+		c, err = p.print(ctx, w, warn, m)
+		return err
+	})
+	if err != nil {
+		return c, err
+	}
+
+	what := display.Count(c.predictions, "prediction", "predictions")
 	if p.tally {
 		what = "the tally of " + what
 	}
-	return errorOf(fmt.Fprintf(warn, "wrote %s to %s\n", what, display.OneLine(p.out)))
+	return c, errorOf(fmt.Fprintf(warn, "wrote %s to %s\n", what, display.OneLine(p.out)))
 }
 
-// print writes the predictions or, with --tally, the number of records predicted for each class. It returns the number
-// of predictions, which excludes the records that failed.
-func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) (int64, error) {
+// print writes the predictions or, with --tally, the number of records predicted for each class. Records that fail are
+// counted in the result, and do not cause an error.
+func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) (failures, error) {
 	if p.tally {
 		t, err := newClassCounts(m.Model)
 		if err != nil {
-			return 0, err
+			return failures{}, err
 		}
 		c, err := p.each(ctx, m, t.add)
 		if err == nil {
 			err = t.print(out, p.json)
 		}
-		return c.records - c.failed, c.report(warn, err)
+		return c, c.report(warn, err)
 	}
 	// Bypass the command's escaping of control characters, because each output format does its own escaping.
 	out = display.Raw(out)
@@ -262,7 +276,8 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	}
 	if w.layout.Rank == nil || w.request.Top == 0 {
 		c, err := p.each(ctx, m, w.write)
-		return w.predictions, c.report(warn, errors.Join(err, w.close(warn)))
+		c.predictions = w.predictions
+		return c, c.report(warn, errors.Join(err, w.close(warn)))
 	}
 	top := topRows{n: w.request.Top, rank: w.layout.Rank}
 	c, err := p.each(ctx, m, top.add)
@@ -271,7 +286,8 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 			err = w.write(*row.Prediction, row.Err)
 		}
 	}
-	return w.predictions, c.report(warn, errors.Join(err, w.close(warn)))
+	c.predictions = w.predictions
+	return c, c.report(warn, errors.Join(err, w.close(warn)))
 }
 
 // predictionWriter returns a writer for predictions in the format that the flags select.
@@ -325,6 +341,7 @@ func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
 // failures counts the records that could not be predicted, and collects the warnings about the other records.
 type failures struct {
 	records, failed int64
+	predictions     int64 // A record can have several predictions, and --top may leave some out.
 	first           error
 	warnings        dataset.WarningLog
 }
@@ -332,6 +349,7 @@ type failures struct {
 func (c *failures) count(err error) {
 	c.records++
 	if err == nil {
+		c.predictions++
 		return
 	}
 	c.failed++
@@ -340,22 +358,35 @@ func (c *failures) count(err error) {
 	}
 }
 
-// report prints the collected warnings and the number of failed records. If the command ended early, the caller passes
-// the error that stopped it, and report returns that error. Otherwise report returns an error only if every record
-// failed.
+// report prints the collected warnings. If the command ended early, the caller passes the error that stopped it, and
+// report returns that error.
 func (c *failures) report(warn io.Writer, stopped error) error {
 	warnOfRecords(warn, c.warnings.Warnings())
-	switch {
-	case stopped != nil:
-		return stopped
-	case c.records == 0:
-		_, err := fmt.Fprintln(warn, "lockstep: warning: there are no records to predict")
-		return err
-	case c.failed == 0:
+	if stopped == nil && c.records == 0 {
+		return errorOf(fmt.Fprintln(warn, "lockstep: warning: there are no records to predict"))
+	}
+	return stopped
+}
+
+// err returns an error if any record has failed.
+func (c *failures) err() error {
+	switch c.failed {
+	case 0:
 		return nil
-	case c.failed == c.records:
+	case c.records:
 		return usererr.Usage(fmt.Errorf("no record could be predicted; the first error: %w", c.first))
 	}
-	_, err := fmt.Fprintf(warn, "lockstep: warning: %s of %s records could not be predicted\n", display.Thousands(c.failed), display.Thousands(c.records))
-	return err
+	return usererr.Usage(fmt.Errorf("%s; the first error: %w", c.summary(), c.first))
+}
+
+// tolerate is like err, but only prints a warning as long as at least one record was predicted.
+func (c *failures) tolerate(warn io.Writer) error {
+	if c.failed == 0 || c.failed == c.records {
+		return c.err()
+	}
+	return errorOf(fmt.Fprintln(warn, "lockstep: warning:", c.summary()))
+}
+
+func (c *failures) summary() string {
+	return fmt.Sprintf("%s of %s records could not be predicted", display.Thousands(c.failed), display.Thousands(c.records))
 }

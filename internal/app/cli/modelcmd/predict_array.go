@@ -17,30 +17,30 @@ import (
 )
 
 // writeArray writes the predictions as a NumPy .npy file. The file's header must contain the number of records, so the
-// predictions are collected in a temporary file first. It returns the number of records that did not fail.
-func (p *predicting) writeArray(ctx context.Context, out, warn io.Writer, m *opened, a *answer.Array) (n int64, err error) {
+// predictions are collected in a temporary file first.
+func (p *predicting) writeArray(ctx context.Context, out, warn io.Writer, m *opened, a *answer.Array) (c failures, err error) {
 	spool, err := os.CreateTemp("", "lockstep-*.predictions")
 	if err != nil {
-		return 0, err
+		return c, err
 	}
 	defer func() { err = errors.Join(err, spool.Close(), os.Remove(spool.Name())) }()
 	w := bufio.NewWriter(spool)
-	c, err := p.each(ctx, m, func(prediction model.Prediction, bad error) error {
+	c, err = p.each(ctx, m, func(prediction model.Prediction, bad error) error {
 		_, err := w.Write(appendRecord(w.AvailableBuffer(), a, answer.Row{Prediction: &prediction, Err: bad}))
 		return err
 	})
 	if err = c.report(warn, errors.Join(err, w.Flush())); err != nil {
-		return 0, err
+		return c, err
 	}
 	dtype := "<f4"
 	if a.Classes {
 		dtype = "<i8"
 	}
 	if _, err := out.Write(npy.AppendHeader(nil, dtype, slices.Concat([]int{int(c.records)}, a.Shape))); err != nil {
-		return 0, err
+		return c, err
 	}
 	_, err = io.Copy(out, io.NewSectionReader(spool, 0, math.MaxInt64))
-	return c.records - c.failed, err
+	return c, err
 }
 
 // appendRecord appends one record's prediction in the binary format of a .npy file. A record that could not be

@@ -98,6 +98,9 @@ func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.
 		if err := failed.report(warn, err); err != nil {
 			return err
 		}
+		if err := failed.tolerate(warn); err != nil {
+			return err
+		}
 	}
 	return w.close(warn)
 }

@@ -57,8 +57,11 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	if g != nil {
 		err = outfile.Replace(path, g.write)
 	}
-	if err := c.report(warn, err); err != nil || g == nil {
+	if err := c.report(warn, err); err != nil {
 		return err
 	}
-	return errorOf(fmt.Fprintf(warn, "wrote %s to %s\n", display.Plural(done, "reconstruction"), display.OneLine(path)))
+	if g != nil {
+		fmt.Fprintf(warn, "wrote %s to %s\n", display.Plural(done, "reconstruction"), display.OneLine(path))
+	}
+	return c.err()
 }
