@@ -17,12 +17,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
+	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
-	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -32,8 +32,9 @@ process that dies is restarted.
 
 They listen on loopback: coordinators on the ports from --port, workers on those
 from --port + 100. Submit jobs from another terminal; the commands find this
-cluster automatically unless --port was given. With --dir, the next cluster in that
-directory still has the jobs. On Linux, a new cluster serves only your own user.
+cluster automatically unless --port was given. Jobs and models are kept for the
+next cluster with the same --port and --coordinators, or the same --dir.
+On Linux, a new cluster serves only your own user.
 
 With --listen, other machines and users can join: it runs a coordinator and a
 worker with mutual TLS, and prints the line for the others. The cluster is kept
@@ -82,7 +83,7 @@ func (u *upCommand) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	cliflag.LocalCluster(f, &u.config, 1, 2)
 	f.IntVar(&u.config.Port, "port", connect.BasePort, "port of the first coordinator; 0 picks free ports")
-	f.StringVar(&u.config.Dir, "dir", "", "directory for data and logs, which is kept (default: a temporary one; with --listen, ~/.lockstep/cluster)")
+	f.StringVar(&u.config.Dir, "dir", "", "directory for data and logs, which is kept (default: below ~/.lockstep/nodes; with --listen, ~/.lockstep/cluster)")
 	f.StringVar(&u.listen, "listen", "", "address at which other machines join, host[:port], or 0.0.0.0 for all; in files up-listen. It makes 1 the default of --workers")
 	f.StringVar(&u.advertise, "advertise", "", "address at which others reach this machine; in files up-advertise (default: --listen, or that of the default route)")
 	f.StringVar(&u.authority, "authority", "", "directory with ca.pem and ca-key.pem (default: authority in --dir, created if missing)")
@@ -129,17 +130,21 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	if err := errors.Join(u.settings.check(false, u.info), u.configure(false)); err != nil {
 		return usererr.Usage(err)
 	}
-	if dir := u.config.Dir; dir != "" {
-		lock, err := lockDir(dir)
-		if err != nil {
+	if u.config.Dir == "" {
+		if u.config.Dir, err = u.defaultPlainDir(); err != nil {
 			return err
 		}
-		defer lock.Close()
-		// The directory holds a cluster that was created with --listen and uses TLS. Refuse to start it without TLS,
-		// because every user of this machine would become its administrator.
-		if exists(dir, memberFileName) {
-			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
-		}
+		fmt.Fprintf(u.info, "lockstep: jobs and models are kept in %s\n", u.config.Dir)
+	}
+	lock, err := lockDir(u.config.Dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	// The directory holds a cluster that was created with --listen and uses TLS. Refuse to start it without TLS, because
+	// every user of this machine would become its administrator.
+	if exists(u.config.Dir, memberFileName) {
+		return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", u.config.Dir))
 	}
 	if err := u.defaultToPrivate(); err != nil {
 		return err
@@ -157,13 +162,29 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	return cluster.Supervise(cmd.Context(), u.info)
 }
 
+// defaultPlainDir returns the directory of a cluster without --listen and --dir, such as ~/.lockstep/nodes/HOST/up-7400-1.
+//
+// Its name contains the port, so that clusters on different ports can run side by side. It also contains the number of
+// coordinators, because a stored Raft group cannot start with other members. Any number of clusters can run with
+// --port 0, so each of those takes the first directory that is not in use.
+func (u *upCommand) defaultPlainDir() (string, error) {
+	h, err := home.Open()
+	if err != nil {
+		return "", fmt.Errorf("--dir is missing, and has no default: %w", err)
+	}
+
+	first := filepath.Join(h.Nodes(), fmt.Sprintf("up-%d-%d", u.config.Port, u.config.Coordinators))
+	dir := first
+	for n := 2; u.config.Port == 0 && exists(dir, "lock") && filelock.Held(filepath.Join(dir, "lock")); n++ {
+		dir = fmt.Sprintf("%s.%d", first, n)
+	}
+	return dir, nil
+}
+
 // defaultToPrivate sets --private for a cluster without TLS, unless the user has set it or --dir holds a cluster that
 // has always been open.
-func (u *upCommand) defaultToPrivate() (err error) {
-	private := localuser.Supported()
-	if u.config.Dir != "" {
-		private, err = daemon.PrivateByDefault(filepath.Join(u.config.Dir, "c1"))
-	}
+func (u *upCommand) defaultToPrivate() error {
+	private, err := daemon.PrivateByDefault(filepath.Join(u.config.Dir, "c1"))
 	if !private || u.settings.flags.Changed("private") {
 		return err
 	}
