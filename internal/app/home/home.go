@@ -5,7 +5,7 @@
 //	worker/          belongs to the machine that used it first, whose name is in its file "machine"
 //	worker@lab2/     the worker directory of another machine, here lab2
 //	nodes/lab2/      the data of a machine's coordinators and workers that run without --data-dir
-//	origins/         records which data each model file with a default name was trained on; see outfile.DerivedModel
+//	origins/         records what each output file with a default name was made from; see outfile.Origin
 //
 // The directory cluster/ follows the same rules as worker/. A machine is identified by its host name, because cloned
 // disks share a machine ID. A machine that was renamed can take its directory back with [Home.Reclaim], which writes

@@ -29,34 +29,28 @@ func (f *File) jobName() string {
 // ModelName returns the default file name for the job's model, without the extension. It is not affected by
 // NameByFolder.
 func (f *File) ModelName(spec *job.Spec) string {
-	if f.NamingData() != "" {
+	if f.IsData() && !f.sets("name") {
 		return autojob.JobName(f.Path)
 	}
 	return spec.Name
 }
 
-// Origin returns the paths of the training data and of the job file. When a model is saved under its default file name,
-// these paths record what it was trained from. The second path is "" if there is no job file. Both are "" if the user
-// set the job's name on the command line.
+// Origin returns the paths or URLs of the training data and of the job file. When a model is saved under its default
+// file name, they record what it was trained from. Either is "" if the job has no such file.
 func (f *File) Origin(spec *job.Spec, root string) (data, jobFile string) {
-	data = spec.Data.Train.Path
-	if f.IsData() || f.sets("name") || f.Content != nil || data == "" {
-		return f.NamingData(), ""
+	if f.IsData() && remote.Is(f.Path) {
+		return f.Path, ""
 	}
-	if !filepath.IsAbs(data) && !remote.Is(data) {
+	if f.IsData() {
+		return f.localPath(), ""
+	}
+
+	data = spec.Data.Train.Path
+	if data != "" && !filepath.IsAbs(data) && !remote.Is(data) {
 		data = filepath.Join(root, data)
 	}
-	return data, f.Path
-}
-
-// NamingData returns the path or URL of the data after which the model file is named. It returns "" if the name comes
-// from a job file or an override instead.
-func (f *File) NamingData() string {
-	switch {
-	case !f.IsData() || f.sets("name"):
-		return ""
-	case remote.Is(f.Path):
-		return f.Path
+	if f.Content != nil {
+		return data, ""
 	}
-	return f.localPath()
+	return data, f.Path
 }

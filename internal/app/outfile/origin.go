@@ -1,8 +1,10 @@
 package outfile
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,154 +12,182 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
-	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// DerivedModel is a model file whose default name is derived from its training data. Different data can lead to the
-// same name, as sales.2025.csv and sales.2026.csv do. Scripts rely on that name, so instead of choosing another, the
-// existing model of the other data is moved aside.
+// Origin describes what an output file is made from. It protects existing files from outputs whose names the user did
+// not type.
 //
-// A model file stores no paths, so that its hash does not depend on them. A small record in the user's ~/.lockstep
-// therefore remembers which data each such file was trained on.
+// A name that a command derives may already be in use. Both sales.2025.csv and sales.2026.csv are trained into
+// sales.safetensors, and the import of net.onnx writes net.yaml, which may be a hand-written job. Scripts rely on these
+// names, so instead of choosing another one, the command moves the existing file aside. It replaces only a file that
+// has the same origin and has not been edited since.
 //
-// Job files have the same problem, because `lockstep init` names a job after its data. A job file always replaces its
-// own model, even if it now reads other data.
-type DerivedModel struct {
-	Path    string // path of the model file
-	Data    string // the path or URL of the training data
-	Job     string // path of the job file, or "" if the job was derived from data
-	Records string // Records is the directory of the small files that remember which data each model file was trained on.
-	// Train describes the new training split. It is nil if this process has not read the data, as for a job on a cluster.
-	Train *shard.Manifest
+// A model file stores no paths, so that its hash does not depend on them. A small record in ~/.lockstep/origins
+// therefore remembers the origin of each output. Two origins are the same if they share either Data or Source.
+type Origin struct {
+	Data string // Data is the path or URL of a model's training data, or "".
+	// Source is the path of the file that the output is made from, such as a job file, or another text that identifies
+	// its source. It may be "".
+	Source string
+	// Recognizes, if not nil, reports whether the content of an existing file shows that it has this origin. It covers
+	// files without a record, such as those of an earlier release or in a renamed folder.
+	Recognizes func(path string) bool
 }
 
-// origin records which data and job file a model file was trained from.
-type origin struct {
-	// Model is the absolute path of the model file. The record is deleted once that file is gone.
-	Model string `json:"model"`
-	// Data is the digest of the data's location. The location itself is not stored, because a URL may hold a secret.
-	Data string `json:"data"`
-	Job  string `json:"job,omitempty"` // the digest of the job file's location
-	Name string `json:"name"`          // Name is the file name, without extension, that the model gets if it is moved aside.
-	// Size and Modified are the model file's size and modification time. They reveal whether the file was replaced
+// record is the stored origin of one output file.
+type record struct {
+	// Path is the absolute path of the output file. The record is deleted once that file is gone.
+	Path string `json:"model"`
+	// Data and Source are digests of the fields of Origin. Those are not stored, because a URL may hold a secret.
+	Data   string `json:"data"`
+	Source string `json:"job,omitempty"`
+	Name   string `json:"name"` // Name is the file name, without extension, that the file gets if it is moved aside.
+	// Size and Modified are the file's size and modification time. They reveal whether the file was edited or replaced
 	// after this record was written.
 	Size     int64 `json:"size"`
 	Modified int64 `json:"modified"`
 }
 
-// MoveOtherAside renames the existing model file if it was trained on different data, so that the new model does not
-// overwrite it. It logs the new name.
-func (m DerivedModel) MoveOtherAside(log io.Writer) error {
-	info, err := os.Lstat(m.Path)
-	if err != nil || !info.Mode().IsRegular() {
-		return nil
+// Write calls write, which must create or replace the file at path. If a file of another origin is there, Write moves
+// it aside first, and logs its new name. The old file is moved back if write fails or produces the same content.
+//
+// A nil Origin means that the user has typed the path, so any file may be replaced.
+func (o *Origin) Write(ctx context.Context, path string, log io.Writer, write func() error) error {
+	if o == nil {
+		return write()
 	}
 
-	old := readOrigin(m.record())
-	// A record is valid only if the model file has not been replaced since the record was written.
-	hasRecord := old.Size == info.Size() && old.Modified == info.ModTime().UnixNano()
-	name, verb := strings.TrimSuffix(m.Path, ModelSuffix), "may be"
-	if hasRecord {
-		if old.Data == locationDigest(m.Data) || m.Job != "" && old.Job == m.jobDigest() || m.hasSameTrainingData() {
-			return nil
+	aside := o.asidePath(path)
+	if aside != "" {
+		if err := atomicfile.Rename(path, aside); err != nil {
+			return fmt.Errorf("%s already exists, and cannot be moved aside: %w", path, err)
 		}
-		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
-	} else if m.Job != "" || m.hasSameTrainingData() {
-		// Nothing records the old model's origin if an earlier release wrote it, or if its folder was renamed. In that
-		// case the old model is overwritten if the new one comes from a job file, or if both were trained on the same
-		// data.
-		return nil
 	}
 
-	aside := name + ModelSuffix
+	err := write()
+	switch {
+	case aside == "":
+	case !exists(path) || sameContent(ctx, path, aside):
+		err = errors.Join(err, atomicfile.Rename(aside, path))
+	default:
+		fmt.Fprintf(log, "lockstep: the existing %s came from another source or was edited, so it was moved to %s\n", path, aside)
+	}
+
+	if err == nil && o.Data+o.Source != "" {
+		o.remember(path)
+	}
+	return err
+}
+
+// Replace is like the function [Replace], but keeps a file of another origin, as [Origin.Write] does.
+func (o *Origin) Replace(ctx context.Context, path string, log io.Writer, write func(io.Writer) error) error {
+	return o.Write(ctx, path, log, func() error { return Replace(path, write) })
+}
+
+// asidePath returns an unused name for the existing file at path. It returns "" if there is no such file, or if the
+// file has this origin.
+func (o *Origin) asidePath(path string) string {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+
+	extension := filepath.Ext(path)
+	name := strings.TrimSuffix(path, extension)
+	if old := readRecord(recordPath(path)); old.Size == info.Size() && old.Modified == info.ModTime().UnixNano() {
+		sameData := o.Data != "" && old.Data == locationDigest(o.Data)
+		sameSource := o.Source != "" && old.Source == locationDigest(o.Source)
+		if sameData || sameSource {
+			return ""
+		}
+		name = filepath.Join(filepath.Dir(path), old.Name)
+	}
+	if o.Recognizes != nil && o.Recognizes(path) {
+		return ""
+	}
+
+	aside := name + extension
 	// A job name cannot contain a dot, so the numbered name never collides with the default name of a later model.
 	for n := 1; exists(aside); n++ {
-		aside = fmt.Sprintf("%s.%d%s", name, n, ModelSuffix)
+		aside = fmt.Sprintf("%s.%d%s", name, n, extension)
 	}
-	if err := atomicfile.Rename(m.Path, aside); err != nil {
-		return fmt.Errorf("move the model of other data aside: %w", err)
-	}
-	fmt.Fprintf(log, "lockstep: %s %s the model of another data file, so it was moved to %s; --out chooses another name\n", m.Path, verb, aside)
-	return nil
+	return aside
 }
 
-// Remember records which data the newly written model file was trained on. It ignores errors, because training must
-// also work without a writable home directory. Without a record, MoveOtherAside compares the digests of the training
-// data instead.
-func (m DerivedModel) Remember() {
-	info, err := os.Lstat(m.Path)
-	if err != nil || m.Records == "" || os.MkdirAll(m.Records, 0o700) != nil {
+// remember records the origin of a newly written file. It ignores errors, because commands must also work without a
+// writable home directory. A missing record can only cause a file to be kept.
+func (o *Origin) remember(path string) {
+	info, err := os.Stat(path)
+	file := recordPath(path)
+	if err != nil || file == "" || os.MkdirAll(filepath.Dir(file), 0o700) != nil {
 		return
 	}
-	m.pruneRecords()
+	pruneRecords(filepath.Dir(file))
 
-	name := strings.TrimSuffix(filepath.Base(m.Data), filekind.Extension(m.Data))
+	name := strings.TrimSuffix(filepath.Base(o.Data), filekind.Extension(o.Data))
 	if name == "" || name[0] == '.' || strings.ContainsAny(name, "*?[") {
-		// A glob pattern or a URL query gives no usable name, so use the model's current name.
-		name = strings.TrimSuffix(filepath.Base(m.Path), ModelSuffix)
+		// There are no data, or a glob pattern or a URL query gives no usable name, so use the file's current name.
+		name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	}
-	model, _ := filepath.Abs(m.Path) // Ignore the error: the absolute path is only needed for pruning old records.
+	absolute, _ := filepath.Abs(path) // Ignore the error: the absolute path is only needed for pruning old records.
 
 	// Marshal cannot fail on strings and numbers.
-	text, _ := json.Marshal(origin{model, locationDigest(m.Data), m.jobDigest(), name, info.Size(), info.ModTime().UnixNano()})
-	_ = atomicfile.WritePrivate(m.record(), text)
+	text, _ := json.Marshal(record{absolute, locationDigest(o.Data), locationDigest(o.Source), name, info.Size(), info.ModTime().UnixNano()})
+	_ = atomicfile.WritePrivate(file, text)
 }
 
-// pruneRecords deletes the saved origins of model files that no longer exist, so that their folder does not grow
-// without bound.
-func (m DerivedModel) pruneRecords() {
-	entries, _ := os.ReadDir(m.Records) // Ignore the error: the next training run prunes again.
+// pruneRecords deletes the records of files that no longer exist, so that their folder does not grow without bound.
+func pruneRecords(dir string) {
+	entries, _ := os.ReadDir(dir) // Ignore the error: the next command prunes again.
 	for _, e := range entries {
-		record := filepath.Join(m.Records, e.Name())
-		if model := readOrigin(record).Model; model != "" && !exists(model) {
-			_ = os.Remove(record)
+		file := filepath.Join(dir, e.Name())
+		if output := readRecord(file).Path; output != "" && !exists(output) {
+			_ = os.Remove(file)
 		}
 	}
 }
 
-// readOrigin reads the file that records which data a model was trained on. It returns the zero value if that file is
-// missing or damaged.
-func readOrigin(record string) (o origin) {
-	text, _ := os.ReadFile(record)
-	if json.Unmarshal(text, &o) != nil {
-		return origin{}
+// readRecord returns the record in a file, or the zero value if that file is missing or damaged.
+func readRecord(file string) (r record) {
+	text, _ := os.ReadFile(file)
+	if json.Unmarshal(text, &r) != nil {
+		return record{}
 	}
-	return o
+	return r
 }
 
-// hasSameTrainingData reports whether the existing model file stores the digest of the new training split.
-//
-// That digest covers the encoded records, which are the same for two tables that differ only in a unit or in the names
-// of their categories. The encodings must therefore agree as well.
-func (m DerivedModel) hasSameTrainingData() bool {
-	old, err := startmodel.Read(&job.Spec{Start: job.Start{Weights: m.Path}}, ".")
-	if err != nil || m.Train == nil || old.Splits[shard.Train].SHA256 != startmodel.Digest(m.Train) {
+// recordPath returns the file that holds the record of an output, or "" if the user has no home directory.
+func recordPath(output string) string {
+	dir, err := join.Home("origins")
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, locationDigest(output))
+}
+
+// sameContent reports whether two files can be read and have the same content.
+func sameContent(ctx context.Context, a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	if errA != nil || errB != nil || infoA.Size() != infoB.Size() {
 		return false
 	}
 
-	encoding := func(f shard.Fit) string {
-		// Marshal cannot fail, because every model file stores these values as JSON.
-		text, _ := json.Marshal(shard.Fit{Columns: f.Columns, Target: f.Target, Classes: f.Classes})
-		return string(text)
-	}
-	return encoding(old.Data.Fit) == encoding(m.Train.Fit)
+	digestA, errA := digest.OfPath(ctx, os.Open, a, nil)
+	digestB, errB := digest.OfPath(ctx, os.Open, b, nil)
+	return errA == nil && errB == nil && digestA.Sum == digestB.Sum
 }
 
-func (m DerivedModel) jobDigest() string {
-	if m.Job == "" {
+// locationDigest returns a hash that identifies a path or a URL, independently of the working directory. The hash of
+// "" is "".
+func locationDigest(path string) string {
+	if path == "" {
 		return ""
 	}
-	return locationDigest(m.Job)
-}
-
-func (m DerivedModel) record() string { return filepath.Join(m.Records, locationDigest(m.Path)) }
-
-// locationDigest returns a hash that identifies a path or a URL, independently of the working directory.
-func locationDigest(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil && !remote.Is(path) {
 		path = absolute
 	}

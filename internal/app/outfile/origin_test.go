@@ -1,11 +1,15 @@
 package outfile
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 func TestModelsOfOtherDataAreMovedAside(t *testing.T) {
@@ -22,6 +26,8 @@ func TestModelsOfOtherDataAreMovedAside(t *testing.T) {
 		{"a/m.csv b/m.csv", false, "m.1:a/m.csv m:b/m.csv"},
 	} {
 		t.Chdir(t.TempDir())
+		home := t.TempDir()
+		t.Setenv("LOCKSTEP_HOME", home)
 		tables := fstest.MapFS{}
 		for data := range strings.FieldsSeq(c.trained) {
 			tables[strings.TrimPrefix(data, "./")] = &fstest.MapFile{}
@@ -32,15 +38,13 @@ func TestModelsOfOtherDataAreMovedAside(t *testing.T) {
 
 		var log strings.Builder
 		for data := range strings.FieldsSeq(c.trained) {
-			m := DerivedModel{Path: "m" + ModelSuffix, Data: data, Records: "origins"}
-			if err := m.MoveOtherAside(&log); err != nil {
+			if err := (&Origin{Data: data}).Replace(t.Context(), "m"+ModelSuffix, &log, atomicfile.Bytes([]byte(data))); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(m.Path, []byte(data), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if c.recorded {
-				m.Remember()
+			if !c.recorded {
+				if err := os.RemoveAll(home); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
 
@@ -55,27 +59,78 @@ func TestModelsOfOtherDataAreMovedAside(t *testing.T) {
 	}
 }
 
-func TestRecordsOfDeletedModelsArePruned(t *testing.T) {
-	records := t.TempDir()
-	train := func() DerivedModel {
-		t.Chdir(t.TempDir())
-		m := DerivedModel{Path: "m" + ModelSuffix, Data: "m.csv", Records: records}
-		if err := os.WriteFile(m.Path, nil, 0o600); err != nil {
+func TestOnlyFilesOfTheSameOriginAreReplaced(t *testing.T) {
+	mine := &Origin{Source: "net.onnx"}
+	for name, c := range map[string]struct {
+		first, second *Origin // A nil origin is a name that the user has typed.
+		edit          bool    // The user edits the first file.
+		text          string  // the second file's content; "" makes the write fail
+		want          string  // the files, each with its content
+	}{
+		"the same source":   {mine, mine, false, "new", "net.yaml:new"},
+		"another source":    {mine, &Origin{Source: "b/net.onnx"}, false, "new", "net.1.yaml:old net.yaml:new"},
+		"no source":         {&Origin{Data: "net.csv"}, &Origin{}, false, "new", "net.1.yaml:old net.yaml:new"},
+		"a file of its own": {nil, mine, false, "new", "net.1.yaml:old net.yaml:new"},
+		"an edited file":    {mine, mine, true, "new", "net.1.yaml:edited net.yaml:new"},
+		"the same content":  {nil, mine, false, "old", "net.yaml:old"},
+		"a recognized file": {nil, &Origin{Recognizes: exists}, false, "new", "net.yaml:new"},
+		"a typed name":      {mine, nil, true, "new", "net.yaml:new"},
+		"a failed write":    {nil, mine, false, "", "net.yaml:old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			t.Setenv("LOCKSTEP_HOME", t.TempDir())
+			var log strings.Builder
+			err := c.first.Replace(t.Context(), "net.yaml", &log, atomicfile.Bytes([]byte("old")))
+			if err == nil && c.edit {
+				err = os.WriteFile("net.yaml", []byte("edited"), 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			write := atomicfile.Bytes([]byte(c.text))
+			if c.text == "" {
+				write = func(io.Writer) error { return errors.New("the disk is full") }
+			}
+			if err := c.second.Replace(t.Context(), "net.yaml", &log, write); (err != nil) != (c.text == "") {
+				t.Errorf("the second write returned %v", err)
+			}
+
+			files, _ := filepath.Glob("*") // The pattern is well formed.
+			for i, file := range files {
+				text, _ := os.ReadFile(file)
+				files[i] += ":" + string(text)
+			}
+			if got := strings.Join(files, " "); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+			if moved := strings.Contains(log.String(), "moved to net.1.yaml"); moved != (len(files) == 2) {
+				t.Errorf("the log has %q", &log)
+			}
+		})
+	}
+}
+
+func TestRecordsOfDeletedFilesArePruned(t *testing.T) {
+	t.Setenv("LOCKSTEP_HOME", t.TempDir())
+	train := func() string {
+		path := filepath.Join(t.TempDir(), "m"+ModelSuffix)
+		if err := (&Origin{Data: "m.csv"}).Replace(t.Context(), path, io.Discard, atomicfile.Bytes(nil)); err != nil {
 			t.Fatal(err)
 		}
-		m.Remember()
-		return m
+		return path
 	}
 
-	kept := train().record()
-	deleted := train()
-	pruned := deleted.record()
-	if err := os.Remove(deleted.Path); err != nil {
+	kept, deleted := train(), train()
+	if err := os.Remove(deleted); err != nil {
 		t.Fatal(err)
 	}
+	newest := train()
 
-	newest := train().record()
-	if !exists(kept) || exists(pruned) || !exists(newest) {
-		t.Errorf("the records exist: %t, %t, %t; want the first and the last", exists(kept), exists(pruned), exists(newest))
+	for path, want := range map[string]bool{kept: true, deleted: false, newest: true} {
+		if got := exists(recordPath(path)); got != want {
+			t.Errorf("%s has a record: %t, want %t", path, got, want)
+		}
 	}
 }

@@ -76,9 +76,8 @@ type Training struct {
 	Linked  func(Link)
 
 	began time.Time
-	// derived tracks which data a model file with the default name comes from. It is nil if the command line sets Out
-	// or the job's name.
-	derived *outfile.DerivedModel
+	// origin describes what a model file with the default name is made from. It is nil if the user has set Out.
+	origin *outfile.Origin
 }
 
 // Result is the result of a training, with the last state of its job.
@@ -114,7 +113,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	root := request.GetDataRoot()
 	if t.Out == "" {
 		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
-		t.derived = t.derivedModel(spec, root)
+		t.origin = t.modelOrigin(spec, root)
 	}
 	// Check the outputs again, now that the job's input files and the default output path are known.
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
@@ -124,8 +123,9 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err != nil {
 		return nil, err
 	}
-	if resolved != nil && t.derived != nil {
-		t.derived.Train = resolved.Train.Manifest
+	if resolved != nil && t.origin != nil {
+		train := resolved.Train.Manifest
+		t.origin.Recognizes = func(path string) bool { return trainedOn(path, train) }
 	}
 	var baselines []*dataset.Baseline
 	if resolved != nil && t.File.Completed {

@@ -97,7 +97,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 		f.Trials = nil // No trial succeeded. Start over, because the cause may have been fixed.
 	}
 	if reason := s.mismatch(&f); reason != "" {
-		if f.Trials == nil {
+		if f.Trials == nil && f.Version == 1 { // Another JSON file has no trials either, but must not be replaced.
 			return nil
 		}
 		return fmt.Errorf("%s %w: %s; remove the file, or name another with --study", s.File, ErrOther, reason)

@@ -1,16 +1,19 @@
 package clustercmd
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -52,16 +55,29 @@ until 'lockstep cluster revoke' revokes them.`,
 			}
 			for _, arg := range args {
 				name, list, _ := strings.Cut(arg, "=")
+				if name == "ca" || strings.HasSuffix(name, "-key") {
+					return usererr.Usage(fmt.Errorf("the certificate of %q would replace the authority or a private key; choose a name other than ca that does not end in -key", name))
+				}
 				var hosts []string
 				if list != "" {
 					hosts = strings.Split(list, ",")
 				}
 				files := secure.Files(dir, name)
-				_, absent := os.Stat(files.Cert)
-				if err := issue(dir, name, hosts, role, now, cmd.ErrOrStderr()); err != nil {
+				ctx, log := cmd.Context(), cmd.ErrOrStderr()
+				newRole, err := roleFor(dir, name, role, log)
+				if err != nil {
 					return err
 				}
-				if absent == nil {
+
+				renews := signedBy(files.Cert, files.CA)
+				origin := &outfile.Origin{Recognizes: func(string) bool { return renews }}
+				err = origin.Write(ctx, files.Cert, log, func() error {
+					return origin.Write(ctx, files.Key, log, func() error { return issue(dir, name, hosts, newRole, now) })
+				})
+				if err != nil {
+					return err
+				}
+				if renews {
 					fmt.Fprintf(cmd.ErrOrStderr(), "the earlier certificate of %s stays valid; to revoke it: lockstep cluster revoke %s --keep-cert %s\n", name, name, files.Cert)
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s: --tls-ca %s --tls-cert %s --tls-key %s\n", name, files.CA, files.Cert, files.Key)
@@ -74,18 +90,20 @@ until 'lockstep cluster revoke' revokes them.`,
 	return cmd
 }
 
-// issue creates the certificate of a user or a machine. If no role is given, a user keeps the role of their existing
-// certificate, and a new name gets a machine certificate.
-func issue(dir, name string, hosts []string, role string, now time.Time, info io.Writer) error {
+// signedBy reports whether the file cert holds a certificate that the authority in the file ca has signed.
+func signedBy(cert, ca string) bool {
+	leaf, err := secure.ReadCertificate(cert)
+	if err != nil {
+		return false
+	}
+	text, _ := os.ReadFile(ca) // Ignore the error: issuing a certificate reports it.
+	return slices.ContainsFunc(secure.Certificates(text), func(c *x509.Certificate) bool { return leaf.CheckSignatureFrom(c) == nil })
+}
+
+// issue creates the certificate of a user with the given role, or that of a machine if the role is "".
+func issue(dir, name string, hosts []string, role string, now time.Time) error {
 	if role == "" {
-		var err error
-		if role, err = roleBefore(dir, name); err != nil {
-			return err
-		}
-		if role == "" {
-			return secure.Issue(dir, name, hosts, now)
-		}
-		fmt.Fprintf(info, "%s keeps the role %s; --role changes it\n", name, role)
+		return secure.Issue(dir, name, hosts, now)
 	}
 	may, err := secure.RoleNamed(role)
 	if err == nil && len(hosts) > 0 {
@@ -97,9 +115,12 @@ func issue(dir, name string, hosts []string, role string, now time.Time, info io
 	return secure.IssueUser(dir, name, may, now)
 }
 
-// roleBefore returns the role in a user's existing certificate. It returns "" if the name has no certificate or has a
-// machine certificate.
-func roleBefore(dir, name string) (string, error) {
+// roleFor returns the role for a new certificate, or "" for a machine certificate. If no role is given, a user keeps the
+// role of their existing certificate, and a new name is taken to be a machine.
+func roleFor(dir, name, given string, info io.Writer) (string, error) {
+	if given != "" {
+		return given, nil
+	}
 	role, err := secure.RoleIn(secure.Files(dir, name).Cert)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && role == secure.Machine {
 		return "", nil
@@ -107,5 +128,6 @@ func roleBefore(dir, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("which role has %s? %w; give it with --role, or delete the file", name, err)
 	}
+	fmt.Fprintf(info, "%s keeps the role %s; --role changes it\n", name, role)
 	return role.String(), nil
 }

@@ -194,6 +194,15 @@ func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {
 // WithoutBaseUsage is the help text of the flag --without-base.
 const WithoutBaseUsage = "write a small file without the frozen weights, which names the files that have them by their SHA-256"
 
+// jobOrigin returns the origin of a file that is named after a job's id. Every cluster numbers its jobs from 1, so the
+// id alone does not identify the job. If j is nil, no existing file has that origin.
+func jobOrigin(j *pb.Job) *outfile.Origin {
+	if j == nil {
+		return &outfile.Origin{}
+	}
+	return &outfile.Origin{Source: fmt.Sprint(j.GetId(), "@", j.GetSubmittedAt().AsTime().UnixNano())}
+}
+
 // NewDownload returns the `lockstep download` command.
 func NewDownload() *cobra.Command {
 	var s connect.Session
@@ -213,6 +222,7 @@ enough free memory to train the job.`,
 			if unfinished && withoutBase {
 				return usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
 			}
+			typed := path != ""
 			if path == "" && unfinished {
 				path = unfinishedPath(args[0])
 			}
@@ -223,12 +233,17 @@ enough free memory to train the job.`,
 				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				var err error
-				if unfinished {
-					err = downloadUnfinished(ctx, c, args[0], path, cmd.ErrOrStderr())
-				} else {
-					err = outfile.Download(ctx, outfile.From(c, "", withoutBase), args[0], path)
+				var origin *outfile.Origin
+				if !typed {
+					j, _ := c.Job(ctx, args[0]) // Ignore the error: the id may be that of a search, and the download reports others.
+					origin = jobOrigin(j)
 				}
+				err := origin.Write(ctx, path, cmd.ErrOrStderr(), func() error {
+					if unfinished {
+						return downloadUnfinished(ctx, c, args[0], path, cmd.ErrOrStderr())
+					}
+					return outfile.Download(ctx, outfile.From(c, "", withoutBase), args[0], path)
+				})
 				if err != nil {
 					return err
 				}

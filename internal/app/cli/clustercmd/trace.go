@@ -33,7 +33,8 @@ about the last thousand steps, also of a job that has ended, until they train an
 		Example: "  lockstep trace digits-1\n  lockstep train job.yaml --trace job.trace.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if out == "" {
+			typed := out != ""
+			if !typed {
 				out = args[0] + ".trace.json"
 			}
 			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", out)); err != nil {
@@ -47,7 +48,12 @@ about the last thousand steps, also of a job that has ended, until they train an
 				if err != nil {
 					return err
 				}
-				if err := WriteTrace(ctx, c, j, out, cmd.ErrOrStderr()); err != nil {
+				var origin *outfile.Origin
+				if !typed {
+					origin = jobOrigin(j)
+				}
+				write := func() error { return WriteTrace(ctx, c, j, out, cmd.ErrOrStderr()) }
+				if err := origin.Write(ctx, out, cmd.ErrOrStderr(), write); err != nil {
 					return err
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), "trace", out)

@@ -3,7 +3,6 @@ package modelcmd
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,13 +45,13 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 		return err
 	}
 	text := g.Modelfile("./" + filepath.Base(path))
-	modelfile, notes := modelfileName(strings.TrimSuffix(path, ".gguf"), text)
-	if err := outfile.Replace(modelfile, atomicfile.Bytes([]byte(text))); err != nil {
+	modelfile := strings.TrimSuffix(path, ".gguf") + ".Modelfile"
+	origin := &outfile.Origin{Source: path}
+	if err := origin.Replace(cmd.Context(), modelfile, cmd.ErrOrStderr(), atomicfile.Bytes([]byte(text))); err != nil {
 		return err
 	}
-	notes = append(notes, measure()...)
 	written := fmt.Sprintf("%s: written; run it with `llama-server -m %[1]s`, or `ollama create NAME -f %s`", path, modelfile)
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(slices.Concat([]string{written}, notes, g.Notes), "\nnote: "))
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(slices.Concat([]string{written}, measure(), g.Notes), "\nnote: "))
 	return err
 }
 
@@ -83,19 +82,6 @@ func differenceNotes(m *model.Model) []string {
 		return []string{int8Note + " " + measured}
 	}
 	return nil
-}
-
-// modelfileName chooses a name for an Ollama Modelfile that is either unused or already has the given content. An
-// existing Modelfile with different content is never overwritten. The user may have edited that file, and has only
-// named the GGUF file as the output.
-func modelfileName(stem, text string) (name string, notes []string) {
-	name = stem + ".Modelfile"
-	for n := 2; ; n++ {
-		if old, err := os.ReadFile(name); err != nil || string(old) == text {
-			return name, notes
-		}
-		name, notes = fmt.Sprintf("%s-%d.Modelfile", stem, n), []string{stem + ".Modelfile has other content, and is left as it is"}
-	}
 }
 
 // streamedParts reads the parts of a model file while leaving its weight matrices on disk. The result's Data field is

@@ -2,6 +2,7 @@ package modelcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -70,7 +71,7 @@ If the network accepts images or texts of any size, give the size of a record wi
 			if err := cmp.Or(i.check(), outfile.Guard(cmd.Context(), outputs, outfile.Model(args[0]))); err != nil {
 				return err
 			}
-			return i.run(cmd.OutOrStdout(), args[0])
+			return i.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args[0])
 		},
 	}
 	cmd.Flags().StringVarP(&i.to, "out", "o", "", "NAME of the two files, with their folder (default: the name of FILE, in the current folder)")
@@ -126,7 +127,7 @@ func (i *importing) files() (text, weights string) {
 }
 
 // run imports an ONNX file, and writes its network to NAME.yaml and its weights to NAME.safetensors.
-func (i *importing) run(out io.Writer, path string) error {
+func (i *importing) run(ctx context.Context, out, log io.Writer, path string) error {
 	n, err := i.read(path)
 	if err != nil {
 		return err
@@ -151,7 +152,9 @@ func (i *importing) run(out io.Writer, path string) error {
 	// Format the name as YAML, which quotes it if it looks like a number.
 	name := strings.TrimPrefix(job.Setting{Value: jobName(i.to)}.Override(), "=")
 	text, weights := i.files()
-	if err := outfile.Replace(text, func(w io.Writer) error {
+	// Even with --out, the user has typed only a part of each name.
+	origin := &outfile.Origin{Source: path}
+	if err := origin.Replace(ctx, text, log, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\n%sname: %s\n%sstart: {weights: %s}\n",
 			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), comment, jobtext.Portable([]byte(name)), jobtext.Portable(job.Model(n.Model)), filepath.Base(weights))
 		return err
@@ -162,7 +165,7 @@ func (i *importing) run(out io.Writer, path string) error {
 	for at, t := range n.Tensors {
 		tensors[at] = safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32}
 	}
-	if err := outfile.Replace(weights, func(w io.Writer) error { return safetensors.Write(w, tensors, metadata) }); err != nil {
+	if err := origin.Replace(ctx, weights, log, func(w io.Writer) error { return safetensors.Write(w, tensors, metadata) }); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(out, "%s: %s, input %s%s\n%s: %s\n", text, display.Plural(len(n.Model), "layer"), batchShape(n.Input.Shape), tokensOf(n.Input.Tokens),
