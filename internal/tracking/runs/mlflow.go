@@ -55,9 +55,11 @@ func (m MLflow) Add(s Store, r *Run) error {
 	if err != nil {
 		return err
 	}
-	sum := sha256.Sum256([]byte(r.ID))
-	id := hex.EncodeToString(sum[:16])
-	dir := filepath.Join(m.Dir, experiment, id)
+	folder := func(name string) string {
+		sum := sha256.Sum256([]byte(name))
+		return filepath.Join(m.Dir, experiment, hex.EncodeToString(sum[:16]))
+	}
+	dir := folder(r.exportName(folder))
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("export run %s: %w", r.ID, err)
 	}
@@ -65,12 +67,13 @@ func (m MLflow) Add(s Store, r *Run) error {
 	if err != nil {
 		return fmt.Errorf("export run %s: %w", r.ID, err)
 	}
-	meta, err := r.flowMeta(dir, experiment, id)
+	meta, err := r.flowMeta(dir, experiment, filepath.Base(dir))
 	return errors.Join(err,
 		writeAll(filepath.Join(dir, "params"), params),
 		writeAll(filepath.Join(dir, "metrics"), r.flowMetrics(steps)),
 		writeAll(filepath.Join(dir, "tags"), r.flowTags()),
 		writeAll(filepath.Join(dir, "artifacts"), map[string]string{jobFile: string(job)}),
+		writeAll(dir, map[string]string{submittedFile: r.submitted()}),
 		writeAll(dir, map[string]string{"meta.yaml": meta})) // Write this last, because it makes MLflow see the run.
 }
 
@@ -211,15 +214,15 @@ func (r *Run) flowMetrics(steps []jobjson.Point) map[string]string {
 
 // writeAll writes files, whose names may have slashes, to a folder.
 func writeAll(dir string, files map[string]string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		path := filepath.Join(dir, filepath.FromSlash(name))
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 			return err
 		}
-		if err := os.WriteFile(path, []byte(files[name]), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(files[name]), 0o666); err != nil {
 			return err
 		}
 	}
