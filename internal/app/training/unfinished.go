@@ -35,8 +35,10 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 		return nil, usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
 	}
 	out := t.Out
+	var origin *outfile.Origin
 	if out == "" {
 		out = outfile.DefaultModel(t.File.ModelName(spec)+"-unfinished", spec, root, t.On.Log)
+		origin = &outfile.Origin{Source: t.File.Path}
 	}
 	if err := cmp.Or(t.guard(ctx, out, spec, root), outfile.CheckModel(ctx, out)); err != nil {
 		return nil, err
@@ -69,9 +71,11 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	}
 
 	r := &Unfinished{State: "unfinished", Steps: kept.Step(), Total: kept.Steps, Model: out}
-	err = outfile.WriteModel(ctx, out, func(w io.Writer) (err error) {
-		r.WeightsSHA256, err = kept.WriteModel(w, j)
-		return err
+	err = origin.Write(ctx, out, t.On.Log, func() error {
+		return outfile.WriteModel(ctx, out, func(w io.Writer) (err error) {
+			r.WeightsSHA256, err = kept.WriteModel(w, j)
+			return err
+		})
 	})
 	return r, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -218,7 +219,11 @@ func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error)
 func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	r := s.GetRequest()
 	t.job = search.Job{File: r.GetJob().GetFileName(), Text: r.GetJob().GetJobYaml()}
-	t.File.Overrides, t.Out = r.GetJob().GetOverrides(), cmp.Or(t.Out, s.GetId()+".best.yaml")
+	t.File.Overrides = r.GetJob().GetOverrides()
+	if t.Out == "" {
+		// Every cluster numbers its searches from 1, so the id does not identify the source of an existing file.
+		t.Out, t.Origin = s.GetId()+".best.yaml", &outfile.Origin{}
+	}
 	t.section = r.GetSearchYaml()
 	if len(t.section) == 0 {
 		t.section = t.job.Text
@@ -279,7 +284,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known in
 			versions := resolve.SearchVersions(defaults.MarkOf(winner.GetSpecYaml()).Version, false)
 			t.adoptVersion(versions[0])
 		}
-		return t.conclude(&report, best, id)
+		return t.conclude(ctx, &report, best, id)
 	case pb.JobState_JOB_STATE_CANCELLED:
 		return nil, usererr.Hint(fmt.Errorf("search %s was %s", id, cmp.Or(last.GetReason(), "cancelled")), trials)
 	}

@@ -74,7 +74,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	for _, trial := range report.All() {
 		t.label(trial, trial.Run == best.Run)
 	}
-	return t.conclude(report, best, "")
+	return t.conclude(ctx, report, best, "")
 }
 
 // report passes a finished trial to the Finished callback, if there is one.

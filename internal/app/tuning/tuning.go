@@ -42,6 +42,9 @@ type Tuning struct {
 	Parallel int    // maximum number of trials at a time; 0 selects the default
 	Rate     bool   // Rate selects a built-in search over only the learning rate.
 
+	// Origin keeps Out from replacing a file of another origin. It is nil if the user has typed that name.
+	Origin *outfile.Origin
+
 	// Runs, StudyFile and Observe apply only if this process drives the search, which it does on a temporary cluster
 	// and inside `lockstep run`.
 	Runs      runlog.Folder
@@ -212,7 +215,7 @@ type Result struct {
 
 // conclude writes the job file of the best trial, and returns the search's result. The id identifies a search on a
 // cluster, and is "" for a local search.
-func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Result, error) {
+func (t *Tuning) conclude(ctx context.Context, report *tune.Report, best *tune.Trial, id string) (*Result, error) {
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, slices.Concat(t.File.Overrides, best.Settings))
 	if err != nil {
 		return nil, err
@@ -222,7 +225,7 @@ func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Re
 	if t.Out == "" {
 		return r, nil
 	}
-	return r, outfile.Replace(t.Out, func(w io.Writer) error {
+	return r, t.Origin.Replace(ctx, t.Out, t.On.Log, func(w io.Writer) error {
 		_, err := w.Write(r.Text)
 		return err
 	})

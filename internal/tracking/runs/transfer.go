@@ -96,15 +96,25 @@ func (s Store) ExportTensorBoard(id, dir string) error {
 		return fmt.Errorf("%s is a folder of runs, which TensorBoard can read as it is: export to another folder", dir)
 	}
 
-	for _, name := range to.eventFiles(id) {
-		if err := os.Remove(to.file(id, name)); err != nil {
+	r, err := s.read(id)
+	if err != nil {
+		return err
+	}
+	folder := r.exportName(func(name string) string { return to.file(name, "") })
+	for _, name := range to.eventFiles(folder) {
+		if err := os.Remove(to.file(folder, name)); err != nil {
 			return err
 		}
+	}
+
+	receive := func(m *pb.RunsResponse) error {
+		m.RunId = folder
+		return to.Receive(m)
 	}
 	for _, name := range names {
-		if err := s.sendFile(id, name, to.Receive); err != nil {
+		if err := s.sendFile(id, name, receive); err != nil {
 			return err
 		}
 	}
-	return nil
+	return writeAll(to.file(folder, ""), map[string]string{submittedFile: r.submitted()})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/tuning"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -156,7 +157,10 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	}
 
 	base := strings.TrimSuffix(t.File.Path, filepath.Ext(t.File.Path))
-	t.StudyFile, t.Out = cmp.Or(t.StudyFile, base+".study.json"), cmp.Or(t.Out, base+".best.yaml")
+	t.StudyFile = cmp.Or(t.StudyFile, base+".study.json")
+	if t.Out == "" {
+		t.Out, t.Origin = base+".best.yaml", &outfile.Origin{Source: t.File.Path}
+	}
 	r, err := t.Run(cmd.Context())
 	return t.print(stdout, r, err)
 }
