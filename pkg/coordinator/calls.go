@@ -60,7 +60,7 @@ func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
 // that job.
 type callGate struct{ *jobs }
 
-// OfOwner returns the job with the given id, if the calling user may modify it.
+// OfOwner returns the job with the given id, if the calling user may modify it and read its data.
 func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *cluster.Job, error) {
 	// Resolve the job reference here, because the interceptor that normally does so skips RPCs in which the client
 	// streams.
@@ -70,6 +70,10 @@ func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *clus
 	}
 	l, j, err := g.owned(ctx, id)
 	if err != nil {
+		return nil, nil, err
+	}
+	// Anyone may modify a job that has no owner, but these RPCs also give access to its weights.
+	if err := auth.UserOf(ctx).CheckPrivate(j, "model"); err != nil {
 		return nil, nil, err
 	}
 	return &l.clients, j, nil

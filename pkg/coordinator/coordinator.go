@@ -256,8 +256,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(auth.Credentials()),
-		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, c.guard.unary, c.dismissUnary, c.submissions.AdmitOnFollower, c.forward.unary, c.resolveUnary, c.auditUnary),
-		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, c.guard.stream, c.forward.stream, c.resolveStream, c.auditStream),
+		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, auth.RedactUnary, c.guard.unary, c.dismissUnary, c.submissions.AdmitOnFollower, c.forward.unary, c.resolveUnary, c.auditUnary),
+		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, auth.RedactStream, c.guard.stream, c.forward.stream, c.resolveStream, c.auditStream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
@@ -26,7 +27,7 @@ const (
 )
 
 // Describe returns a description of a job's network and dataset. If the job has succeeded, the response also includes
-// an evaluation of the model (its "examination").
+// an evaluation of the model (its "examination"). A user who may not read the job's data gets only the network.
 func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.DescribeResponse, error) {
 	l, err := s.leader()
 	if err != nil {
@@ -40,7 +41,15 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if d.About, err = s.c.files.Text(ctx, j.About, j.Texts.About); err != nil {
 		d.Problem = err.Error()
 	}
+	seesData := auth.UserOf(ctx).SeesRecordsOf(j.Owner)
+	if !seesData {
+		d.About = runs.NetworkOnly(d.About)
+	}
 	if j.Phase != cluster.Succeeded {
+		return d, nil
+	}
+	if !seesData {
+		d.Examination = []byte(runs.HiddenExamination)
 		return d, nil
 	}
 	if j.Abridged() {
@@ -53,7 +62,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if err != nil {
 		d.Problem = err.Error()
 	}
-	d.Examination = l.withLocations(ctx, j, auth.UserOf(ctx).Visible(j.Owner, d.Examination))
+	d.Examination = l.withLocations(ctx, j, d.Examination)
 	return d, nil
 }
 

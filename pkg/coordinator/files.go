@@ -74,12 +74,8 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err != nil {
 		return s.c.toStatus(err)
 	}
-	if err := auth.UserOf(stream.Context()).CheckModel(j); err != nil {
+	if err := auth.UserOf(stream.Context()).CheckPrivate(j, "model"); err != nil {
 		return err
-	}
-	// The optimizer state contains gradients of the last batches, so it is as private as the training data.
-	if r.Optimizer && !auth.UserOf(stream.Context()).SeesRecordsOf(j.Owner) {
-		return status.Errorf(codes.PermissionDenied, "the optimizer's state of %s is as private as its data; ask its owner or an administrator for the file", j.ID)
 	}
 	if r.Unfinished && (r.WithoutBase || r.BaseSha256 != "" || r.Optimizer) {
 		return status.Error(codes.InvalidArgument, "an unfinished model is always self-contained, and has no optimizer state")

@@ -2,7 +2,7 @@ package coordinator
 
 import (
 	"context"
-	"io"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -95,19 +96,52 @@ type examiner struct {
 }
 
 func (examiner) Examine(context.Context, *pb.ExamineRequest) (*pb.ExamineResponse, error) {
-	return &pb.ExamineResponse{Examination: []byte(`{"confusion":[[7]],"worst":[{"fields":[{"value":"secret"}]}],"points":[["secret"]],"new":"secret"}`)}, nil
+	return &pb.ExamineResponse{Examination: []byte(`{"classes":["secret"],"confusion":[[7]],"worst":[{"fields":[{"value":"secret"}]}]}`)}, nil
+}
+
+// newGroupWithPrivateData starts a cluster in which the warnings and the description of every job quote the value
+// "secret". Its user sue is the one who submits jobs. The map tells which users may read her data.
+func newGroupWithPrivateData(t *testing.T) (g *group, dir string, seesData map[string]bool) {
+	g, dir = newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
+	g.machine = secure.Files(dir, "machine")
+	g.nodes[g.leader()].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		checked, err := fakePrepare(ctx, r)
+		checked.Notes = []string{`warning: the class "secret" is rare`}
+		checked.About = []byte(`{"parameters":7,"data":{"train":{"classes":[{"name":"secret"}]}}}`)
+		return checked, err
+	}
+	return g, dir, map[string]bool{"eve": false, "ben": false, "sue": true, "ada": true}
+}
+
+// streamText returns all messages of a stream as text, followed by the error that ended the stream.
+func streamText[M any](stream grpc.ServerStreamingClient[M], err error) (text string) {
+	for err == nil {
+		var m *M
+		m, err = stream.Recv()
+		text += fmt.Sprint(m)
+	}
+	return text + err.Error()
+}
+
+// checkSecret checks that each response contains the value "secret" exactly if the user may see it.
+func checkSecret(t *testing.T, user string, sees bool, responses map[string]string) {
+	t.Helper()
+	for call, text := range responses {
+		if strings.Contains(text, "secret") != sees {
+			t.Errorf("%s gets this from %s: %s", user, call, text)
+		}
+	}
 }
 
 func TestRecordsAreForTheirOwner(t *testing.T) { synctest.Test(t, testRecordsAreForTheirOwner) }
 
 func testRecordsAreForTheirOwner(t *testing.T) {
-	g, dir := newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
+	g, dir, seesData := newGroupWithPrivateData(t)
 	made, err := pb.NewJobsClient(g.as(dir, "sue", g.leader())).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	id := made.JobId
-	g.machine = secure.Files(dir, "machine")
 	l := g.listen("")
 	option, err := secure.ServerOption(g.machine, l.Addr().String())
 	if err != nil {
@@ -119,26 +153,81 @@ func testRecordsAreForTheirOwner(t *testing.T) {
 	defer server.Stop()
 	w := g.connect(&pb.Hello{WorkerId: "w1", Address: l.Addr().String()})
 	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{JobId: id, Generation: w.assignment().Generation, WeightsSha256: "f00"}}})
+
 	for node, n := range g.nodes {
 		g.eventually("record on "+node, func() bool { return n.c.recorder.Store.Has(id) })
-		for user, sees := range map[string]bool{"eve": false, "ben": false, "sue": true, "ada": true} {
-			d, err := pb.NewHistoryClient(g.as(dir, user, node)).Describe(g.ctx(), &pb.DescribeRequest{JobId: id})
-			for _, text := range []string{string(d.GetExamination()), g.browse(dir, user, node, http.MethodGet, "/api/runs/"+id+"/model", "")} {
-				if strings.Contains(text, "secret") != sees || !strings.Contains(text, `"confusion":[[7]]`) {
-					t.Errorf("%s gets %s from %s: %v %s", user, text, node, err, d.GetProblem())
+		for user, sees := range seesData {
+			conn := g.as(dir, user, node)
+			d, err := pb.NewHistoryClient(conn).Describe(g.ctx(), &pb.DescribeRequest{JobId: id})
+			if err != nil {
+				t.Fatal(err)
+			}
+			page := g.browse(dir, user, node, http.MethodGet, "/api/runs/"+id+"/model", "")
+			files := streamText(pb.NewRunFilesClient(conn).Runs(g.ctx(), &pb.RunsRequest{Ids: []string{id}, Details: true, Tensorboard: true}))
+			checkSecret(t, user, sees, map[string]string{
+				"the description":  string(d.About),
+				"the evaluation":   string(d.Examination),
+				"the log":          streamText(pb.NewJobsClient(conn).Logs(g.ctx(), &pb.LogsRequest{JobId: id})),
+				"the run's files":  files,
+				"the run's page":   g.browse(dir, user, node, http.MethodGet, "/api/runs/"+id, ""),
+				"the model's page": page,
+			})
+
+			// Every user still gets the network, the settings and the metrics.
+			for text, want := range map[string][]string{string(d.About): {`"parameters":7`}, page: {`"parameters":7`}, files: {"run.json", "job.yaml", "tfevents"}} {
+				for _, part := range want {
+					if !strings.Contains(text, part) {
+						t.Errorf("%s gets no %s from %s: %s", user, part, node, text)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestFailedJobIsForItsOwner(t *testing.T) { synctest.Test(t, testFailedJobIsForItsOwner) }
+
+func testFailedJobIsForItsOwner(t *testing.T) {
+	g, dir, seesData := newGroupWithPrivateData(t)
+	made, err := pb.NewJobsClient(g.as(dir, "sue", g.leader())).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := made.JobId
+	w := g.connect(&pb.Hello{WorkerId: "w1"})
+	failure := &pb.JobFailed{JobId: id, Generation: w.assignment().Generation, Error: `"secret" is not a number`}
+	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_JobFailed{JobFailed: failure}})
+
+	for node, n := range g.nodes {
+		g.eventually("record on "+node, func() bool { return n.c.recorder.Store.Has(id) })
+		for user, sees := range seesData {
+			conn := g.as(dir, user, node)
+			jobs := pb.NewJobsClient(conn)
+			responses := map[string]string{
+				"Get":              fmt.Sprint(jobs.Get(g.ctx(), &pb.GetRequest{JobId: id})),
+				"List":             fmt.Sprint(jobs.List(g.ctx(), &pb.ListRequest{})),
+				"Watch":            streamText(jobs.Watch(g.ctx(), &pb.WatchRequest{JobId: id})),
+				"the run's files":  streamText(pb.NewRunFilesClient(conn).Runs(g.ctx(), &pb.RunsRequest{})),
+				"the run's page":   g.browse(dir, user, node, http.MethodGet, "/api/runs/"+id, ""),
+				"the list of runs": g.browse(dir, user, node, http.MethodGet, "/api/runs", ""),
+			}
+			checkSecret(t, user, sees, responses)
+			for call, text := range responses {
+				if !strings.Contains(strings.ToLower(text), "failed") {
+					t.Errorf("%s does not learn from %s that the job has failed: %s", user, call, text)
 				}
 			}
 
-			// Every user gets the run's settings and metrics, but its files never include the evaluation.
-			var files string
-			stream, err := pb.NewRunFilesClient(g.as(dir, user, node)).Runs(g.ctx(), &pb.RunsRequest{Ids: []string{id}, Details: true, Tensorboard: true})
-			for err == nil {
-				var m *pb.RunsResponse
-				m, err = stream.Recv()
-				files += m.GetName() + string(m.GetData())
-			}
-			if err != io.EOF || strings.Contains(files, "secret") || !strings.Contains(files, "run.json") || !strings.Contains(files, "tfevents") {
-				t.Errorf("%s gets the files %q from %s: %v", user, files, node, err)
+			// The job has no model, but only those who may read its data get far enough to learn that.
+			for call, text := range map[string]string{
+				"the model":            streamText(jobs.Download(g.ctx(), &pb.DownloadRequest{JobId: id})),
+				"the optimizer":        streamText(jobs.Download(g.ctx(), &pb.DownloadRequest{JobId: id, Optimizer: true})),
+				"the last checkpoint":  streamText(jobs.Download(g.ctx(), &pb.DownloadRequest{JobId: id, Unfinished: true})),
+				"the model in the web": g.browse(dir, user, node, http.MethodGet, "/api/jobs/"+id+"/model", ""),
+			} {
+				if refused := strings.Contains(text, "only its owner and the administrators may read it"); refused == sees {
+					t.Errorf("%s asks %s for %s: %s", user, node, call, text)
+				}
 			}
 		}
 	}

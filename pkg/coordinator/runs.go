@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -44,7 +45,7 @@ func (s *jobs) Runs(r *pb.RunsRequest, stream pb.RunFiles_RunsServer) error {
 			}
 		}
 	}
-	return store.Send(ids, r, stream.Send)
+	return store.Send(ids, r, auth.UserOf(stream.Context()).SeesRecordsOf, stream.Send)
 }
 
 // awaitRecorder waits briefly until the runs reflect the jobs that have just been submitted or have just ended. The

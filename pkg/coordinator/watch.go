@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
@@ -141,6 +142,10 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 		j, err := s.c.fsm.Job(r.JobId)
 		if err != nil {
 			return s.c.toStatus(err)
+		}
+		// The log contains the warnings about the job's data, which may quote values.
+		if err := auth.UserOf(stream.Context()).CheckPrivate(j, "log"); err != nil {
+			return err
 		}
 		if events := eventsAfter(j, sent); len(events) > 0 {
 			if err := stream.Send(&pb.LogsResponse{Events: convert.ToEvents(events)}); err != nil {

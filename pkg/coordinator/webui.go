@@ -20,7 +20,7 @@ import (
 func newWebUI(c *Coordinator) *http.Server {
 	backend := c.webBackend()
 	server := web.Server(web.Handler(web.Config{Runs: c.recorder.Store, Index: c.recorder.Index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: backend, Model: backend.Model, Users: c.users, Data: c.files.DataVersions, Visible: visibleInWebUI,
+		Cluster: backend, Model: backend.Model, Users: c.users, Data: c.files.DataVersions, SeesData: visitorSeesData,
 		Files: backend, Uploads: backend, DataRoot: backend.DataRoot, Progress: backend.Progress, Pending: backend.Pending, Announce: backend.Announce, Withdraw: backend.Withdraw}))
 	server.Handler = gate{c.identity, c.raft}.webUI(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
@@ -36,13 +36,10 @@ func newWebUI(c *Coordinator) *http.Server {
 	return server
 }
 
-// visibleInWebUI removes from a model's evaluation (examination) any training data that the web UI's visitor may not
-// see.
-func visibleInWebUI(ctx context.Context, owner string, examination []byte) []byte {
-	if who, known := ctx.Value(auth.VisitorKey{}).(auth.Caller); known {
-		return who.Visible(owner, examination)
-	}
-	return examination // Without TLS there are no user identities, so everything is visible.
+// visitorSeesData reports whether the web UI's visitor may read the data of the named user's jobs.
+func visitorSeesData(ctx context.Context, owner string) bool {
+	who, known := ctx.Value(auth.VisitorKey{}).(auth.Caller)
+	return !known || who.SeesRecordsOf(owner) // Without TLS there are no user identities, so everything is visible.
 }
 
 // webAccess returns the access rules for the web UI. Without TLS and without a token, it returns nil, and anyone who

@@ -40,12 +40,13 @@ func TestUnfinishedModelsOnASecuredCluster(t *testing.T) {
 
 	// The rate grows slowly until the loss overflows, so the job fails long after its first checkpoint.
 	h.run("anna", "finite", "submit", path("job.yaml"), "--watch", "--lr", "5", "--set", "schedule={cosine: {warmup: 20000}}", "--set", "checkpoint.every=100")
-	download("ben", "", "line-1")
-	if out := h.run("ben", "", "verify", path("line-1.safetensors"), "--show"); !strings.Contains(out, "unfinished: taken after step") {
+	download("ben", "owner", "line-1")
+	download("anna", "", "line-1")
+	if out := h.run("anna", "", "verify", path("line-1.safetensors"), "--show"); !strings.Contains(out, "unfinished: taken after step") {
 		t.Errorf("the model of the failed job is not marked as unfinished:\n%s", out)
 	}
 
-	// A recommender holds the records of its users, so only its owner and administrators may download it.
+	// Only the owner and the administrators may download the model of a cancelled job, too.
 	id := h.run("anna", "", "submit", path("table.csv"), "--user", "user", "--item", "item", "--rating", "y",
 		"--epochs", "10000", "--set", "early_stop=null", "--set", "checkpoint.every=10")
 	await(id, "checkpoint at")

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,11 +21,15 @@ import (
 const transferPart = 256 << 10
 
 // Send passes the requested files of the given runs to the callback, in pieces. It skips files that do not exist, as
-// those of a run that has only just begun or is being deleted.
-func (s Store) Send(ids []string, r *pb.RunsRequest, send func(*pb.RunsResponse) error) error {
+// those of a run that has only just begun or is being deleted. A run is redacted (see [Run.Redact]) unless seesData
+// returns true for its owner.
+func (s Store) Send(ids []string, r *pb.RunsRequest, seesData func(owner string) bool, send func(*pb.RunsResponse) error) error {
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		// The recorder writes run.json last. Reading it first ensures that the other files are at least as new.
-		names := []string{runFile}
+		if err := s.sendRun(id, seesData, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		var names []string
 		if r.GetDetails() {
 			names = append(names, jobFile, epochsFile, stepsFile)
 		}
@@ -38,6 +43,24 @@ func (s Store) Send(ids []string, r *pb.RunsRequest, send func(*pb.RunsResponse)
 		}
 	}
 	return nil
+}
+
+// sendRun sends the file run.json of a run, or a redacted version of that file.
+func (s Store) sendRun(id string, seesData func(owner string) bool, send func(*pb.RunsResponse) error) error {
+	run, err := s.read(id)
+	if err != nil {
+		return nil // Skip a run that is missing or damaged, as the list of runs does.
+	}
+	if seesData(run.Job.Owner) {
+		return s.sendFile(id, runFile, send)
+	}
+
+	run.Redact()
+	text, err := json.Marshal(run)
+	if err != nil {
+		return err
+	}
+	return send(&pb.RunsResponse{RunId: id, Name: runFile, Data: text})
 }
 
 func (s Store) sendFile(id, name string, send func(*pb.RunsResponse) error) error {

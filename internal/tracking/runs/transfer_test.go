@@ -24,7 +24,7 @@ func TestCopyOfARunningRun(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := from.Send([]string{"a-1", "deleted", "a-1"}, &pb.RunsRequest{Details: true}, to.Receive); err != nil {
+	if err := from.Send([]string{"a-1", "deleted", "a-1"}, &pb.RunsRequest{Details: true}, func(string) bool { return true }, to.Receive); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := to.Open("a-1"); err != nil || r.Job.State != "running" {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
+
+// seesData returns a function that reports whether the request's user may read the data of an owner's runs.
+func (s *server) seesData(r *http.Request) func(owner string) bool {
+	return func(owner string) bool { return s.conf.SeesData == nil || s.conf.SeesData(r.Context(), owner) }
+}
 
 // list responds with all runs, with the runs that have changed since an earlier response, or with a limited number of
 // the newest runs. The response includes the total number of runs, from which the web UI can tell whether its own list
@@ -40,11 +46,12 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		size += len(r.Text) + 1
 	}
 	text := fmt.Appendf(make([]byte, 0, size), `{"total":%d,"cluster":%t,"at":%q,"runs":[`, found.Total, s.conf.Cluster != nil, found.At)
-	for i, r := range found.Rows {
+	seesData := s.seesData(r)
+	for i, row := range found.Rows {
 		if i > 0 {
 			text = append(text, ',')
 		}
-		text = append(text, r.Text...)
+		text = append(text, row.TextFor(seesData)...)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(append(text, "]}"...)) // An error means that the browser has disconnected.
@@ -62,6 +69,9 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		refuse(w, http.StatusNotFound, err)
 		return
+	}
+	if !s.seesData(r)(found.Job.Owner) {
+		found.Redact()
 	}
 	answer(w, map[string]any{"run": found, "summary": found.Summary(), "file": string(file)})
 }
@@ -87,8 +97,9 @@ func (s *server) model(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 
-	if s.conf.Visible != nil {
-		examination = s.conf.Visible(r.Context(), owner, examination)
+	if !s.seesData(r)(owner) {
+		found["about"] = json.RawMessage(runs.NetworkOnly(about))
+		examination = json.RawMessage(runs.HiddenExamination)
 	}
 	found["examination"] = examination
 	answer(w, found)

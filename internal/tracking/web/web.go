@@ -55,9 +55,9 @@ type Config struct {
 	Announce func(context.Context, *pb.AnnounceRequest) error
 	// Withdraw drops one of the user's jobs that is not queued yet. It must be set if Announce is set.
 	Withdraw func(ctx context.Context, requestID string) error
-	// Visible filters the error analysis of a model down to what the requesting user may see, given the model's owner.
-	// If it is nil, everything is shown.
-	Visible func(ctx context.Context, owner string, examination []byte) []byte
+	// SeesData reports whether the requesting user may read the data of the named owner's runs. If not, the web UI
+	// hides everything that could quote those data. If SeesData is nil, everything is shown.
+	SeesData func(ctx context.Context, owner string) bool
 	// Examine, if not nil, computes the error analysis of a run's model on demand. The run's DataRoot field must give
 	// the location of the data.
 	Examine func(context.Context, *runs.Run) ([]byte, error)

@@ -17,7 +17,7 @@ export function examination(found) {
   return [
     found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${records}`)), confusion(found, show)),
     found.answers && answers(found.answers),
-    found.private && h('section', {}, h('h2', {}, 'Records'), h('p', {}, 'Only the owner of this job and administrators see its records and samples.')),
+    found.private && h('section', {}, h('h2', {}, 'Records'), h('p', {}, 'Only the owner of this job and administrators see its data, its log and the evaluation of its model.')),
     found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${records}`)), scatter(found.points)),
     found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${records}`)), cases),
     found.texts && h('section', {}, h('h2', {}, 'Samples'), ...found.texts.map((text) => h('pre', { className: 'sample', tabIndex: 0 }, text))),

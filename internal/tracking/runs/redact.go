@@ -1,0 +1,59 @@
+package runs
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// This file removes from a run everything that may quote its training data. A coordinator shows the rest, such as the
+// settings and the metrics, to users who may not read those data.
+
+// HiddenReason replaces the explanation of why a job has failed or was cancelled. The original may quote a record, as
+// in an error about a value or in the exception of a client's data loader.
+const HiddenReason = "only its owner and the administrators can see why"
+
+// HiddenExamination replaces the evaluation of a model, which contains class names, records and generated answers.
+const HiddenExamination = `{"private":true}`
+
+// explainsFailure reports whether the reason of a job in the given state must be replaced with HiddenReason.
+func explainsFailure(state string) bool { return state == "failed" || state == "cancelled" }
+
+// Redact removes the run's log, whose warnings may quote records, and the explanation of a failure.
+func (r *Run) Redact() {
+	r.Events = nil
+	if explainsFailure(r.Job.State) {
+		r.Job.Reason = HiddenReason
+	}
+	if r.Job.Error != "" {
+		r.Job.Error = HiddenReason
+	}
+}
+
+// TextFor returns the row's summary as JSON. It hides the explanation of a failure, unless seesData returns true for
+// the run's owner.
+func (r Row) TextFor(seesData func(owner string) bool) []byte {
+	if seesData("") { // Only administrators see the data of runs without an owner, and they see all others too.
+		return r.Text
+	}
+	var s Summary
+	if json.Unmarshal(r.Text, &s) != nil || !explainsFailure(s.State) || seesData(s.Owner) {
+		return r.Text
+	}
+	s.Reason = HiddenReason
+	text, _ := json.Marshal(s) // This cannot fail, because the summary has just been read from JSON.
+	return text
+}
+
+// NetworkOnly reduces the description of a job (prepare.About, as JSON) to its network. The description of the data
+// lists class names and frequent values. Fields that are not known to be harmless are removed too.
+func NetworkOnly(about []byte) []byte {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(about, &fields) != nil {
+		return nil
+	}
+	network := []string{"input", "inputs", "layers", "parameters", "trained"}
+	maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return !slices.Contains(network, name) })
+	text, _ := json.Marshal(fields) // This cannot fail, because all fields are valid JSON.
+	return text
+}
