@@ -243,6 +243,7 @@ func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
 		leads: c.handlesAsLeader, stopping: c.stopping}
 	c.guard = &diskGuard{c: c}
+	overflow := &overflow{forward: c.forward}
 	jobs := &jobs{c: c, page: pageSize}
 	c.submissions = c.newSubmissions(jobs)
 	c.server = grpc.NewServer(
@@ -256,8 +257,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(auth.Credentials()),
-		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, auth.RedactUnary, c.guard.unary, c.dismissUnary, c.submissions.AdmitOnFollower, c.forward.unary, c.resolveUnary, c.auditUnary),
-		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, auth.RedactStream, c.guard.stream, c.forward.stream, c.resolveStream, c.auditStream),
+		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, auth.RedactUnary, c.guard.unary, c.dismissUnary, c.submissions.AdmitOnFollower, overflow.unary, c.forward.unary, c.resolveUnary, c.auditUnary),
+		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, auth.RedactStream, c.guard.stream, overflow.stream, c.forward.stream, c.resolveStream, c.auditStream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)

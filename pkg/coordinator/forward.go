@@ -187,6 +187,11 @@ func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 	if !forwards(info.FullMethod) {
 		return handler(srv, stream)
 	}
+	return f.toLeader(srv, stream, info, handler)
+}
+
+// toLeader forwards a streaming RPC to the leader, or handles it locally if this node is the leader.
+func (f *forwarder) toLeader(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	if why := f.raft.NotMember(); why != "" {
 		return f.unavailable(why)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // The blob store leaves a reserve of disk space for the Raft log, so a leader whose disk is nearly full can still lead.
-// But it must refuse every job, because a job's files go to the leader first. It therefore hands over to a coordinator
-// that has space.
+// But it cannot prepare any job, because that needs the job's files. It therefore hands over to a coordinator that has
+// space. The file store does the same for a single job that is too large for the leader.
 
 // spaceCheckEvery is how often the leader checks its disk space. It is also the shortest time that a leader stays in
 // office before it hands over.
@@ -42,10 +42,14 @@ func (l *leader) handOverWhenFull() {
 		if next == nil {
 			continue
 		}
-
-		err := c.raft.LeadershipTransferToServer(raft.ServerID(next.Id), raft.ServerAddress(next.Address)).Error()
-		l.log.Warn("the disk is nearly full, so this coordinator hands over the leadership", zap.String("to", next.Id), zap.Error(err))
+		c.handOverForSpace(next.Id)
 	}
+}
+
+// handOverForSpace transfers the leadership to the voter with the given id, which has more disk space.
+func (c *Coordinator) handOverForSpace(id string) {
+	err := c.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(c.raft.Voters()[id])).Error()
+	c.log.Warn("this coordinator is short of disk space, so it hands over the leadership", zap.String("to", id), zap.Error(err))
 }
 
 // roomiest returns the healthy follower whose blob store has the most space, or nil if none has enough to take over.

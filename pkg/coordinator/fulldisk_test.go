@@ -87,7 +87,8 @@ func TestNearlyFullLeaderStaysWithoutABetterOne(t *testing.T) {
 				free[leader].Store(fullDisk)
 				g.staysLeader()
 
-				_, err := flatsUpload(t, "").Send(g.ctx(), g.dial(leader), func(int64, int64) {})
+				// This upload fits on none of the disks.
+				_, err := flatsUpload(t, strings.Repeat("50,510\n", 1.2e6)).Send(g.ctx(), g.dial(leader), func(int64, int64) {})
 				if err == nil || !strings.Contains(err.Error(), "the disk of coordinator "+leader) {
 					t.Errorf("the refusal does not name %s: %v", leader, err)
 				}

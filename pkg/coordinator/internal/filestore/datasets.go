@@ -201,7 +201,7 @@ func (s *Store) LookUp(ctx context.Context, dataName string) (_ *intake.Dataset,
 		return &intake.Dataset{Unknown: unknownData(state, name, version)}, "", nil
 	}
 	ref := cluster.DataRef(name, v.Number)
-	if err := s.Fetch(ctx, v.Root, s.CopyTimeout); err != nil {
+	if err := s.FetchToPrepare(ctx, v.Root, s.CopyTimeout); err != nil {
 		return nil, "", blobstore.Lost(ref, err)
 	}
 	has, err := s.Blobs.Contents(name, v.Root)

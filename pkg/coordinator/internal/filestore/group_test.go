@@ -93,9 +93,10 @@ func (g *group) add(id string, limit int64, votes bool) member {
 	}
 	s, err := Open(Config{
 		ID: id, Address: address, Dir: g.t.TempDir(), Limit: limit, KeepPrepared: true, Log: zap.NewNop(), Read: g.read, Propose: g.propose, Group: g,
-		Workers: func() Workers { return nil },
-		Dial:    func(to string) (*grpc.ClientConn, error) { return conns[to], nil },
-		User:    func(context.Context) User { return User{Role: secure.Admin} },
+		HandOver: func(string) {},
+		Workers:  func() Workers { return nil },
+		Dial:     func(to string) (*grpc.ClientConn, error) { return conns[to], nil },
+		User:     func(context.Context) User { return User{Role: secure.Admin} },
 		Status: func(err error) error {
 			if errors.Is(err, blobstore.ErrFull) {
 				return status.Error(codes.ResourceExhausted, err.Error())

@@ -180,6 +180,12 @@ func (s *Store) replicateList(ctx context.Context, id string) error {
 // members copy them later in the background. The error has the code DataLoss if no member succeeded, and a quorum
 // reported that it could not find the files on any machine.
 func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
+	_, err := s.findQuorum(ctx, group, r)
+	return err
+}
+
+// findQuorum is like replicate, but also returns the ids of the members that have fulfilled the request.
+func (s *Store) findQuorum(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) (quorum []string, _ error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
@@ -193,14 +199,14 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 		calls.Go(func() { answers <- answer{id, s.replicateAt(ctx, id, address, r)} })
 	}
 	var problems []string
-	code, copies, absent := codes.Unavailable, 0, 0
+	code, absent := codes.Unavailable, 0
 	for range group {
 		a := <-answers
 		switch status.Code(a.err) {
 		case codes.OK:
-			copies++
-			if copies > len(group)/2 {
-				return nil
+			quorum = append(quorum, a.id)
+			if len(quorum) > len(group)/2 {
+				return quorum, nil
 			}
 			continue
 		case codes.NotFound:
@@ -210,7 +216,7 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 		}
 		problems = append(problems, a.id+": "+status.Convert(a.err).Message())
 	}
-	if copies == 0 && absent > len(group)/2 {
+	if len(quorum) == 0 && absent > len(group)/2 {
 		code = codes.DataLoss
 	}
 	slices.Sort(problems)
@@ -223,7 +229,7 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 	if r.RoomBytes > 0 {
 		what = "enough room"
 	}
-	return status.Errorf(code, "%d of %d coordinators have %s, which is not a quorum: %s", copies, len(group), what, strings.Join(problems, "; "))
+	return nil, status.Errorf(code, "%d of %d coordinators have %s, which is not a quorum: %s", len(quorum), len(group), what, strings.Join(problems, "; "))
 }
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {

@@ -71,7 +71,7 @@ func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised in
 }
 
 // EnsureRoom checks that this node has disk space for the model of a new job, in addition to the models of all
-// unfinished jobs. If not, it returns blobstore.ErrFull.
+// unfinished jobs. If not, it returns blobstore.ErrFull, or ErrHandedOver if a quorum of the others has the space.
 func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	own, promised := s.reserved(op, "")
 	if own+promised == 0 {
@@ -80,6 +80,9 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	short := s.freeRoomIfEnough(own + promised)
 	if short <= 0 {
 		return nil
+	}
+	if s.handOverForSpace(own+promised, op.DataRoot) {
+		return ErrHandedOver
 	}
 	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which jobs that have not ended need %s. %s",
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
@@ -122,6 +125,9 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	reclaimable := s.reclaimable()
 	room := s.Blobs.Room() + admitted + reclaimable - promised
 	if room < need {
+		if s.handOverForSpace(need + promised) {
+			return ErrHandedOver
+		}
 		return fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
 	}
 	err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable)
@@ -342,6 +348,9 @@ func (f *files) missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingR
 	}
 	if f.s.freeRoomIfEnough(need) <= 0 {
 		return f.Server.Missing(ctx, r)
+	}
+	if !r.Output && f.s.handOverForSpace(need) {
+		return nil, ErrHandedOver
 	}
 	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.s.whatToDelete())
 }

@@ -66,7 +66,7 @@ const sendersTimeout = 10 * time.Second
 
 // FetchOwn copies the upload with the given id to this node, and checks that the calling user may use all of its files.
 func (s *Store) FetchOwn(ctx context.Context, root string) error {
-	if err := s.Fetch(ctx, root, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
+	if err := s.FetchToPrepare(ctx, root, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
 		return intake.Missing(err)
 	} else if err != nil {
 		return Evicted(err)

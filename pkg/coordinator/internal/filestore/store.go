@@ -89,7 +89,8 @@ type Config struct {
 	Read       func(func(*cluster.State)) // Read calls a function with the replicated state, which is valid only during that call.
 	Propose    func(cluster.Op) (string, error)
 	Group      Group
-	Workers    func() Workers // Workers returns nil unless this node is the leader.
+	HandOver   func(id string) // HandOver transfers the leadership to the coordinator with the given id.
+	Workers    func() Workers  // Workers returns nil unless this node is the leader.
 	Dial       func(address string) (*grpc.ClientConn, error)
 	DialWorker func(worker, address string) (*grpc.ClientConn, error)
 	User       func(context.Context) User // User returns the user who is making an RPC.

@@ -1,0 +1,55 @@
+package filestore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A job fits if a quorum of the coordinators has space for it. However, the leader prepares the job, and so needs the
+// files itself. If the leader lacks the space that a quorum has, it hands the leadership to a member of that quorum.
+
+// ErrHandedOver means that this node has given up the leadership. The caller should repeat its request at the new leader.
+var ErrHandedOver = status.Error(codes.Unavailable, "the leader has too little disk space, so another coordinator takes over")
+
+// roomTimeout is how long a leader that is short of space waits for the other coordinators to report theirs.
+const roomTimeout = 10 * time.Second
+
+// handOver transfers the leadership if a quorum without this node can fulfill the request, and reports whether it did.
+func (s *Store) handOver(ctx context.Context, r *pb.ReplicateRequest) bool {
+	group := s.conf.Group.Voters()
+	if !s.leads() || len(group) == 1 {
+		return false
+	}
+	quorum, err := s.findQuorum(ctx, group, r)
+	if err != nil || slices.Contains(quorum, s.conf.ID) {
+		return false
+	}
+	s.conf.HandOver(quorum[0])
+	return true
+}
+
+// handOverForSpace transfers the leadership if a quorum without this node has space for the given number of bytes, and
+// reports whether it did. The files in the given file lists do not count as space that could be freed.
+func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), roomTimeout)
+	defer cancel()
+	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes, HeldLists: lists})
+}
+
+// FetchToPrepare is like [Store.Fetch], for the files of a job that the leader is about to prepare. It returns
+// ErrHandedOver if they fit on a quorum, but not on this node.
+func (s *Store) FetchToPrepare(ctx context.Context, root string, timeout time.Duration) error {
+	err := s.Fetch(ctx, root, timeout)
+	if errors.Is(err, blobstore.ErrFull) && s.handOver(ctx, &pb.ReplicateRequest{DataRoot: root}) {
+		return ErrHandedOver
+	}
+	return err
+}
