@@ -2,8 +2,8 @@
 #
 #	prometheus --config.file=prometheus.yml
 #
-# A cluster that is started without flags serves only its own user and root. If Prometheus runs as
-# another user, start the cluster with `lockstep up --workers 2 --private=false`.
+# A cluster without TLS serves only its own user and root. If Prometheus runs as another user, admit
+# that user's group: `lockstep up --workers 2 --private-group prometheus`.
 #
 # For a cluster on several machines, replace the targets. With certificates, remove the comments
 # below, and create a certificate with `lockstep certs --role view prometheus`.

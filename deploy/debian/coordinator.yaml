@@ -2,8 +2,11 @@
 # lists may stand here, without its dashes. After a change: systemctl restart lockstep-coordinator
 data-dir: /var/lib/lockstep/coordinator
 
-# As it is, only this machine reaches the coordinator. For a cluster of several machines, create an
-# authority and a token as /usr/share/doc/lockstep/docs/reference/clusters.md shows, and set:
+# As it is, the coordinator serves only root and the members of the group lockstep on this machine.
+# To admit a user, run: usermod -aG lockstep USER
+#
+# For a cluster of several machines, create an authority and a token as
+# /usr/share/doc/lockstep/docs/reference/clusters.md shows, and set:
 #
 # listen: 10.0.0.1:7400
 # authority: /etc/lockstep/authority

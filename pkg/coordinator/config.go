@@ -93,7 +93,8 @@ type Config struct {
 	Token string
 	// PageToken is the path of a file that contains the access token for the web UI. The token admits browsers that
 	// have no client certificate. The file is created if it does not exist. If PageToken is empty, no token is
-	// accepted.
+	// accepted. A coordinator that has no TLS and is open to other users refuses this setting, because the token does not
+	// protect its API.
 	PageToken string
 	// HTTPHosts lists additional host names under which browsers and Prometheus may reach this node. IP addresses,
 	// localhost, the machine's host name and the name in Advertise are always accepted.

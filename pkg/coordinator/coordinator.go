@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
@@ -226,7 +227,7 @@ func (c *Coordinator) connectToSelf(listener string) error {
 		return nil
 	}
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", listener)
+		return localuser.Dial(ctx, listener)
 	}
 	_, err := c.conns.cached(target{address: c.conf.Advertise}, func() (*grpc.ClientConn, error) {
 		return grpc.NewClient("passthrough:///"+c.conf.Advertise, append(slices.Clip(c.conns.options), grpc.WithContextDialer(dial))...)

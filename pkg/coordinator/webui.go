@@ -2,12 +2,14 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
@@ -42,13 +44,17 @@ func visitorSeesData(ctx context.Context, owner string) bool {
 	return !known || who.SeesRecordsOf(owner) // Without TLS there are no user identities, so everything is visible.
 }
 
-// webAccess returns the access rules for the web UI. Without TLS and without a token, it returns nil, and anyone who
-// can reach the UI may use it. With a token but without TLS, connections from this machine are exempt from the token.
+// webAccess returns the access rules for the web UI. Without TLS it returns nil, and the UI admits everybody who can use
+// the API on the same port.
 func webAccess(conf Config) (*web.Access, error) {
-	if conf.PageToken == "" && !conf.Security.Enabled() {
+	if !conf.Security.Enabled() {
+		if _, private := conf.Listener.(*localuser.Listener); conf.PageToken != "" && !private {
+			return nil, errors.New("--page-token would protect only the web UI, while the API of this coordinator is open to everybody who can connect: " +
+				"use TLS, as `lockstep up --listen` does, or keep other users out with --private, or leave out --page-token")
+		}
 		return nil, nil
 	}
-	access := &web.Access{Loopback: !conf.Security.Enabled()}
+	access := &web.Access{}
 	if conf.PageToken == "" {
 		return access, nil
 	}

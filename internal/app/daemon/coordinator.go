@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -32,8 +33,8 @@ enough for a cluster; a group of three keeps its quorum after the loss of any
 one. Start every coordinator of a group with the same --peers.
 
 Without flags it listens where workers and commands look for it, and keeps its
-data below ~/.lockstep/nodes. On Linux it then serves only your own user; with
---listen it serves everybody who can connect.`,
+data below ~/.lockstep/nodes. On loopback without TLS, a new coordinator serves
+only your own user, unless you pass --private=false.`,
 		Example: "  coordinator\n" +
 			"  coordinator --id c1 --listen 10.0.0.1:7400 --peers c1=10.0.0.1:7400,c2=10.0.0.2:7400,c3=10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
@@ -47,14 +48,6 @@ data below ~/.lockstep/nodes. On Linux it then serves only your own user; with
 					return err
 				}
 				conf.DataDir, c.defaultDir = dir, dir
-
-				private, err := PrivateByDefault(dir)
-				if err != nil {
-					return err
-				}
-				if !choosesAccess(cmd.Flags()) {
-					c.private = private
-				}
 			}
 
 			if forgetOthers {
@@ -71,10 +64,17 @@ data below ~/.lockstep/nodes. On Linux it then serves only your own user; with
 				if conf.Children.Program, err = childProgram(ctx); err != nil {
 					return err
 				}
+				exposed := secure.Loopback(conf.Listen) && !conf.Security.Enabled() && conf.Authority == ""
+				if err := c.applyDefault(cmd.Flags(), conf.DataDir, exposed); err != nil {
+					return err
+				}
 				if conf.Authority == "" || c.private {
 					if conf.Listener, err = c.listenIfPrivate(log, conf.Listen, conf.Security); err != nil {
 						return err
 					}
+				}
+				if conf.Listener != nil {
+					defer conf.Listener.Close() // Run does not close the listener if it fails early.
 				}
 				return coordinator.Run(ctx, conf)
 			})
@@ -94,7 +94,7 @@ data below ~/.lockstep/nodes. On Linux it then serves only your own user; with
 	f.BoolVar(&conf.BaseInPlace, "base-in-place", false, "read frozen weights from the files that jobs name, and keep no copy; only for a temporary cluster on one machine")
 	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --data-cache and read shards from there, so the blob store gets no copy")
 	addPrepareFlags(f, &conf, &prepareGiB)
-	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
+	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI of a cluster with TLS; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	addSchedulingFlags(f, &conf)
 	addAuthorityFlags(f, &conf, &c)

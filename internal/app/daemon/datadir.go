@@ -13,7 +13,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
-	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 )
 
 // A node that is started without --data-dir keeps its data in ~/.lockstep/nodes/MACHINE:
@@ -106,9 +105,8 @@ func (w *workerNode) useDefaultDir(flags *pflag.FlagSet) (release func(), err er
 	if !flags.Changed("listen") && conf.Advertise == "" {
 		conf.Listen = "127.0.0.1:0"
 	}
-	if !choosesAccess(flags) {
-		w.private = localuser.Supported()
-	}
+	// Workers in default directories were private before their directories recorded that.
+	w.private = w.private || !flags.Changed("private")
 	w.defaultDir = conf.DataDir
 	return release, nil
 }

@@ -38,7 +38,7 @@ type common struct {
 	logLevel  string
 	logFormat string
 	untilEOF  bool
-	private   bool
+	privacy
 	// defaultDir is the data directory that was chosen automatically. It is empty if the user set --data-dir.
 	defaultDir string
 	// before, if not nil, is called before the node starts. It may change the node's TLS settings.
@@ -48,7 +48,7 @@ type common struct {
 func (c *common) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.logLevel, "log-level", "info", "minimum log level: debug, info, warn or error")
 	f.StringVar(&c.logFormat, "log-format", "auto", "json, text, or auto: text if standard error is a terminal")
-	f.BoolVar(&c.private, "private", false, "serve only your own user and root; needs Linux (default: on for a new cluster without --listen, --data-dir and TLS)")
+	c.privacy.addFlags(f)
 	f.BoolVar(&c.untilEOF, "until-eof", false, "stop when standard input ends")
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
@@ -112,8 +113,16 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		defer renewing.Wait()
 		defer stop()
 		renewing.Go(func() { w.keepRenewed(ctx) })
-		if w.conf.Listener, err = w.listenIfPrivate(log, w.conf.Listen, w.conf.Secure); err != nil {
+		if err := w.applyDefault(cmd.Flags(), w.conf.DataDir, secure.Loopback(w.conf.Listen) && !w.conf.Secure.Enabled()); err != nil {
 			return err
+		}
+		private, err := w.listenIfPrivate(log, w.conf.Listen, w.conf.Secure)
+		if err != nil {
+			return err
+		}
+		if private != nil { // Otherwise keep the listener that a worker with a join token has already opened.
+			defer private.Close() // Run does not close the listener if it fails early.
+			w.conf.Listener = private
 		}
 		return worker.Run(ctx, w.conf)
 	})

@@ -93,13 +93,13 @@ func (c *Cluster) Restart(name string) error {
 
 // inherited returns the environment for a child process. It removes the LOCKSTEP_ variables, which the child would
 // interpret as its own flags. It keeps the few that are meant for the nodes: the instruction set, the log level, the
-// search path for base weights, and the limits on preparing jobs. Those limits are LOCKSTEP_PREPARE_MEMORY,
-// LOCKSTEP_PREPARE_TIMEOUT and LOCKSTEP_PREPARE_JOBS.
+// search path for base weights, the home in which private nodes keep their tokens, and the limits on preparing jobs.
+// Those limits are LOCKSTEP_PREPARE_MEMORY, LOCKSTEP_PREPARE_TIMEOUT and LOCKSTEP_PREPARE_JOBS.
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
 		return strings.HasPrefix(name, "LOCKSTEP_") && name != "LOCKSTEP_ISA" && name != "LOCKSTEP_AMX" && name != "LOCKSTEP_LOG_LEVEL" &&
-			name != delta.PathVariable && !strings.HasPrefix(name, "LOCKSTEP_PREPARE_")
+			name != delta.PathVariable && name != "LOCKSTEP_HOME" && !strings.HasPrefix(name, "LOCKSTEP_PREPARE_")
 	})
 }
 

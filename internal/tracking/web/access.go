@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,7 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Access controls who may use a web UI that other machines can reach. A client needs either a certificate of the
+// Access controls who may use a web UI that is served with TLS. A client needs either a certificate of the
 // cluster or the token. The server marks connections that have a certificate with Trusted. A browser enters the token
 // in the sign-in form and receives a cookie, while a program sends `Authorization: Bearer TOKEN`.
 type Access struct {
@@ -30,9 +29,6 @@ type Access struct {
 	Token string
 	// File is the path of the token file, which the sign-in form shows to users.
 	File string
-	// Loopback admits connections from this machine without a certificate or token. It is meant for servers without
-	// TLS.
-	Loopback bool
 }
 
 const (
@@ -118,9 +114,6 @@ func (a *Access) authenticated(r *http.Request) bool {
 	if r.Context().Value(trusted{}) != nil {
 		return true
 	}
-	if host, _, err := net.SplitHostPort(r.RemoteAddr); a.Loopback && err == nil && net.ParseIP(host).IsLoopback() {
-		return true
-	}
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
 		return a.isToken(token)
 	}
@@ -152,7 +145,7 @@ func (a *Access) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: a.cookie(), Path: "/", MaxAge: int(cookieLife.Seconds()),
-		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: !a.Loopback})
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: true})
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
@@ -174,5 +167,5 @@ func (a *Access) form(w http.ResponseWriter, problem string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(http.StatusUnauthorized)
 	// Ignore the error, which means that the browser has disconnected.
-	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != "", "TLS": !a.Loopback})
+	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != ""})
 }

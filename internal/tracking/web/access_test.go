@@ -28,7 +28,7 @@ func ask(t *testing.T, a *Access, r *http.Request, prepare func(*http.Request)) 
 }
 
 func TestAccess(t *testing.T) {
-	both, onlyCertificates, plain := &Access{Token: token}, &Access{}, &Access{Token: token, Loopback: true}
+	both, onlyCertificates := &Access{Token: token}, &Access{}
 	bearer := func(value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+value) }
 	}
@@ -42,20 +42,16 @@ func TestAccess(t *testing.T) {
 		prepare func(*http.Request)
 		ok      bool
 	}{
-		"everybody":                   {nil, nil, true},
-		"nothing":                     {both, nil, false},
-		"token":                       {both, bearer(token), true},
-		"wrong token":                 {both, bearer(token + "0"), false},
-		"empty token":                 {onlyCertificates, bearer(""), false},
-		"cookie":                      {both, cookie(both.cookie()), true},
-		"the token as a cookie":       {both, cookie(token), false},
-		"cookie of no token":          {onlyCertificates, cookie(onlyCertificates.cookie()), false},
-		"certificate":                 {onlyCertificates, certificate, true},
-		"this machine":                {plain, here, true},
-		"this machine with TLS":       {both, here, false},
-		"another machine, plain":      {plain, nil, false},
-		"another with token, plain":   {plain, bearer(token), true},
-		"a header that says loopback": {plain, func(r *http.Request) { r.Header.Set("X-Forwarded-For", "127.0.0.1") }, false},
+		"everybody":             {nil, nil, true},
+		"nothing":               {both, nil, false},
+		"token":                 {both, bearer(token), true},
+		"wrong token":           {both, bearer(token + "0"), false},
+		"empty token":           {onlyCertificates, bearer(""), false},
+		"cookie":                {both, cookie(both.cookie()), true},
+		"the token as a cookie": {both, cookie(token), false},
+		"cookie of no token":    {onlyCertificates, cookie(onlyCertificates.cookie()), false},
+		"certificate":           {onlyCertificates, certificate, true},
+		"this machine with TLS": {both, here, false},
 	} {
 		w := ask(t, c.access, httptest.NewRequest("GET", "/api/runs", nil), c.prepare)
 		if got := w.Code == http.StatusOK; got != c.ok || !got && w.Code != http.StatusUnauthorized {

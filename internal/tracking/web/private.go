@@ -29,7 +29,6 @@ type Private struct {
 	token   func() string
 	uid     int
 	sockets fs.FS // /proc/net, which lists the owners of sockets; nil outside Linux
-	open    bool  // whether WaiveToken has turned off the token check
 }
 
 // NewPrivate returns a Private whose token is stored in the given file. The file is created when the token is first
@@ -49,20 +48,12 @@ func NewPrivate(file string) *Private {
 	return p
 }
 
-// WaiveToken turns off the token check on systems other than Linux, which admits every user of the machine. It reports
-// whether it did so. This is needed because existing scripts for `lockstep ui` send no token. Call it before URL and
-// Server.
-func (p *Private) WaiveToken() bool {
-	p.open = p.sockets == nil
-	return p.open
-}
-
 func (p *Private) needsToken(l net.Listener) bool { return !p.owns(l.Addr().String(), "0.0.0.0:0") }
 
 // URL returns the link with which the current user opens the web UI. It includes the token only if the system does not
 // reveal the owners of sockets.
 func (p *Private) URL(l net.Listener) string {
-	if p.open || !p.needsToken(l) {
+	if !p.needsToken(l) {
 		return fmt.Sprint("http://", l.Addr())
 	}
 	return fmt.Sprintf("http://%s/?token=%s", l.Addr(), url.QueryEscape(p.token()))
@@ -93,7 +84,7 @@ func (p *Private) admit(next http.Handler) http.Handler {
 	return sameOriginOnly(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cookie, err := r.Cookie(privateCookie)
 		switch {
-		case p.open, r.Context().Value(trusted{}) != nil:
+		case r.Context().Value(trusted{}) != nil:
 		case equalSecrets(r.URL.Query().Get("token"), p.token()):
 			http.SetCookie(w, &http.Cookie{Name: privateCookie, Value: p.token(), Path: "/", MaxAge: int(cookieLife.Seconds()),
 				HttpOnly: true, SameSite: http.SameSiteLaxMode})

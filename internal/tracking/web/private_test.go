@@ -61,11 +61,11 @@ func TestPrivateAdmitsOnlyItsUser(t *testing.T) {
 		case "other":
 			p.sockets = nil
 		}
-		if p.WaiveToken() != (system == "other") || (p.URL(s.Listener) != s.URL) != (system == "Linux without the socket") {
-			t.Errorf("%s: open %t at %s", system, p.open, p.URL(s.Listener))
+		if hasToken := p.URL(s.Listener) != s.URL; hasToken == (system == "Linux") {
+			t.Errorf("%s: the link is %s", system, p.URL(s.Listener))
 		}
 		jar, _ = cookiejar.New(nil)
-		expect(map[bool]int{false: http.StatusForbidden, true: http.StatusOK}[system == "other"], servePrivate(t, p).URL+"/api/runs", nil)
+		expect(http.StatusForbidden, servePrivate(t, p).URL+"/api/runs", nil)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // maxSilence is how long a coordinator may go without answering any request. After that, a request that the browser
@@ -28,7 +30,7 @@ func Proxy(addresses []string, conf *tls.Config, through func(*http.Request) (*u
 		addresses: addresses,
 		// Offer both HTTP/2 and HTTP/1.1, as browsers do. That is how the coordinator distinguishes requests for the
 		// web UI from gRPC; see forBrowsers in pkg/coordinator.
-		transport: &http.Transport{Proxy: through, TLSClientConfig: conf, ForceAttemptHTTP2: true},
+		transport: &http.Transport{Proxy: through, DialContext: secure.Direct(secure.Config{}).DialContext, TLSClientConfig: conf, ForceAttemptHTTP2: true},
 	}
 
 	return sameOriginOnly(nil, &httputil.ReverseProxy{

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -55,14 +56,7 @@ type Record struct {
 
 // Home returns the path of name in the directory $LOCKSTEP_HOME, by default ~/.lockstep.
 func Home(name string) (string, error) {
-	if dir := os.Getenv("LOCKSTEP_HOME"); dir != "" {
-		return filepath.Abs(filepath.Join(dir, name))
-	}
-	home, err := os.UserHomeDir()
-	if err != nil {
-		return "", fmt.Errorf("%w: set LOCKSTEP_HOME to a directory for the cluster's files", err)
-	}
-	return filepath.Join(home, ".lockstep", name), nil
+	return localuser.Home(name)
 }
 
 // NodeDir returns the directory in which a node keeps its cluster credentials, given the node's data directory.

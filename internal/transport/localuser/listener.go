@@ -1,102 +1,113 @@
 package localuser
 
 import (
-	"fmt"
-	"io/fs"
+	"context"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"os/user"
-	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
+
+	"google.golang.org/grpc/codes"
 )
 
-const (
-	tablesDir = "/proc/net"
-	// noPeer is the remote address under which the tables list a listening socket.
-	noPeer = "0.0.0.0:0"
-	// refusalTimeout is how long a refused client may keep its connection open without sending a request.
-	refusalTimeout = 10 * time.Second
-	// ownCluster is the advice for a user who has run into somebody else's cluster.
-	ownCluster = "start a cluster of your own on a free port, as in `lockstep up --listen 127.0.0.1:7600`; your commands then use it"
-)
+// requestTimeout is how long a client that has not been admitted may take to send a request.
+const requestTimeout = 10 * time.Second
 
-// Supported reports whether this system reveals the owners of sockets. Some sandboxes imitate Linux without doing so,
-// which is why Supported tries it.
-func Supported() bool {
-	if runtime.GOOS != "linux" {
-		return false
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return false
-	}
-	defer l.Close()
-	_, ok := Owner(os.DirFS(tablesDir), l.Addr().String(), noPeer)
-	return ok
-}
+// A check decides whether a new connection is admitted. It may read from the connection, and so it returns the
+// connection to use from then on. A nil connection means that the client gets no answer.
+type check func(context.Context, net.Conn) (_ net.Conn, admitted bool)
 
-// PortError explains why a node could not listen at an address, if another user's program listens there. Otherwise it
-// returns nil.
-func PortError(address string) error {
-	uid, ok := Owner(os.DirFS(tablesDir), address, noPeer)
-	if !ok || uid == os.Geteuid() {
-		return nil
-	}
-	return fmt.Errorf("a program of %s already listens at %s: %s", describe(uid), address, ownCluster)
-}
-
-func describe(uid int) string {
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		return "the user " + u.Username
-	}
-	return fmt.Sprint("the user with uid ", uid)
-}
-
-// Private wraps a listener on loopback, so that it accepts only connections from the current user and from root. Other
-// users get an error that explains the refusal, over gRPC or HTTP. Call it only if [Supported] returns true.
-func Private(l net.Listener) net.Listener { return private(l, os.DirFS(tablesDir), os.Geteuid()) }
-
-func private(l net.Listener, tables fs.FS, uid int) net.Listener {
-	message := fmt.Sprintf("the lockstep node at %s serves only %s, who can share it by starting it with --listen; otherwise %s", l.Addr(), describe(uid), ownCluster)
-	refuser := &http.Server{Handler: refusal(message), Protocols: new(http.Protocols), ReadTimeout: refusalTimeout}
-	refuser.Protocols.SetHTTP1(true)
-	refuser.Protocols.SetUnencryptedHTTP2(true)
-	return &listener{Listener: l, tables: tables, uid: uid, refuser: refuser}
-}
-
-type listener struct {
+// Listener is a listener on loopback that keeps other users out. [ByOwner] and [ByToken] create one.
+//
+// Each connection is checked in a goroutine of its own, so that a silent client does not delay the others.
+type Listener struct {
 	net.Listener
-	tables  fs.FS
-	uid     int
-	refuser *http.Server // serves the connections of other users, which never reach the caller of Accept
+	check   check
+	refuser *http.Server // answers the clients that were not admitted, which never reach the caller of Accept
+	results chan accepted
+
+	open        context.Context // ends when Close is called
+	stop        context.CancelFunc
+	running     sync.WaitGroup
+	beforeClose func() // may be nil
 }
 
-func (l *listener) Accept() (net.Conn, error) {
-	for {
-		conn, err := l.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
+// accepted is a result of Accept.
+type accepted struct {
+	conn net.Conn
+	err  error
+}
 
-		switch uid, known := Owner(l.tables, conn.RemoteAddr().String(), conn.LocalAddr().String()); {
-		case !known:
-			conn.Close() // Usually the client has already gone. If not, it sees a broken connection and tries again.
-		case uid == l.uid || uid == 0:
-			return conn, nil
-		default:
-			// Serve starts a goroutine for the connection, and returns when it asks for a second one.
-			_ = l.refuser.Serve(&oneConn{Listener: l.Listener, conn: conn})
+func newListener(inner net.Listener, check check, refusal http.HandlerFunc) *Listener {
+	l := &Listener{Listener: inner, check: check, results: make(chan accepted)}
+	l.open, l.stop = context.WithCancel(context.Background())
+	l.refuser = &http.Server{Handler: refusal, Protocols: new(http.Protocols), ReadTimeout: requestTimeout}
+	l.refuser.Protocols.SetHTTP1(true)
+	l.refuser.Protocols.SetUnencryptedHTTP2(true)
+
+	l.running.Go(func() {
+		for l.open.Err() == nil {
+			conn, err := inner.Accept()
+			if err != nil {
+				l.deliver(accepted{err: err})
+				continue
+			}
+			l.running.Go(func() { l.screen(conn) })
 		}
+	})
+	return l
+}
+
+// screen passes a new connection either to the caller of Accept or to the refuser.
+func (l *Listener) screen(raw net.Conn) {
+	keep := context.AfterFunc(l.open, func() { raw.Close() })
+	conn, admitted := l.check(l.open, raw)
+	keep()
+
+	switch {
+	case conn == nil:
+		raw.Close()
+	case !admitted:
+		// Serve starts a goroutine for the connection, and returns when it asks for a second one.
+		_ = l.refuser.Serve(&oneConn{Listener: l.Listener, conn: conn})
+	case !l.deliver(accepted{conn: conn}):
+		raw.Close()
 	}
 }
 
-func (l *listener) Close() error {
-	defer l.refuser.Close()
-	return l.Listener.Close()
+// deliver waits until Accept takes a result. It returns false if the listener is closed first.
+func (l *Listener) deliver(a accepted) bool {
+	select {
+	case l.results <- a:
+		return true
+	case <-l.open.Done():
+		return false
+	}
+}
+
+// Accept returns the next connection that was admitted.
+func (l *Listener) Accept() (net.Conn, error) {
+	select {
+	case a := <-l.results:
+		return a.conn, a.err
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Close closes the port, and all connections that Accept has not returned.
+func (l *Listener) Close() error {
+	l.stop()
+	if l.beforeClose != nil {
+		l.beforeClose()
+	}
+	err := l.Listener.Close()
+	l.running.Wait()
+	l.refuser.Close()
+	return err
 }
 
 // oneConn is a listener that yields a single connection, which has already been accepted.
@@ -117,17 +128,16 @@ func (o *oneConn) Accept() (net.Conn, error) {
 // Close leaves the underlying listener open.
 func (*oneConn) Close() error { return nil }
 
-// refusal is an HTTP handler that denies every request with the same message.
-type refusal string
-
-func (message refusal) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// refuse denies a request over gRPC, with the given code, or over HTTP. It also closes the connection, so that the
+// client's next attempt is checked again.
+func refuse(w http.ResponseWriter, r *http.Request, code codes.Code, message string) {
+	w.Header().Set("Connection", "close")
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-		http.Error(w, string(message), http.StatusForbidden)
+		http.Error(w, message, http.StatusForbidden)
 		return
 	}
 	// A gRPC error is a response without a body, whose headers hold the status.
-	const permissionDenied = "7"
 	w.Header().Set("Content-Type", "application/grpc")
-	w.Header().Set("Grpc-Status", permissionDenied)
-	w.Header().Set("Grpc-Message", url.PathEscape(string(message)))
+	w.Header().Set("Grpc-Status", strconv.Itoa(int(code)))
+	w.Header().Set("Grpc-Message", url.PathEscape(message))
 }

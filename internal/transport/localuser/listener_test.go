@@ -7,7 +7,11 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/user"
+	"runtime"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/fstest"
 
@@ -23,19 +27,25 @@ import (
 type clientsOf struct {
 	net.Listener
 	uid int
-	row string // the table's row for the connection that was accepted last
+
+	mu   sync.Mutex // guards rows
+	rows string
 }
 
 func (c *clientsOf) Accept() (net.Conn, error) {
 	conn, err := c.Listener.Accept()
 	if err == nil {
-		c.row = fmt.Sprintf("0: %s %s 01 0:0 0:0 0 %d 0 7 1\n", tableAddress(conn.RemoteAddr().String(), false), tableAddress(conn.LocalAddr().String(), false), c.uid)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.rows += fmt.Sprintf("0: %s %s 01 0:0 0:0 0 %d 0 7 1\n", tableAddress(conn.RemoteAddr().String(), false), tableAddress(conn.LocalAddr().String(), false), c.uid)
 	}
 	return conn, err
 }
 
 func (c *clientsOf) Open(name string) (fs.File, error) {
-	return fstest.MapFS{"tcp": {Data: []byte(c.row)}}.Open(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fstest.MapFS{"tcp": {Data: []byte(c.rows)}}.Open(name)
 }
 
 func listen(t *testing.T) net.Listener {
@@ -48,12 +58,12 @@ func listen(t *testing.T) net.Listener {
 }
 
 // checkHealth serves gRPC on a listener, and returns the result of one call.
-func checkHealth(t *testing.T, l net.Listener) error {
+func checkHealth(t *testing.T, l net.Listener, options ...grpc.DialOption) error {
 	server := grpc.NewServer()
 	healthpb.RegisterHealthServer(server, health.NewServer())
 	go server.Serve(l)
 	defer server.Stop()
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(l.Addr().String(), append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,11 +90,11 @@ func getPage(t *testing.T, l net.Listener) (code int, text string) {
 }
 
 func TestPrivateAdmitsItsUserAndRoot(t *testing.T) {
-	const owner, refused = 61001, "serves only the user with uid 61001, who can share it by starting it with --listen; otherwise " + ownCluster
+	const owner, refused = 61001, "serves only the user with uid 61001, who can share it by restarting it with --private=false; otherwise " + ownCluster
 	for client, admitted := range map[int]bool{owner: true, 0: true, 61002: false} {
 		open := func() net.Listener {
 			l := &clientsOf{Listener: listen(t), uid: client}
-			return private(l, l, owner)
+			return byOwner(l, l, owner, "")
 		}
 		err := checkHealth(t, open())
 		if admitted && err != nil || !admitted && (status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), refused)) {
@@ -97,8 +107,38 @@ func TestPrivateAdmitsItsUserAndRoot(t *testing.T) {
 	}
 }
 
+func TestPrivateAdmitsItsGroup(t *testing.T) {
+	member, err := user.Lookup("nobody")
+	if runtime.GOOS != "linux" || err != nil {
+		t.Skip("this test needs Linux and its user nobody")
+	}
+	group, err := user.LookupGroupId(member.Gid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	uid, err := strconv.Atoi(member.Uid)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct {
+		client int
+		group  string
+		want   codes.Code
+	}{{uid, group.Name, codes.OK}, {uid, group.Name[1:], codes.PermissionDenied}, {61002, group.Name, codes.PermissionDenied}} {
+		l := &clientsOf{Listener: listen(t), uid: c.client}
+		err := checkHealth(t, byOwner(l, l, 61001, c.group))
+		if status.Code(err) != c.want {
+			t.Errorf("uid %d at a node of the group %s: %v", c.client, c.group, err)
+		}
+		if err != nil && !strings.Contains(err.Error(), "usermod -aG "+c.group) {
+			t.Errorf("the refusal does not explain how to join the group: %v", err)
+		}
+	}
+}
+
 func TestPrivateDropsAClientWithoutOwner(t *testing.T) {
-	if err := checkHealth(t, private(listen(t), fstest.MapFS{}, os.Geteuid())); status.Code(err) != codes.Unavailable {
+	if err := checkHealth(t, byOwner(listen(t), fstest.MapFS{}, os.Geteuid(), "")); status.Code(err) != codes.Unavailable {
 		t.Errorf("got %v, want Unavailable", err)
 	}
 }
@@ -111,7 +151,7 @@ func TestPrivateWithTheTablesOfThisSystem(t *testing.T) {
 	if err := PortError(l.Addr().String()); err != nil {
 		t.Errorf("the user's own port: %v", err)
 	}
-	if err := checkHealth(t, Private(l)); err != nil {
+	if err := checkHealth(t, ByOwner(l, "")); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,7 +1,8 @@
-// Package localuser tells the users of one machine apart by the TCP connections between their programs.
+// Package localuser keeps the other users of a machine out of a server on loopback that has no TLS.
 //
-// Linux lists the owner of every socket in /proc/net. A server on loopback can therefore keep other users out without
-// TLS or a token, and its own user can still call it with any tool. Other systems have no such list.
+// Linux lists the owner of every socket in /proc/net. A server can therefore tell its clients apart without any secret,
+// and its own user can call it with any tool ([ByOwner]). Other systems have no such list, so there the server writes a
+// token to a file that only its user can read ([ByToken]), and clients present it when they connect ([Dial]).
 package localuser
 
 import (

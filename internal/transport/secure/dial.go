@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 )
 
 // fallbackDelay is how long a connection attempt may take before the host's next IP address is tried in parallel.
@@ -11,6 +13,8 @@ const fallbackDelay = 250 * time.Millisecond
 
 // dial opens a TCP connection to host:port. If the host has several IP addresses, it tries them in overlapping
 // attempts. Some of the addresses may not answer, and net.Dialer could spend its whole timeout on the first one.
+//
+// If the address belongs to a private node of this user that needs a token, dial presents that token.
 func dial(ctx context.Context, to string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(to)
 	if err != nil {
@@ -27,9 +31,7 @@ func dial(ctx context.Context, to string) (net.Conn, error) {
 	for i, ip := range found {
 		addresses[i] = net.JoinHostPort(ip.Unmap().String(), port)
 	}
-	return race(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
-	})
+	return race(ctx, addresses, localuser.Dial)
 }
 
 // race dials the addresses in order, and returns the first connection that succeeds. It starts the next attempt as soon

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 )
 
@@ -56,9 +55,7 @@ func Exposure(c Config, listen string) string {
 	case c.Enabled():
 		return ""
 	case Loopback(listen):
-		if runtime.GOOS == "linux" {
-			remedy = "--private keeps other users out, and " + remedy
-		}
+		remedy = "--private keeps other users out, and " + remedy
 	case c.Insecure:
 		who = "everybody who can connect to " + listen
 	default:

@@ -12,6 +12,7 @@ import grpc
 from google.protobuf.message import Message
 
 from lockstep._errors import DeadlineExceeded, Unreachable, from_rpc
+from lockstep._local_token import PrivateChannels
 from lockstep._progress import say
 from lockstep.v1 import jobs_pb2
 
@@ -113,11 +114,13 @@ class Connection:
         self._reached = False  # whether the cluster has ever answered
         self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
+        self._private = PrivateChannels(_OPTIONS)
         self._current = 0
 
     def close(self) -> None:
         for channel in self._channels:
             channel.close()
+        self._private.close()
 
     def sibling(self) -> "Connection":
         """Return a connection to the same cluster with channels of its own, which the caller must close."""
@@ -166,7 +169,8 @@ class Connection:
         while True:
             n = self._current
             try:
-                for item in attempt(Endpoint(self._channels[n], deadline)):
+                private = None if self._tls else self._private.to(self.addresses[n])
+                for item in attempt(Endpoint(private or self._channels[n], deadline)):
                     if reported:
                         say("lockstep: the cluster answers again")
                         reported = False

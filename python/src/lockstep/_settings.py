@@ -8,6 +8,7 @@ from pathlib import Path
 
 from lockstep._connection import StrPath
 from lockstep._errors import Error
+from lockstep._local_token import home
 
 Files = tuple[StrPath | None, StrPath | None, StrPath | None]  # the CA certificate, the certificate and its key
 
@@ -22,7 +23,7 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
         coordinators = [address.strip() for address in coordinators.split(",")]
     ca, cert, key = files
     files = ca or os.getenv("LOCKSTEP_TLS_CA"), cert or os.getenv("LOCKSTEP_TLS_CERT"), key or os.getenv("LOCKSTEP_TLS_KEY")
-    folder = _home() / "user"
+    folder = home() / "user"
     named = coordinators is not None and list(coordinators) == ["joined"]
     if named:
         coordinators = None
@@ -41,20 +42,16 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
 
 def remedy(addresses: Sequence[str], files: Files) -> str:
     """Return what to do if no coordinator answers, as far as `lockstep join` on this machine tells, or ""."""
-    if files[1] == _home() / "user" / "cert.pem":
+    if files[1] == home() / "user" / "cert.pem":
         return "you have joined this cluster; if it has a new address, run `lockstep join NEW:PORT --as user`, which needs no token"
     with suppress(Error):
-        worker = [] if any(files) else _coordinators_in(_home() / "worker" / "identity" / "cluster.json")
+        worker = [] if any(files) else _coordinators_in(home() / "worker" / "identity" / "cluster.json")
         if worker and set(addresses) & {_DEFAULT, *worker}:
             return (
                 "this machine has joined only as a worker, and the client needs a user's token: get one from an administrator "
                 f"(`lockstep token create --user NAME`), and run `lockstep join {','.join(worker)} --token …`"
             )
     return ""
-
-
-def _home() -> Path:
-    return Path(os.getenv("LOCKSTEP_HOME") or os.path.expanduser("~/.lockstep"))
 
 
 def _coordinators_in(file: Path) -> list[str]:

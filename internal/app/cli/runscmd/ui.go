@@ -57,11 +57,7 @@ does not need.`,
 				return usererr.Usage(usererr.Hint(err, "--port 0 picks a free port"))
 			}
 			private := privateUI()
-			open := private.WaiveToken()
 			fmt.Fprintf(cmd.OutOrStdout(), "%s\nCtrl-C stops the web UI\n", private.URL(l))
-			if open {
-				fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: every user of this machine can use this web UI, with your rights")
-			}
 			return serveUI(cmd.Context(), l, private.Server(handler))
 		},
 	}

@@ -265,11 +265,7 @@ func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error)
 }
 
 func (s *streamLayer) dial(ctx context.Context, to string) (net.Conn, error) {
-	dialer := s.dialer
-	if dialer == nil {
-		dialer = new(net.Dialer)
-	}
-	conn, err := dialer.DialContext(ctx, "tcp", to)
+	conn, err := secure.Direct(secure.Config{Dialer: s.dialer}).DialContext(ctx, "tcp", to)
 	conf := s.tls()
 	if err != nil || conf == nil {
 		return conn, err
