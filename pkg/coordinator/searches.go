@@ -216,7 +216,7 @@ func (l trialJobs) Load(ctx context.Context, h *cluster.Search) (*cluster.Search
 
 func (l trialJobs) Fetch(ctx context.Context, h *cluster.Search, timeout time.Duration) error {
 	for _, root := range h.Uploads {
-		if err := l.c.files.Fetch(ctx, root, timeout); err != nil {
+		if err := l.c.files.FetchToPrepare(ctx, root, timeout); err != nil {
 			return err
 		}
 	}

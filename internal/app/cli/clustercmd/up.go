@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -34,7 +35,7 @@ They listen on loopback: coordinators on the ports from --port, workers on those
 from --port + 100. Submit jobs from another terminal; the commands find this
 cluster automatically unless --port was given. Jobs and models are kept for the
 next cluster with the same --port and --coordinators, or the same --dir.
-On Linux, a new cluster serves only your own user.
+A new cluster serves only your own user.
 
 With --listen, other machines and users can join: it runs a coordinator and a
 worker with mutual TLS, and prints the line for the others. The cluster is kept
@@ -156,7 +157,7 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	}
 	defer func() { err = cmp.Or(cluster.Stop(), err) }()
 	if u.settings.value("private") != "true" {
-		fmt.Fprintln(u.info, "lockstep:", secure.Exposure(cluster.Security(), cluster.Coordinators()[0]))
+		fmt.Fprintln(u.info, "lockstep: warning:", secure.Exposure(cluster.Security(), cluster.Coordinators()[0]))
 	}
 	describe(cmd.OutOrStdout(), cluster)
 	return cluster.Supervise(cmd.Context(), u.info)
@@ -230,5 +231,5 @@ func describe(out io.Writer, c *localcluster.Cluster) {
 	if all := strings.Join(c.Coordinators(), ","); c.Coordinators()[0] != usual.Coordinators[0] {
 		flag = " --coordinators " + all
 	}
-	fmt.Fprintf(out, "\nready: http://%s shows it in the browser; in another terminal:\n  lockstep example digits     # writes examples/digits\n  lockstep submit examples/digits/job.yaml --watch%s\nCtrl-C stops everything\n", c.Coordinators()[0], flag)
+	fmt.Fprintf(out, "\nready: %s shows it in the browser; in another terminal:\n  lockstep example digits     # writes examples/digits\n  lockstep submit examples/digits/job.yaml --watch%s\nCtrl-C stops everything\n", localuser.Link(c.Coordinators()[0]), flag)
 }
