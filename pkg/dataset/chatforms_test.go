@@ -29,7 +29,7 @@ func TestMessagesThatQuoteMarkupKeepTheirHeaders(t *testing.T) {
 		`{"prompt": [{"role": "user", "content": "Q"}], "completion": "b"}`,
 	} {
 		d := data(record, question)
-		if quoting, other := d.neededRules(t), data(record, "a<b>").neededRules(t); quoting != int(rules.Newest) || other != int(rules.Default) {
+		if quoting, other := d.neededRules(t), data(record, "a<b>").neededRules(t); quoting != int(rules.ForeignChats) || other != int(rules.Default) {
 			t.Errorf("%s needs the rules %d, and with other brackets %d", record, quoting, other)
 		}
 
@@ -60,7 +60,7 @@ func TestAnEmptyTextYieldsToItsConversation(t *testing.T) {
 		`{"conversations": [{"from": "human", "value": "c"}, {"from": "gpt", "value": "d"}], "text": " "}`,
 	} {
 		d := newLanguageData(t, "a.jsonl", first+record, 64, "")
-		if got := d.neededRules(t); got != int(rules.Newest) {
+		if got := d.neededRules(t); got != int(rules.ForeignChats) {
 			t.Errorf("%s needs the rules %d", record, got)
 		}
 
@@ -124,9 +124,9 @@ func TestASheetOfOneColumnAndItsIndex(t *testing.T) {
 		want  []string
 		rules rules.Version
 	}{
-		{"|'text 0|'ab 1|'cd", []string{"^[ab$]", "^[cd$]"}, rules.Newest},
-		{"||'text 'x|0|'ab 'x|1|'cd", []string{"^[ab$]", "^[cd$]"}, rules.Newest},
-		{`|'messages 0|'[{"from":"human","value":"a"},{"from":"gpt","value":"b"}]`, []string{"^?a$\n![b$]"}, rules.Newest},
+		{"|'text 0|'ab 1|'cd", []string{"^[ab$]", "^[cd$]"}, rules.ForeignChats},
+		{"||'text 'x|0|'ab 'x|1|'cd", []string{"^[ab$]", "^[cd$]"}, rules.ForeignChats},
+		{`|'messages 0|'[{"from":"human","value":"a"},{"from":"gpt","value":"b"}]`, []string{"^?a$\n![b$]"}, rules.ForeignChats},
 		{"|'text 'text|'id 'ab|1 'cd|2", []string{"^[ab$]", "^[cd$]"}, rules.Default}, // a title
 	} {
 		d := newLanguageData(t, "a.xlsx", workbookOf(strings.Fields(c.rows), ""), 64, "")

@@ -48,7 +48,7 @@ func TestRecordsThatNeedTheNewestRules(t *testing.T) {
 	} {
 		d := tableData(t, c.file, c.content, Language{Table: true})
 		d.spec.Options.(*Language).Tokenizers[0].Length = 128
-		if got := d.neededRules(t); got != int(rules.Newest) {
+		if got := d.neededRules(t); got != int(rules.ForeignChats) {
 			t.Errorf("%s needs the rules %d", c.content, got)
 		}
 		got, _, seen := d.records(t)

@@ -40,7 +40,7 @@ func TestChatsThatEarlierReleasesRefuse(t *testing.T) {
 		{"a.jsonl", `{"instruction": "c", "output": "dd", "history": "[['a', 'bb']]"}`, bothAnswers},
 	} {
 		d := tableData(t, c.file, c.content, Language{Table: true})
-		if got := d.neededRules(t); got != int(rules.Newest) {
+		if got := d.neededRules(t); got != int(rules.ForeignChats) {
 			t.Errorf("%s needs the rules %d", c.content, got)
 		}
 		for _, d := range []languageData{d, d.withNewestRules()} {
@@ -53,7 +53,7 @@ func TestChatsThatEarlierReleasesRefuse(t *testing.T) {
 	}
 
 	for content, want := range map[string]rules.Version{
-		strings.Replace(twoTurns, `"user", "content": "c"`, `"ipython", "content": "c"`, 1): rules.Newest,
+		strings.Replace(twoTurns, `"user", "content": "c"`, `"ipython", "content": "c"`, 1): rules.ForeignChats,
 		"[" + record + ",\n" + record + "]":                                                 rules.Default,
 	} {
 		if got := newLanguageData(t, "a.json", content, 64, "").neededRules(t); got != int(want) {
@@ -64,7 +64,7 @@ func TestChatsThatEarlierReleasesRefuse(t *testing.T) {
 
 func TestToolsBesideTheTextOfAConversation(t *testing.T) {
 	d := newLanguageData(t, "a.jsonl", `{"conversations": [{"from": "human", "value": "a"}, {"from": "gpt", "value": "b"}], "tools": [{"name": "f"}], "text": "a b"}`, 64, "")
-	if got := d.neededRules(t); got != int(rules.Newest) {
+	if got := d.neededRules(t); got != int(rules.ForeignChats) {
 		t.Errorf("it needs the rules %d", got)
 	}
 	if _, _, err := Inspect(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "data.rules=7") {

@@ -47,9 +47,9 @@ func NeededRules(ctx context.Context, spec Spec, root string) int {
 // NeededByChats chooses data.rules and data.length for a new job of format language whose tokenizer is already set. It
 // reads each file at most once. Errors are ignored here, because Build reports them later.
 //
-// It selects the newest parsing rules if maxRules allows them, and if older releases would misread or reject some
-// record. It doubles the length, up to maxLength, until a sample of the training conversations keeps 99% of the answer
-// tokens that it would keep with maxLength.
+// It selects newer parsing rules, up to maxRules, only if older releases would misread or reject the data. It
+// doubles the length, up to maxLength, until a sample of the training conversations keeps 99% of the answer tokens that
+// it would keep with maxLength.
 func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLength int) (version, length int) {
 	o, ok := spec.Options.(*Language)
 	if !ok || len(o.Tokenizers) == 0 {

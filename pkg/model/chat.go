@@ -31,7 +31,7 @@ type ChatOptions struct {
 func (m *Model) Chats() bool { return m.parts.Data != nil && m.parts.Data.Fit.Chat }
 
 // Chat starts generating the answer to a conversation, which it formats with the chat template that was used in
-// training. If all training conversations had the same system message, that message is the default.
+// training. If nearly all training conversations had the same system message, that message is the default.
 func (m *Model) Chat(messages []Message, c Choice) (*Continuation, error) {
 	return m.ChatWith(messages, ChatOptions{}, c)
 }

@@ -39,11 +39,11 @@ type Fit struct {
 	// have this field separator.
 	Separator string `json:"separator,omitempty"`
 	// Chat means that a language model was trained on conversations in a chat template. System is the system message of
-	// those conversations, if they all have the same one.
+	// those conversations, if nearly all of them have the same one.
 	Chat   bool   `json:"chat,omitempty"`
 	System string `json:"system,omitempty"`
-	// TemplateArguments is the JSON object chat_template_kwargs of the training conversations, if they all have the
-	// same one.
+	// TemplateArguments is the JSON object chat_template_kwargs of the training conversations, if nearly all of
+	// them have the same one.
 	TemplateArguments string `json:"template_arguments,omitempty"`
 	// Formatted means that some training conversations were already formatted with the chat template in the data files.
 	Formatted bool `json:"formatted,omitempty"`

@@ -10,6 +10,7 @@
 //	5        from 0.7 on
 //	6        from 0.8 on, for the jobs whose data it reads differently; it implies edition 10
 //	7        from 0.9 on, for the jobs whose chats it reads differently; it implies edition 11
+//	8        from 0.12 on, for the jobs whose chats it reads differently; it implies edition 14
 //
 // A job uses version 5 unless it sets data.rules. The job in a model file states its version, unless the numerics
 // edition in the model's provenance implies it.
@@ -37,8 +38,12 @@ const (
 	Default Version = 5
 	// NewestOfTables is the last version that has changed how tables are read.
 	NewestOfTables Version = 6
+	// ForeignChats is the version that reads chats in the forms that other training tools write.
+	ForeignChats Version = 7
+	// CleanedChats is the version that tolerates stray system messages, and drops the padding of tool calls.
+	CleanedChats Version = 8
 	// Newest is the highest version of the data-reading rules that a job may request.
-	Newest Version = 7
+	Newest = CleanedChats
 	// Unstated is the version of the data-reading rules that is assumed for a model file that records neither this
 	// version nor the version of its numerics.
 	Unstated Version = 2
@@ -175,3 +180,11 @@ func (v Version) ChatsBeforeTheirText() bool { return v.since(7) }
 // MessagesMayQuoteMarkup reports whether the chat template is applied to a list of messages even if the question
 // contains the template's own markup. Otherwise such a question is treated as a chat that is already formatted.
 func (v Version) MessagesMayQuoteMarkup() bool { return v.since(7) }
+
+// ToleratesStrayChats reports whether a model keeps a system message, and template arguments, that nearly all of its
+// training conversations share. Otherwise all conversations must have them, in the same spelling.
+func (v Version) ToleratesStrayChats() bool { return v.since(8) }
+
+// DropsPadding reports whether a tool call loses the null arguments that its tool does not declare, and a tool loses
+// the parameters whose schema is null. Otherwise the model is trained on them.
+func (v Version) DropsPadding() bool { return v.since(8) }

@@ -75,7 +75,7 @@ func EncodingField() nn.Field {
 func RulesField() nn.Field {
 	return nn.Field{Name: "rules", Type: nn.TypeInteger, Min: Bound(float64(rules.First)), Max: Bound(float64(rules.Newest)),
 		Summary: "the version of lockstep's parsing rules, which lets a model keep reading files as it did in training. You normally leave this " +
-			"out. A new job gets 5, or 6 or 7 if its JSON files or chats need the newer rules, and a job that continues a model inherits that model's " +
+			"out. A new job gets 5, or 6 to 8 if its JSON files or chats need the newer rules, and a job that continues a model inherits that model's " +
 			"value"}
 }
 

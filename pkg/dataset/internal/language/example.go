@@ -44,12 +44,16 @@ type example struct {
 	// Outdated describes how this record is misread because the job uses an older version of the parsing rules
 	// (data.rules). It is "" if the newest version reads the record in the same way.
 	Outdated string
-	// Revised is true if the meaning of this record has changed in the newest version of data.rules, the job field that
-	// selects the rules for reading data.
+	// Revised is true if the meaning of this record has changed in version 7 of data.rules, the job field that selects
+	// the rules for reading data.
 	Revised bool
-	// Novel is true if this record has a form that older releases reject, namely those that predate the newest version
-	// of the parsing rules (data.rules).
+	// Novel is true if this record has a form that older releases reject, namely those that predate version 7 of the
+	// parsing rules (data.rules).
 	Novel bool
+	// Padded is true if the record's tools or tool calls have null members that belong to other tools.
+	Padded bool
+	// Undeclared holds the quoted names of the tools that the conversation calls although they are not among its Tools.
+	Undeclared []string
 
 	rules  rules.Version
 	listed bool // the prompt was given as a list of messages
@@ -121,6 +125,7 @@ func (k fieldKeys) read(object fields) (e example, err error) {
 	if err == nil {
 		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
 	}
+	e.checkTools()
 	if e.Masks != nil && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
 		e.Unanswered = true
 	}

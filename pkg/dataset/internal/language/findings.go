@@ -28,6 +28,8 @@ type findings struct {
 	outdated, unapplied occurrences
 	// consequence describes how an older version of data.rules misreads the first of the examples that it affects.
 	consequence string
+	// neededRules is the oldest version of data.rules that misreads none of the examples.
+	neededRules rules.Version
 	marks       []string // marks lists the unsupported loss annotations.
 	// contradicted counts examples with conflicting loss annotations. guessed counts prompt strings that were parsed as
 	// messages although the completion is plain text.
@@ -35,6 +37,9 @@ type findings struct {
 	contradictions        []string
 	quoted                occurrences // quoted counts prompts whose text is a serialized conversation.
 	hiding                occurrences // hiding counts records whose conversation is ignored because they also have a different "text".
+	// undeclared counts conversations that call a tool which they do not declare, and undeclaredTools names those tools.
+	undeclared      occurrences
+	undeclaredTools []string
 
 	length, context int
 	fixed           bool // fixed is true if the maximum record length comes from a trained model, so that the user cannot change it.
@@ -70,10 +75,13 @@ func isSerializedChat(text string) bool {
 func (f *findings) examine(x example, at place) {
 	f.unapplied.addIf(x.Unapplied != nil, at)
 	f.marks = union(f.marks, x.Unapplied)
+	f.undeclared.addIf(x.Undeclared != nil, at)
+	f.undeclaredTools = union(f.undeclaredTools, x.Undeclared)
 	// If an old version of data.rules misreads the example, report only that, because it explains any other problem.
 	if x.Outdated != "" {
 		f.outdated.add(at)
 		f.consequence = cmp.Or(f.consequence, x.Outdated)
+		f.neededRules = max(f.neededRules, x.neededRules())
 		return
 	}
 
@@ -121,12 +129,15 @@ func (f *findings) merge(other *findings) {
 	f.outdated.merge(other.outdated)
 	f.unapplied.merge(other.unapplied)
 	f.consequence = cmp.Or(f.consequence, other.consequence)
+	f.neededRules = max(f.neededRules, other.neededRules)
 	f.marks = union(f.marks, other.marks)
 	f.contradicted.merge(other.contradicted)
 	f.contradictions = union(f.contradictions, other.contradictions)
 	f.guessed.merge(other.guessed)
 	f.quoted.merge(other.quoted)
 	f.hiding.merge(other.hiding)
+	f.undeclared.merge(other.undeclared)
+	f.undeclaredTools = union(f.undeclaredTools, other.undeclaredTools)
 
 	f.length, f.context = other.length, other.context
 	f.tooLong.merge(other.tooLong)
@@ -160,7 +171,7 @@ func (f *findings) warnings() []core.Warning {
 
 	f.warnOfLength(t)
 	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model has earlier rules for reading; use %s",
-		f.consequence, wording.Plural(int(f.outdated.count), "record"), useNewestRules()))
+		f.consequence, wording.Plural(int(f.outdated.count), "record"), useRules(f.neededRules)))
 	warn(f.unapplied, "marks of the loss that are not applied, in %s (this is the first): %s; only answers are trained, each whole or not at all, so remove the marks, or mask such answers with %s",
 		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
 	warn(f.contradicted, "marks of the loss contradict each other, in %s (this is the first): %s; such an answer is masked, so remove the mark that is wrong or means something else",
@@ -174,6 +185,9 @@ func (f *findings) warnings() []core.Warning {
 	warn(f.hiding, `"text" differs from the conversation beside it, in %s (this is the first), so the text is trained, without template and mask, and the conversation is not; `+
 		`to train the conversation, remove "text", or move it into the prompt if it belongs there; to train the text, remove the conversation`,
 		wording.Plural(int(f.hiding.count), "record"))
+	warn(f.undeclared, `an answer calls a tool that is not in "tools", in %s (this is the first): %s. `+
+		"The model would learn to call tools that it was not offered, so declare these tools, or correct the calls",
+		wording.Plural(int(f.undeclared.count), "conversation"), strings.Join(f.undeclaredTools, ", "))
 	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to answer so; fill them in, remove them, or mask them with %s`,
 		f.blank.count, answersAre(f.answers, f.blank.count), mask)
 	warn(f.serialized, `the loss is on the source of a conversation, with its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,

@@ -31,6 +31,12 @@ func (e example) MayQuoteMarkup() bool {
 	return e.listed && len(e.Messages) > 0 && len(e.Messages) <= 2 && strings.ContainsAny(e.Messages[0].Content, "<[")
 }
 
+// MayBeFormatted reports whether a chat template could have been applied to the example. Like MayQuoteMarkup, it is a
+// cheap check.
+func (e example) MayBeFormatted() bool {
+	return !e.listed && strings.ContainsAny(beginning(e), "<[")
+}
+
 // occursIn reports whether x contains the template's answer header, which is the markup between a user message and its
 // answer. It searches the text of a document, or the prompt of a conversation that has a single user message.
 func (m chatMarkup) occursIn(x example) bool {

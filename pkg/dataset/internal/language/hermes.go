@@ -42,11 +42,7 @@ func listsTools(system string, tools tokenizer.JSON) bool {
 	_, listed, _ := strings.Cut(system, "<tools>")
 	all, _ := listOf(value(tools))
 	return !slices.ContainsFunc(all, func(tool value) bool {
-		schema := objectOf(tool)
-		if schema.has("function") {
-			schema = objectOf(schema["function"])
-		}
-		name, _ := textOf(schema["name"])
+		name, _ := textOf(functionOf(tool)["name"])
 		return !strings.Contains(listed, `"`+name+`"`) && !strings.Contains(listed, "'"+name+"'")
 	})
 }

@@ -147,7 +147,7 @@ func (o *Language) given(m *shard.Manifest, _ []string) error {
 
 // fit stores the model's input and the record layout in the manifest. It also records how the training data prompt the
 // model, so that generation can prompt it in the same way: whether they are chats, and which system message and
-// template arguments all of them share.
+// template arguments they share.
 func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	c, err := o.encoder(m)
 	if err != nil {
@@ -159,26 +159,21 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		return nil, err
 	}
 	markup := o.markup(c)
-	return nil, o.examples(ctx, e, s, markup, func(x *parsedRecord) error {
-		if x.Messages == nil && !x.formatted || x.Unanswered {
+	var shared sharedSettings
+	err = o.examples(ctx, e, s, markup, func(x *parsedRecord) error {
+		if !x.isAnsweredChat() {
 			return nil
 		}
-		system := x.System()
+		m.Fit.Chat = true
 		if x.formatted {
-			m.Fit.Formatted, system = true, markup.System(x.example)
+			m.Fit.Formatted = true
 			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x.example))
 		}
-		if !m.Fit.Chat {
-			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, system, string(x.Arguments)
-		}
-		if m.Fit.System != system {
-			m.Fit.System = ""
-		}
-		if m.Fit.TemplateArguments != string(x.Arguments) {
-			m.Fit.TemplateArguments = ""
-		}
+		shared.add(x, markup)
 		return nil
 	})
+	m.Fit.System, m.Fit.TemplateArguments = shared.under(rules.Version(o.Rules))
+	return nil, err
 }
 
 // ErrGenerates means that a language model was asked to predict a target. Give it prompts instead.

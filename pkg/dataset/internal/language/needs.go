@@ -35,7 +35,7 @@ const (
 // settings, and may raise each of them up to the given limit. Only the first split determines the length.
 //
 // The function load returns the model's tokenizer. Needed calls it at most once, and only if a conversation is long or
-// may quote the chat template's markup.
+// may contain the chat template's markup.
 func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, limit Needs, load func() ([]shard.Tokenizer, error)) (Needs, error) {
 	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
 	load = sync.OnceValues(load)
@@ -56,11 +56,14 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 		if i == 0 && needs.Length < limit.Length {
 			into = &drawn
 		}
-		search := needs.Rules < limit.Rules && limit.Rules >= int(rules.Newest) && !slices.Contains(seen, sourceOf(s))
+		var newest rules.Version // It stays 0 if this split cannot raise the version.
+		if needs.Rules < limit.Rules && limit.Rules >= int(rules.ForeignChats) && !slices.Contains(seen, sourceOf(s)) {
+			newest = rules.Version(limit.Rules)
+		}
 		seen = append(seen, sourceOf(s))
 
-		if (search || into != nil) && o.HasExamples(s.Files.Path) && o.survey(ctx, e, s, search, markup, into) {
-			needs.Rules = int(rules.Newest)
+		if (newest != 0 || into != nil) && o.HasExamples(s.Files.Path) {
+			needs.Rules = max(needs.Rules, int(o.survey(ctx, e, s, newest, markup, into)))
 		}
 	}
 
@@ -81,47 +84,72 @@ func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (exampleE
 // survey scans the records of a split, for one or both of two purposes. If the last argument is not nil, survey
 // collects a sample of the records in it.
 //
-// If search is true, survey also parses the records, and reports whether any of them needs the newest version of
-// data.rules. While it parses, it gives up at the first record that is invalid under both the job's rules and the
-// newest rules.
-func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() chatMarkup, into *sample) (found bool) {
+// If limit is not 0, survey also parses the records, and returns the oldest version of data.rules, up to limit, that
+// reads them as they are meant. While it parses, it gives up at the first record that is invalid under both the job's
+// rules and the version limit.
+func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, limit rules.Version, markup func() chatMarkup, into *sample) (needed rules.Version) {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
 	n, keys := int64(-1), o.keys(s)
-	keys.Rules = rules.Newest
+	keys.Rules = limit
+	need := func(version rules.Version) {
+		if version <= limit {
+			needed = max(needed, version)
+		}
+	}
 
+	var shared sharedSettings
+	findsShared := s.Fitted && limit.ToleratesStrayChats()
 	_ = o.splitRecords(ctx, e, s, func(_ *datafile.File, record []byte, at place) error {
 		n++
 		switch {
 		case n < s.Files.Skip:
 			return nil
-		case s.Files.Take > 0 && n-s.Files.Skip >= s.Files.Take, found && into == nil:
+		case s.Files.Take > 0 && n-s.Files.Skip >= s.Files.Take, needed == limit && into == nil:
 			return io.EOF
 		case into != nil:
 			into.offer(n, record)
 		}
-		if found || !search {
+		if needed == limit {
 			return nil
 		}
 
-		var x example
+		var x parsedRecord
 		var err, underOwnRules error
 		own := bytes.Clone(record)
 		work := &offload.Local{TextBytes: len(own), Run: func() {
-			if x, err = keys.Parse(own); err != nil {
+			if x.example, err = keys.Parse(own); err != nil {
 				_, underOwnRules = o.keys(s).Parse(own)
 			}
 		}}
 		return queue.Add(func([]offload.Result) error {
-			if err == nil && !found && x.MayQuoteMarkup() {
-				markup().Revise(&x)
+			if err != nil {
+				return underOwnRules
 			}
-			found = found || err == nil && (x.Revised || x.Novel || at.unusual)
-			return underOwnRules
+			var m chatMarkup
+			if x.MayQuoteMarkup() || findsShared && x.MayBeFormatted() {
+				m = markup()
+				m.Revise(&x.example)
+				x.formatted = m.Has(x.example)
+			}
+
+			if x.Revised || x.Novel || at.unusual {
+				need(rules.ForeignChats)
+			}
+			if x.Padded {
+				need(rules.CleanedChats)
+			}
+			if findsShared && x.isAnsweredChat() {
+				shared.add(&x, m)
+			}
+			return nil
 		}, offload.Item{Local: work})
 	})
 	_ = queue.Flush()
-	return found
+	if shared.hasStrays() {
+		need(rules.CleanedChats)
+	}
+	return needed
 }
 
 // sample is a deterministic pseudo-random sample of records. It keeps the maxSample records whose record numbers have

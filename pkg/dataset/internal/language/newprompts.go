@@ -61,7 +61,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		if err == nil && x.Outdated != "" && !outdated && !slices.Equal(r.Prompt, p.newestPrompt(keys, record, markup, m.Fit.Chat)) {
 			outdated = true
 			r.Warnings = append(r.Warnings, core.Warning{Field: "data.rules", File: at.file, Line: at.line,
-				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + useNewestRules()})
+				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + useRules(x.neededRules())})
 		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {

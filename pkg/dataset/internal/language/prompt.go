@@ -14,7 +14,7 @@ import (
 type Prompter struct {
 	encoder exampleEncoder
 	input   *shard.Tokenizer
-	// system and arguments are the system message and the template arguments that all training conversations shared.
+	// system and arguments are the system message and the template arguments that the training conversations shared.
 	// They are the defaults for conversations that have none of their own.
 	system    string
 	arguments tokenizer.JSON

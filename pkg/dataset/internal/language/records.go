@@ -31,8 +31,8 @@ type place struct {
 	blank    int // blank is the line number of the file's first empty line, if that precedes the record. Otherwise it is 0.
 	record   int64
 	numbered bool
-	// unusual is true if the file has a layout that older releases reject, namely those that predate the newest version
-	// of the parsing rules (data.rules).
+	// unusual is true if the file has a layout that older releases reject, namely those that predate version 7 of the
+	// parsing rules (data.rules).
 	unusual bool
 	id      string          // id is the key under which the record is stored in a JSON document, or "".
 	table   *tablefile.Rows // table is the reader of the table that contains the record, or nil.
@@ -56,6 +56,11 @@ type parsedRecord struct {
 	example
 	at        place
 	formatted bool // formatted is true if the chat template has already been applied to the example.
+}
+
+// isAnsweredChat reports whether the record is a conversation, formatted or not, that has an answer to learn.
+func (x *parsedRecord) isAnsweredChat() bool {
+	return (x.Messages != nil || x.formatted) && !x.Unanswered
 }
 
 // examples calls f with each example of a split, in order. The split is a file or a glob pattern. The examples are

@@ -19,9 +19,21 @@ func (e *example) revise(newer bool, consequence string) bool {
 	return newer
 }
 
-// useNewestRules returns the advice to switch to the newest version of data.rules, for use in warnings and errors.
-func useNewestRules() string {
-	return remedy.SetInEdition("data.rules", int(rules.Newest), 11)
+// neededRules returns the version of data.rules that corrects an example which the job's version misreads.
+func (e example) neededRules() rules.Version {
+	if e.Padded {
+		return rules.CleanedChats
+	}
+	return rules.ForeignChats
+}
+
+// useRules returns the advice to switch to a newer version of data.rules, for use in warnings and errors.
+func useRules(version rules.Version) string {
+	edition := 11
+	if version > rules.ForeignChats {
+		edition = 14
+	}
+	return remedy.SetInEdition("data.rules", int(version), edition)
 }
 
 // fromPython converts a string that holds a Python list literal to a JSON list. If it converts anything, it sets

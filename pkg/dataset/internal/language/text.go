@@ -29,7 +29,7 @@ func (k fieldKeys) readText(object fields) (e example, err error) {
 
 	switch hasTools := !object.lacks("tools"); {
 	case hasTools && e.Revised:
-		return e, fmt.Errorf(`has "tools" beside "text"; to read the conversation in place of the text, use %s`, useNewestRules())
+		return e, fmt.Errorf(`has "tools" beside "text"; to read the conversation in place of the text, use %s`, useRules(e.neededRules()))
 	case hasTools:
 		return e, errors.New(`has "tools" beside "text"; tools belong to a conversation`)
 	case !e.Revised && !e.HidesChat:
