@@ -1,15 +1,12 @@
 package llamacpp
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/pkg/model/internal/preamble"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -26,34 +23,20 @@ func (f *File) addTemplate() error {
 		f.metadata[key] = noTemplate
 		return nil
 	}
-	var b strings.Builder
-	arguments := map[string]json.RawMessage{}
-	if err := json.Unmarshal([]byte(cmp.Or(m.Arguments, "{}")), &arguments); err != nil {
-		return fmt.Errorf("the arguments of the chat template: %w", err)
-	}
-	for _, name := range slices.Sorted(maps.Keys(arguments)) {
-		if !isVariable(name) {
-			continue
-		}
-		d := json.NewDecoder(bytes.NewReader(arguments[name]))
-		d.UseNumber()
-		value, err := f.literal(d)
-		if err != nil {
-			return fmt.Errorf("the argument %s of the chat template: %w", name, err)
-		}
-		fmt.Fprintf(&b, "{%% set %s = %s %%}", name, value)
+
+	// Force the arguments, because llama-server passes its own values for some of them.
+	p := &preamble.Preamble{Forced: true}
+	arguments, err := p.SetArguments(m.Arguments)
+	if err != nil {
+		return err
 	}
 	for _, name := range f.overridden(arguments) {
-		fmt.Fprintf(&b, "{%% set %s = undefined_as_in_training %%}", name)
+		p.Set(name, "undefined_as_in_training")
 	}
-	if m.System != "" {
-		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': %s}] + messages %%}{%% endif %%}", f.quote(m.System))
-	}
-	if b.Len() > 0 {
-		// End with an expression, because Jinja would drop a line break that directly follows a statement.
-		b.WriteString("{{ '' }}")
-	}
-	f.metadata[key] = b.String() + f.withFixedDate(m.Template.Source())
+	p.AddSystem(m.System)
+
+	f.metadata[key] = p.Before(f.withFixedDate(p, m.Template.Source()))
+	f.Notes = append(f.Notes, p.Notes...)
 	return nil
 }
 
@@ -83,13 +66,13 @@ var dateCall = regexp.MustCompile(`strftime_now\(\s*("[^"]*"|'[^']*')\s*\)`)
 
 // withFixedDate replaces the template's calls of strftime_now with the fixed date that training used, so that prompts
 // do not change from day to day.
-func (f *File) withFixedDate(source string) string {
+func (f *File) withFixedDate(p *preamble.Preamble, source string) string {
 	source = dateCall.ReplaceAllStringFunc(source, func(call string) string {
 		date, err := f.model.Tokenizer.NewChat("{{ " + call + " }}")
 		if err != nil {
 			return call
 		}
-		return f.quote(prompt(date, map[string]json.RawMessage{}))
+		return p.Quote(prompt(date, map[string]json.RawMessage{}))
 	})
 	if strings.Contains(source, "strftime_now(") {
 		f.note("llama.cpp gives the chat template today's date, but training had 26 July 2024")

@@ -1,4 +1,4 @@
-package llamacpp
+package preamble
 
 import (
 	"encoding/json"
@@ -13,27 +13,27 @@ import (
 
 // literal reads the next JSON value from d, and returns it as a Jinja expression. Objects keep their key order. d must
 // have UseNumber set.
-func (f *File) literal(d *json.Decoder) (string, error) {
+func (p *Preamble) literal(d *json.Decoder) (string, error) {
 	token, err := d.Token()
 	switch token := token.(type) {
 	case string:
-		return f.quote(token), nil
+		return p.Quote(token), nil
 	case bool:
 		return strconv.FormatBool(token), nil
 	case json.Number:
-		return f.number(token), nil
+		return p.number(token), nil
 	case json.Delim:
-		return f.collection(d, token)
+		return p.collection(d, token)
 	}
 	return "none", err
 }
 
 // collection reads the rest of a JSON list or object whose opening delimiter has already been read, and returns it as a
 // Jinja expression.
-func (f *File) collection(d *json.Decoder, open json.Delim) (string, error) {
+func (p *Preamble) collection(d *json.Decoder, open json.Delim) (string, error) {
 	var b strings.Builder
 	for i := 0; d.More(); i++ {
-		item, err := f.literal(d)
+		item, err := p.literal(d)
 		switch {
 		case err != nil:
 			return "", err
@@ -53,15 +53,15 @@ func (f *File) collection(d *json.Decoder, open json.Delim) (string, error) {
 
 // number returns n as a Jinja literal. It preserves the distinction between integers and floats, because templates
 // print 1 and 1.0 differently.
-func (f *File) number(n json.Number) string {
+func (p *Preamble) number(n json.Number) string {
 	const minNormal = 0x1p-1022 // llama.cpp rejects floats that are smaller than this.
 	if _, err := n.Int64(); err == nil {
 		return string(n)
 	}
 	x, err := n.Float64()
 	if err != nil || !strings.ContainsAny(string(n), ".eE") || x != 0 && max(x, -x) < minNormal {
-		f.note("the template argument %s is out of range for llama.cpp, which gets it as a string", n)
-		return f.quote(string(n))
+		p.note("the template argument %s is out of range for llama.cpp, which gets it as a string", n)
+		return p.Quote(string(n))
 	}
 	text := strconv.FormatFloat(x, 'f', -1, 64)
 	if !strings.Contains(text, ".") {
@@ -70,11 +70,11 @@ func (f *File) number(n json.Number) string {
 	return text
 }
 
-// quote returns text as a Jinja string literal. It escapes quotes and backslashes, and also line breaks, which Jinja
+// Quote returns text as a Jinja string literal. It escapes quotes and backslashes, and also line breaks, which Jinja
 // lexers would normalize.
-func (f *File) quote(text string) string {
+func (p *Preamble) Quote(text string) string {
 	if strings.Contains(text, "\x00") {
-		f.note("llama.cpp ends a chat template at a NUL character, so %.40q is written without it", text)
+		p.note("llama.cpp ends a chat template at a NUL character, so %.40q is written without it", text)
 	}
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`, "\x00", "").Replace(text) + "'"
 }
