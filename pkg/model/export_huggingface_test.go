@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 var exportsDir = flag.String("exports", "", "a new folder in which TestExportedFolders leaves its exports, for testdata/load_exports.py")
@@ -367,6 +368,19 @@ func TestAdapterHasTheHead(t *testing.T) {
 	}
 }
 
+func TestAdapterWithAPooledHeadIsReadBack(t *testing.T) {
+	root := t.TempDir()
+	dir := filepath.Join(root, "out")
+	m := fineTuned(t, root, "bert", "classes", "mode: lora, pooling: mean", "")
+	noError(t, m.WriteHuggingFace(dir, HuggingFaceOptions{Adapter: true, Base: filepath.Join(root, "base")}))
+	if _, err := os.Stat(filepath.Join(dir, "adapter_model.safetensors")); err == nil {
+		t.Error("transformers would find the adapter, and add a random head to it")
+	}
+	if diff := cmp.Diff(outputsOf(t, m, root, "classes"), outputsOf(t, reopen(t, dir, "classes"), root, "classes"), cmpopts.EquateApprox(0, 1e-5)); diff != "" {
+		t.Errorf("outputs (-model +adapter)\n%s", diff)
+	}
+}
+
 func TestExportHasTheTemplateOfTraining(t *testing.T) {
 	for template, want := range map[string]string{"{{ messages[0].content }}[SEP]": "{{ messages[0].content }}[SEP]", "none": ""} {
 		root := t.TempDir()
@@ -381,6 +395,37 @@ func TestExportHasTheTemplateOfTraining(t *testing.T) {
 		}
 		if ends := readObject(t, root, "out", "generation_config.json")["eos_token_id"]; !cmp.Equal(ends, []any{3.0}) {
 			t.Errorf("end tokens %v", ends)
+		}
+	}
+}
+
+// Other programs only render the template, so it must supply what lockstep adds to a prompt.
+func TestExportedTemplateHasTheSettingsOfTraining(t *testing.T) {
+	root := t.TempDir()
+	m := fineTuned(t, root, "llama", "language", "mode: lora", "")
+	spec, err := m.Job().With(job.Setting{Path: "data.template", Value: "{{ tone }}:{% for m in messages %}{{ m.content }}[SEP]{% endfor %}"})
+	noError(t, err)
+	m.parts.Job = spec
+	m.parts.Data.Fit.System, m.parts.Data.Fit.TemplateArguments = "it's\n{{ x }}", `{"tone": "dry"}`
+	noError(t, m.WriteHuggingFace(filepath.Join(root, "out"), HuggingFaceOptions{}))
+
+	exported, err := tokenizer.Load(os.DirFS(filepath.Join(root, "out")))
+	noError(t, err)
+	chat, err := exported.Chat()
+	noError(t, err)
+	question := Message{Role: "user", Content: "q"}
+	for _, c := range []struct {
+		arguments tokenizer.JSON
+		messages  []Message
+		want      string
+	}{
+		{"", []Message{question}, "dry:it's\n{{ x }}[SEP]q[SEP]"},
+		{`{"tone": "warm"}`, []Message{{Role: "system", Content: "own"}, question}, "warm:own[SEP]q[SEP]"},
+	} {
+		with, err := chat.With("", c.arguments)
+		noError(t, err)
+		if got, err := with.Render(c.messages, true); err != nil || got != c.want {
+			t.Errorf("the prompt is %q, want %q: %v", got, c.want, err)
 		}
 	}
 }

@@ -217,7 +217,7 @@ func TestRegressionOfLabelsGivesNoProbabilities(t *testing.T) {
 	}
 }
 
-// transformers would give a folder with labels a random head.
+// transformers would add a random head to any weights that it finds at the top of the folder.
 func TestPooledHeadDoesNotLookLikeAClassifierOfTransformers(t *testing.T) {
 	for set, pooled := range map[string]bool{"seed=1": true, "model.pooling=none": false} {
 		j, m, err := started(t, sentenceModel(t), "target: class, columns: {text: text, class: category}", set)
@@ -229,7 +229,7 @@ func TestPooledHeadDoesNotLookLikeAClassifierOfTransformers(t *testing.T) {
 		note := checked(model.CheckHuggingFace(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan}, model.HuggingFaceOptions{}))(t)
 		for sign, classifies := range map[string]bool{"id2label": config["id2label"] != nil, "problem_type": config["problem_type"] != nil,
 			"class": fmt.Sprint(config["architectures"]) == "[BertForSequenceClassification]", "card": strings.Contains(card, "pipeline_tag: text-classification"),
-			"no note": !strings.Contains(note, "model.pooling: none")} {
+			"no note": !strings.Contains(note, "sentence-transformers"), "weights": len(checked(filepath.Glob(filepath.Join(dir, "*.safetensors")))(t)) > 0} {
 			if classifies == pooled {
 				t.Errorf("%s: %s says that transformers classifies: %v", set, sign, classifies)
 			}

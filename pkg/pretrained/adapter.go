@@ -28,6 +28,7 @@ const (
 // adapter describes a LoRA adapter that PEFT has saved. The names and shapes of its tensors show which layers it
 // changes, and with which rank.
 type adapter struct {
+	file           string // the path of the adapter's weights within the folder
 	rank           int
 	alpha, dropout float64
 	stabilized     bool // rsLoRA: the scale is alpha/√rank instead of alpha/rank
@@ -76,10 +77,16 @@ func (f *Folder) readAdapter() error {
 		return err
 	}
 	tensors := map[string]safetensors.Tensor{}
-	if err := f.readTensors(adapterWeights, safetensors.ReadShapes, io.Discard, tensors); errors.Is(err, fs.ErrNotExist) {
+	for _, a.file = range []string{adapterWeights, BackboneDir + "/" + adapterWeights} {
+		err = f.readTensors(a.file, safetensors.ReadShapes, io.Discard, tensors)
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the adapter has no %s. adapter_model.bin can run code, and is refused; convert it with save_pretrained of PEFT", adapterWeights)
 	} else if err != nil {
-		return fmt.Errorf("%s: %w", adapterWeights, err)
+		return fmt.Errorf("%s: %w", a.file, err)
 	}
 	for name, t := range tensors {
 		a.shapes[adapterKey(name)] = t.Shape

@@ -49,7 +49,7 @@ func (f *Folder) applyAdapter(n *Network, want []nn.Tensor, hash io.Writer, stor
 	}
 	_, _ = hash.Write(config) // Writing to a hash never fails.
 	file, tensors := map[string]safetensors.Tensor{}, map[string]safetensors.Tensor{}
-	if err := f.readTensors(adapterWeights, safetensors.ReadSized, hash, file); err != nil {
+	if err := f.readTensors(f.adapter.file, safetensors.ReadSized, hash, file); err != nil {
 		return err
 	}
 	for name, t := range file {

@@ -41,6 +41,9 @@ type Folder struct {
 
 // These are the files that a model may have in addition to the ones that transformers saves.
 const (
+	// BackboneDir is the subfolder with the weights of the backbone or adapter, in an export whose head is a module of
+	// sentence-transformers.
+	BackboneDir = "0_Transformer"
 	// DenseWeights holds the linear head of a sentence-transformers model.
 	DenseWeights = "2_Dense/model.safetensors"
 	// DenseLabels holds id2label and problem_type for the head in DenseWeights. They are not kept in config.json, where
@@ -118,7 +121,7 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 func (f *Folder) WeightFiles() ([]string, error) {
 	names, err := f.baseFiles()
 	if err == nil && f.adapter != nil {
-		names = append(names, AdapterConfig, adapterWeights)
+		names = append(names, AdapterConfig, f.adapter.file)
 	}
 	return names, err
 }
@@ -139,7 +142,10 @@ func (f *Folder) ConfigFiles() []string { return slices.Clone(f.read) }
 func (f *Folder) backboneFiles() ([]string, error) {
 	names, err := f.fileOrShards("model.safetensors")
 	if errors.Is(err, ErrNoSafetensors) {
-		return f.fileOrShards("pytorch_model.bin")
+		names, err = f.fileOrShards("pytorch_model.bin")
+	}
+	if errors.Is(err, ErrNoSafetensors) && f.PooledHead {
+		return f.fileOrShards(BackboneDir + "/model.safetensors")
 	}
 	return names, err
 }

@@ -31,7 +31,7 @@ func (f *Folder) readModules() error {
 	var dense []any
 	for i, m := range modules {
 		switch kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]; {
-		case kind == "Transformer" && m.Path == "":
+		case kind == "Transformer" && (m.Path == "" || m.Path == BackboneDir):
 		case kind == "Normalize":
 			f.Normalize = true
 		case kind == "Dense" && m.Path == path.Dir(DenseWeights) && len(modules) == 3 && f.readLinearHead(m.Path):
@@ -82,6 +82,7 @@ func (f *Folder) readTransformer(v values, kept fields) {
 		f.MaxLength = v.size("max_seq_length")
 	}
 	v.harmless("unpad_inputs")
+	v.section("model_args").section("adapter_kwargs").neutral("subfolder", BackboneDir)
 	v.neutral("transformer_task", "feature-extraction", "sequence-classification")
 	v.neutral("module_output_name", "token_embeddings", "scores")
 	// Only the modality "text" is supported. The modality "message" would apply the chat template.

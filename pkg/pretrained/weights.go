@@ -100,7 +100,7 @@ func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.W
 	}
 	if f.adapter != nil {
 		if err := f.applyAdapter(n, want, hash, stored); err != nil {
-			return nil, fmt.Errorf("%s: %w", adapterWeights, err)
+			return nil, fmt.Errorf("%s: %w", f.adapter.file, err)
 		}
 	}
 	for _, w := range want {

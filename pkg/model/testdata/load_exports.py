@@ -45,6 +45,15 @@ def check_weights(folder: Path, config: dict[str, Any]) -> None:
         assert tied == config["tie_word_embeddings"], "tied weights"
 
 
+def check_pipeline_fails(folder: Path) -> None:
+    """Checks that transformers refuses a folder whose head it cannot load, instead of adding a random head."""
+    try:
+        tf.pipeline("text-classification", model=str(folder))
+    except (OSError, ValueError):
+        return
+    raise AssertionError("the pipeline loads the folder with a random head")
+
+
 def compute(names: dict[str, Any], root: Path, task: str) -> torch.Tensor:
     model = names["model"].eval()
     if task == "language":
@@ -94,21 +103,29 @@ def check(folder: Path) -> float:
     """Returns the largest difference from lockstep's outputs, as a fraction of the largest output."""
     expected = json.loads((folder.parent / "expected.json").read_text())
     config = json.loads((folder / ("config.json" if folder.name == "whole" else "model_config.json")).read_text())
+    pooled_head = (folder / "2_Dense/labels.json").exists()
     if folder.name == "whole" and "architectures" in config:
-        check_weights(folder, config)
-    if (folder / "2_Dense/labels.json").exists():
+        check_weights(folder / "0_Transformer" if pooled_head else folder, config)
+    if pooled_head:
+        check_pipeline_fails(folder)
         assert "id2label" not in config, "transformers would add a random head with these labels"
         config |= json.loads((folder / "2_Dense/labels.json").read_text())
     labels = config.get("label_names") or [config["id2label"][str(i)] for i in range(len(config.get("id2label", {})))]
     assert labels == (expected["Labels"] or []), labels
-    got = compute(load(folder), folder.parent, expected["Task"])
+    names = load(folder)
+    got = compute(names, folder.parent, expected["Task"])
     if config.get("problem_type") == "single_label_classification":
         got = got.softmax(-1)
     elif config.get("problem_type") == "multi_label_classification":
         got = got.sigmoid()
     want = torch.tensor(expected["Outputs"])
     assert got.shape == want.shape, got.shape
-    return max(float((y - want).abs().max() / want.abs().max()) for y in [got, *usual_outputs(folder, expected["Task"], labels)])
+    outputs = [got, *usual_outputs(folder, expected["Task"], labels)]
+    if pooled_head:
+        texts, others = read_texts(folder.parent, expected["Task"])
+        answers = names["predict"](list(zip(texts, others, strict=True)) if others else texts)
+        outputs.append(torch.tensor([[answer[label] for label in labels] for answer in answers]))
+    return max(float((y - want).abs().max() / want.abs().max()) for y in outputs)
 
 
 def main() -> int:

@@ -43,13 +43,13 @@ func (e *export) addCard() error {
 	}
 	if e.hasHead() {
 		meaning := map[Problem]string{SingleLabel: "logits of classes", MultiLabel: "logits of independent labels", Regression: "numbers in the units of the training data"}
-		fmt.Fprintf(&b, "\nThe outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), choose(e.pooling != "", pretrained.DenseLabels, e.configFile()))
+		fmt.Fprintf(&b, "\nThe model's outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), choose(e.pooling != "", pretrained.DenseLabels, e.configFile()))
 	}
 	if note := e.note(); note != "" {
 		fmt.Fprintf(&b, "\nNote: %s.\n", note)
 	}
 	if e.Fit.System != "" {
-		fmt.Fprintf(&b, "\nEvery conversation in training had this system message, so begin with it:\n\n> %s\n", strings.ReplaceAll(e.Fit.System, "\n", "\n> "))
+		fmt.Fprintf(&b, "\nThe chat template adds the system message of training to a conversation that has none:\n\n> %s\n", strings.ReplaceAll(e.Fit.System, "\n", "\n> "))
 	}
 	if e.needsPooler() && !e.Adapter {
 		b.WriteString("\nThe layer behind `pooler_output` is a placeholder that was not trained.\n")
@@ -71,16 +71,10 @@ func (e *export) loadingNote() string {
 		return fmt.Sprintf("pipeline(%q) cannot load this folder by its path, as it takes the head's size and labels from the base model; "+
 			"load it with the code in README.md, or export without --adapter", e.pipeline())
 	}
-	if !e.hasHead() || e.pooling == "" {
+	if !e.hasPooledHead() {
 		return e.ollamaNote
 	}
-	note := `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. pipeline("text-classification") would add a random head`
-	// Do not advise the user to retrain without pooling in this case. Converting the regression output to the units of
-	// the data adds an offset, and a decoder's classification head in transformers has no bias to hold it.
-	if e.net.Kind == pretrained.LanguageModel && e.shifted() {
-		return note
-	}
-	return note + "; for that pipeline, train with model.pooling: none"
+	return `the head is a module of sentence-transformers, so load the folder with the code in README.md, not with pipeline("text-classification")`
 }
 
 func (e *export) library() string {
@@ -103,7 +97,7 @@ func (e *export) pipeline() string {
 		return "text-generation"
 	case e.entry.PerToken:
 		return "token-classification"
-	case e.hasHead() && e.pooling != "": // No transformers pipeline supports this head.
+	case e.hasPooledHead(): // No transformers pipeline supports this head.
 		return "feature-extraction"
 	case e.hasHead():
 		return choose(image, "image-classification", "text-classification")
@@ -113,6 +107,27 @@ func (e *export) pipeline() string {
 	return choose(image, "image-feature-extraction", "feature-extraction")
 }
 
+// pooledHeadUsage returns Python code that loads a folder whose head is a module of sentence-transformers, and names
+// the outputs.
+func (e *export) pooledHeadUsage() string {
+	const code = `import json
+from pathlib import Path
+
+from sentence_transformers import SentenceTransformer
+
+model = SentenceTransformer(path)
+labels = json.loads(Path(path, %q).read_text(encoding="utf-8"))["id2label"]
+
+
+def predict(texts):
+    """Returns a dict for each text, with the %s of each label."""
+    outputs = model.encode(texts, convert_to_tensor=True)%s
+    return [{labels[str(i)]: y for i, y in enumerate(row)} for row in outputs.tolist()]
+`
+	activation := map[Problem]string{SingleLabel: ".softmax(-1)", MultiLabel: ".sigmoid()"}[e.Head.Problem]
+	return fmt.Sprintf(code, pretrained.DenseLabels, choose(activation == "", "value", "probability"), activation)
+}
+
 // usage returns Python code that loads the folder. testdata/load_exports.py runs it.
 func (e *export) usage() string {
 	switch e.library() {
@@ -120,6 +135,9 @@ func (e *export) usage() string {
 		return "import timm\n\nmodel = timm.create_model(f\"local-dir:{path}\", pretrained=True).eval()\n" +
 			"transform = timm.data.create_transform(**timm.data.resolve_model_data_config(model))\n"
 	case "sentence-transformers":
+		if e.hasHead() {
+			return e.pooledHeadUsage()
+		}
 		return "from sentence_transformers import SentenceTransformer\n\nmodel = SentenceTransformer(path)  # model.encode(texts) gives the outputs\n"
 	}
 	inputs := "tokenizer = transformers.AutoTokenizer.from_pretrained(path)\n"

@@ -98,7 +98,7 @@ func (e *export) addModules() {
 	var modules []object
 	add := func(kind string) (path string) {
 		i := strconv.Itoa(len(modules))
-		if len(modules) > 0 {
+		if len(modules) > 0 || e.hasHead() && !e.Adapter { // With a head, the backbone has a subfolder too (see nestBackbone).
 			path = i + "_" + kind
 		}
 		modules = append(modules, object{"idx": len(modules), "name": i, "path": path, "type": "sentence_transformers.models." + kind})

@@ -124,6 +124,9 @@ func Write(dir string, m Model) error {
 		}
 	}
 	e.addJSON(e.configFile(), e.config)
+	if e.hasPooledHead() {
+		e.nestBackbone()
+	}
 	// Write the configuration last, so that no library loads an incomplete folder.
 	last := choose(e.Adapter, pretrained.AdapterConfig, e.configFile())
 	names := append(slices.DeleteFunc(slices.Sorted(maps.Keys(e.files)), func(name string) bool { return name == last }), last)
@@ -139,6 +142,23 @@ func Write(dir string, m Model) error {
 		}
 	}
 	return nil
+}
+
+// nestBackbone moves the backbone into the subfolder of its sentence-transformers module.
+//
+// transformers does not read the pooling and the head. If it found the backbone's weights at the top of the folder,
+// pipeline("text-classification") would add a random head to them, and answer at random. Without them, it fails. The
+// other files of the backbone also stay at the top, where the Hugging Face Hub and lockstep look for them.
+func (e *export) nestBackbone() {
+	for name, write := range maps.Clone(e.files) {
+		if strings.Contains(name, "/") || slices.Contains([]string{"README.md", "modules.json", pretrained.SentenceConfig}, name) {
+			continue
+		}
+		e.files[pretrained.BackboneDir+"/"+name] = write
+		if strings.HasSuffix(name, ".safetensors") {
+			delete(e.files, name)
+		}
+	}
 }
 
 // configFile returns the name of the model's configuration file. An adapter uses a different name, because transformers
@@ -217,6 +237,9 @@ func (e *export) chooseClass() error {
 func (e *export) hasHead() bool {
 	return e.entry.Output == pretrained.Head || e.entry.Output == pretrained.Labels
 }
+
+// hasPooledHead reports whether the head is exported as a Dense module of sentence-transformers.
+func (e *export) hasPooledHead() bool { return e.hasHead() && e.pooling != "" }
 
 func (e *export) shifted() bool {
 	return slices.ContainsFunc(e.Head.Shift, func(shift float64) bool { return shift != 0 })

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model/internal/preamble"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -48,7 +49,12 @@ func (e *export) addInputs() error {
 	lower := base["do_lower_case"] == true
 	if e.pooling != "" {
 		e.addModules()
-		e.addJSON("sentence_bert_config.json", object{"max_seq_length": length, "do_lower_case": lower})
+		backbone := object{"max_seq_length": length, "do_lower_case": lower}
+		// Name the adapter's subfolder here instead of in modules.json, whose path would also apply to the base model.
+		if e.hasHead() && e.Adapter {
+			backbone["model_args"] = object{"adapter_kwargs": object{"subfolder": pretrained.BackboneDir}}
+		}
+		e.addJSON("sentence_bert_config.json", backbone)
 		e.addSentenceConfig(prompt)
 	} else if prompt != "" {
 		return fmt.Errorf("the model reads its texts behind the prompt %q, which transformers would not add; export it as ONNX instead", prompt)
@@ -68,16 +74,38 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 		delete(generation, "_from_model_config") // With this key present, transformers may prefer the values in config.json.
 	}
 	data, ok := e.Job.Data.Options.(*dataset.Language)
-	if _, ownFile := t.Files()[chatTemplate]; !ok || data.Template == "" && len(data.TemplateArguments) == 0 && e.Fit.Omitted == "" && !ownFile {
+	if !ok {
 		return nil
 	}
+	return e.addTemplate(t, data, settings)
+}
+
+// addTemplate adds the chat template that the model was trained with. Unless the caller gives others, the template
+// supplies the system message and the template arguments of training.
+func (e *export) addTemplate(t *tokenizer.Tokenizer, data *dataset.Language, settings object) error {
+	_, ownFile := t.Files()[chatTemplate]
+	changed := data.Template+e.Fit.Omitted+e.Fit.System+e.Fit.TemplateArguments != "" || len(data.TemplateArguments) > 0
+	if !changed && !ownFile {
+		return nil
+	}
+
 	chat, err := data.FittedChat(t, e.Fit)
 	e.removeTemplate(settings)
-	if chat != nil {
-		e.addText(chatTemplate, chat.Source())
-		settings["chat_template"] = chat.Source() // Ollama's converter reads the template only from this setting.
+	if chat == nil {
+		return err
 	}
-	return err
+
+	var p preamble.Preamble
+	if _, err := p.SetArguments(tokenizer.JSON(e.Fit.TemplateArguments)); err != nil {
+		return err
+	}
+	p.AddSystem(e.Fit.System)
+	e.notes = append(e.notes, p.Notes...)
+
+	source := p.Before(chat.Source())
+	e.addText(chatTemplate, source)
+	settings["chat_template"] = source // Ollama's converter reads the template only from this setting.
+	return nil
 }
 
 func (e *export) removeTemplate(settings object) {

@@ -24,7 +24,7 @@ func (e *export) addWeights() error {
 	if err != nil {
 		return err
 	}
-	if e.pooling != "" && e.hasHead() {
+	if e.hasPooledHead() {
 		e.addTensors(pretrained.DenseWeights, named("linear", head))
 		head = nil
 	} else if head, err = e.nameHead(head); err != nil {
