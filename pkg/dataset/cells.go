@@ -109,7 +109,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 // tokens that a pretrained tokenizer makes from one word, and omits the special tokens that the tokenizer adds.
 func words(t *shard.Tokenizer, columns, texts []string) (cells []Cell) {
 	var e tokenizer.Encoding
-	texts = slices.Concat([]string{t.Prompt + texts[0]}, texts[1:])
+	texts = slices.Concat([]string{t.Prompted(texts[0])}, texts[1:])
 	if o := (tokenizer.Options{MaxLength: t.Length, TruncateLeft: t.TruncateLeft}); len(texts) == 2 {
 		e = t.Loaded.EncodePair(texts[0], texts[1], o)
 	} else {

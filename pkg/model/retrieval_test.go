@@ -143,14 +143,17 @@ func TestPromptsOfAJobAndOfKnownModels(t *testing.T) {
 	hubtest.Serve(t, map[string]string{"intfloat/e5-small-v2": sentenceModel(t)})
 	const e5 = "hf://intfloat/e5-small-v2"
 	m, _ := published(t, prepare.Use{Model: e5})
-	wantClose(t, "prompts", m.Prompts(), map[string]string{"query": "query: ", "document": "passage: ", "default": ""})
+	known := map[string]string{"query": "query: ", "document": "passage: ", "default": "query: "}
+	wantClose(t, "prompts", m.Prompts(), known)
 	if _, err := m.DataWithPrompt("title"); err == nil || !strings.Contains(err.Error(), "one of default, document, query") {
 		t.Error(err)
 	}
-	const advice = "add `--set 'data.prompts={document: \"passage: \", query: \"query: \"}'`"
-	if notes := strings.Join(checked(retrievalJob(t, root, e5))(t).Notes(), "\n"); !strings.Contains(notes, advice) {
-		t.Error(notes)
-	}
+	trained := untrained(t, checked(retrievalJob(t, root, e5))(t))
+	wantClose(t, "prompts of a job", trained.Prompts(), known)
+	_, settings := exportedJSON(t, trained, sentenceConfig)
+	wantClose(t, "exported prompts", settings, object{"default_prompt_name": "default",
+		"prompts": object{"query": "query: ", "document": "passage: ", "default": "query: "}})
+
 	j := checked(retrievalJob(t, root, e5, "data.length=20", `data.prompts={query: "w4 w5 ", passage: "w6 "}`))(t)
 	if notes := strings.Join(j.Notes(), "\n"); strings.Contains(notes, "prompts") {
 		t.Error(notes)
@@ -160,6 +163,30 @@ func TestPromptsOfAJobAndOfKnownModels(t *testing.T) {
 	j = checked(retrievalJob(t, root, promptedModel(t, true), `data.prompts={default: ""}`))(t)
 	exported, _ = exportedJSON(t, untrained(t, j), sentenceConfig)
 	wantClose(t, "without prompts", embeddingsOf(t, exported)["query"], g.With.Before[""])
+}
+
+func TestKnownPromptsAreAddedOnce(t *testing.T) {
+	_, root := retrievalCase(t)
+	hubtest.Serve(t, map[string]string{"intfloat/e5-small-v2": sentenceModel(t), "acme/e5-small-v2-other": sentenceModel(t)})
+	const e5 = "hf://intfloat/e5-small-v2"
+	hubtest.Write(t, root, "prompted.jsonl", strings.Repeat(`{"query": "query: w1", "pos": "passage: w2", "neg": "passage: w3"}`+"\n", 6))
+
+	for _, c := range []struct{ model, setting, anchor, positive string }{
+		{e5, "seed=1", "query: ", "passage: "},
+		{e5, "data.train=prompted.jsonl", "", ""},
+		{e5, `data.prompts={default: ""}`, "", ""},
+		{e5, `version="0.11"`, "", ""},
+		{"hf://acme/e5-small-v2-other", "seed=1", "", ""},
+	} {
+		fit := checked(retrievalJob(t, root, c.model, c.setting))(t).Train.Manifest.Fit
+		wantClose(t, c.model+" with "+c.setting, []string{fit.TokenizerOf("anchor").Prompt, fit.TokenizerOf("positive").Prompt}, []string{c.anchor, c.positive})
+	}
+
+	m, _ := published(t, prepare.Use{Model: e5})
+	plain, _ := published(t, prepare.Use{Model: sentenceModel(t)})
+	for text, read := range map[string]string{"w7": "query: w7", "query: w7": "query: w7", "passage: w7": "passage: w7"} {
+		wantClose(t, text, checked(m.Predict(text))(t)[0].Values, checked(plain.Predict(read))(t)[0].Values)
+	}
 }
 
 func TestLowerCaseOfASentenceModel(t *testing.T) {

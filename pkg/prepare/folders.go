@@ -32,7 +32,7 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 		if err != nil || p.Tie != "" { // Ignore the error: if the folder is needed, loading the weights reports it.
 			continue
 		}
-		j.warnings = append(j.warnings, finetune.PromptWarnings(j.Spec, p, folder)...)
+		j.warnings = append(j.warnings, finetune.PromptWarnings(j.Spec, p)...)
 		if len(folder.LeftOut) > 0 {
 			j.warn(p.Path, "%s is multimodal; lockstep uses its text model, and leaves out the weights for %s", p.Model, strings.Join(folder.LeftOut, " and "))
 		}

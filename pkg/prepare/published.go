@@ -79,6 +79,10 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
+	// Other programs leave these prompts to the user, so clients may send texts that already have them.
+	if known := finetune.KnownPrompts(u.Model); known != nil && len(m.Fit.Tokenizers) == 1 && !m.Fit.Tokenizers[0].SkipPrompt {
+		m.Fit.Tokenizers[0].GivenPrompts = [2]string{known["query"], known["document"]}
+	}
 	switch names := finetune.OutputNames(p.Config); {
 	case p.Output == pretrained.Tokens, len(m.Input.Targets) > 0: // The data format already defines the target.
 	case p.Output != pretrained.Labels:

@@ -18,6 +18,9 @@ type Tokenizer struct {
 	Length int `json:"length"`
 	// Prompt is prepended to every text. In a pair of texts it is prepended only to the first.
 	Prompt string `json:"prompt,omitempty"`
+	// GivenPrompts holds prompts that users may have written into their texts. A text that begins with one of them does
+	// not get Prompt. The field is set only for a published model that is used without training.
+	GivenPrompts [2]string `json:"-"`
 	// SkipPrompt means that pooling ignores the prompt. Unpooled is then the number of leading tokens to ignore.
 	SkipPrompt bool `json:"skip_prompt,omitempty"`
 	Unpooled   int  `json:"unpooled,omitempty"`
@@ -41,6 +44,16 @@ func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 		}
 	}
 	return t
+}
+
+// Prompted returns a text with the prompt before it.
+func (t Tokenizer) Prompted(text string) string {
+	for _, given := range t.GivenPrompts {
+		if given != "" && strings.HasPrefix(text, given) {
+			return text
+		}
+	}
+	return t.Prompt + text
 }
 
 // CheckEmbeddings returns an error if the given token ids include a special token for which the model has no embedding.

@@ -67,6 +67,8 @@ type Pinner struct {
 type Entry struct {
 	job.Pretrained
 	Folder *pretrained.Folder
+	// Prompts holds the prompts that a text model gets unless the job has its own. [TextOptions] chooses them.
+	Prompts map[string]string
 	// Tokenizer is the name of the model that provides the tokenizer, which for an adapter may be its base model.
 	// TokenizerFiles holds that model's files.
 	Tokenizer      string

@@ -25,9 +25,9 @@ func defaultOutput(e *Entry) pretrained.Output {
 	return cmp.Or(e.Output, pretrained.Embedding)
 }
 
-// TextOptions sets the default output, fine-tuning mode and pooling of a pretrained text model. It implements
+// TextOptions sets the default output, fine-tuning mode, pooling and prompts of a pretrained text model. It implements
 // [Rules.Options].
-func TextOptions(_ context.Context, p *Pinner, e *Entry) {
+func TextOptions(ctx context.Context, p *Pinner, e *Entry) {
 	mode, pooling := pretrained.Full, "mean"
 	if kind, _ := pretrained.KindOf(e.Folder.Config); kind == pretrained.LanguageModel {
 		mode, pooling = pretrained.LoRA, "last"
@@ -37,9 +37,12 @@ func TextOptions(_ context.Context, p *Pinner, e *Entry) {
 	case p.Has(e.Path + ".pooling"): // Keep the job's own value, even if it is "none".
 	case e.Output == pretrained.Embedding, e.Output == pretrained.Head && e.Mode == pretrained.Frozen:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
+	// A head keeps the pooling that the model was trained with, although transformers cannot load such a head. The heads
+	// that it can load read only the first token, which costs accuracy (see bench/results/text-heads.md).
 	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling)
 	}
+	e.Prompts = p.choosePrompts(ctx, e)
 }
 
 // textData connects a pretrained text model to a text input of the table, and adds the model's tokenizer for that
@@ -172,7 +175,7 @@ func (p *Pinner) promptAndTruncation(e *Entry, input string, t *tokenizer.Tokeni
 	}
 	// Only models with pooling get a prompt, because the plain transformers library has no prompts.
 	if e.Options.Pooling != "" {
-		prompt = e.Folder.Prompts["default"]
+		prompt = e.Prompts["default"]
 	}
 	return prompt, t.TruncatesLeft() && !PredictsTokens(p.Spec)
 }

@@ -112,14 +112,14 @@ func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objectiv
 	return t
 }
 
-// adoptPrompts copies the prompts from the pretrained model's files to data.prompts, unless the job has its own prompts
-// or inherits them from a model that it continues.
+// adoptPrompts copies the pretrained model's prompts to data.prompts, unless the job has its own prompts or inherits
+// them from a model that it continues.
 func adoptPrompts(p *finetune.Pinner, e *finetune.Entry) {
-	if e.Folder.Prompts == nil || p.Old != nil && p.Old.Data != nil && len(p.Old.Data.Fit.Tokenizers) > 0 {
+	if e.Prompts == nil || p.Old != nil && p.Old.Data != nil && len(p.Old.Data.Fit.Tokenizers) > 0 {
 		return
 	}
 	prompts := object{}
-	for name, prompt := range e.Folder.Prompts {
+	for name, prompt := range e.Prompts {
 		prompts[name] = prompt
 	}
 	p.Set("data.prompts", prompts)

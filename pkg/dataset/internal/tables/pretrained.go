@@ -83,7 +83,7 @@ func (c *RowEncoder) encodePretrained(n int) error {
 	if field == "" && first.item > 0 {
 		return nil
 	}
-	text := &offload.Text{Tokenizer: n, First: t.Prompt + strings.Clone(c.textToRead(t, first, field)), MaxLength: t.Length, TruncateLeft: t.TruncateLeft}
+	text := &offload.Text{Tokenizer: n, First: t.Prompted(strings.Clone(c.textToRead(t, first, field))), MaxLength: t.Length, TruncateLeft: t.TruncateLeft}
 	if len(t.columns) == 2 {
 		text.Kind, text.Second = offload.TextPair, strings.Clone(c.textToRead(t, &t.columns[1], c.textOf(&t.columns[1])))
 	}
