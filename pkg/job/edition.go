@@ -59,7 +59,7 @@ func (d *decoder) fieldOfEdition14() string {
 	if d.root.field("data").field("masks") != nil {
 		return "data.masks"
 	}
-	if d.dataRules() > 7 {
+	if d.dataRules() >= rules.CleanedChats {
 		return "data.rules"
 	}
 	return ""

@@ -121,9 +121,6 @@ type Table struct {
 	// KnowsPrompts gives embedding models such as e5 and bge the prompts that they were trained with, although their
 	// files do not state them.
 	KnowsPrompts bool
-	// UsesPublishedHead gives a text classifier the head that the transformers library has for its encoder. Otherwise
-	// the head reads the mean of all tokens.
-	UsesPublishedHead bool
 
 	// SavesByTime leaves checkpoint.every unset in an automatically configured job, so that the workers schedule its
 	// checkpoints by time and cost. Otherwise they are one epoch or 500 steps apart, whichever is longer.
@@ -282,8 +279,8 @@ func (v Version) Table() Table {
 		t.KeepsWholeImages = true
 		t.SkipsMasks = true
 		t.UnifiesAutoJobs = true
+		t.DataRules = rules.CleanedChats
 		t.KnowsPrompts = true
-		t.UsesPublishedHead = true
 	}
 	return t
 }
