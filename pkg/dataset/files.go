@@ -19,7 +19,8 @@ import (
 func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
 		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group"),
-		Last: int64(a.Int("last")), From: a.Text("from"), Time: a.Text("time"), Folds: a.Int("folds"), Fold: a.Int("fold")}
+		Last: int64(a.Int("last")), From: a.Text("from"), Time: a.Text("time"), Folds: a.Int("folds"), Fold: a.Int("fold"),
+		Column: a.Text("column"), Copies: a.Text("copies")}
 }
 
 // checkFiles reports conflicting or missing settings in the train, test and validation sections of a job.
@@ -27,8 +28,10 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 	if core.MainFile(s.Train) == "" {
 		bad("train", "names no file")
 	}
-	checkSplitColumn(s, "group", s.Test.Group, s.Validation.Group, bad)
-	checkSplitColumn(s, "time", s.Test.Time, s.Validation.Time, bad)
+	checkShared("group", s.Test.Group, s.Validation.Group, bad)
+	checkShared("time", s.Test.Time, s.Validation.Time, bad)
+	checkShared("column", s.Test.Column, s.Validation.Column, bad)
+	checkShared("copies", s.Test.Copies, s.Validation.Copies, bad)
 	if h := s.holdout(); h.Group != "" && h.Time != "" {
 		bad(strings.TrimPrefix(h.Field("time"), "data."), "a split goes by group or by time; remove one of them")
 	}
@@ -36,25 +39,20 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 		field string
 		files Files
 	}{{"test", s.Test}, {"validation", s.Validation}} {
+		if set.files.Stratify && s.holdout().Time != "" {
+			bad(set.field+".stratify", "cannot be combined with time, which keeps the rows of a time together; remove one of them")
+		}
 		if given.Has(set.field) {
 			checkHeldOut(set.field, set.files, func(field, format string, args ...any) { bad(set.field+field, format, args...) })
 		}
 	}
 }
 
-// checkSplitColumn validates the column by which the test and validation splits are held out. key is the name of the
-// setting, either "group" or "time". The arguments test and validation are the setting's values in the two splits. Both
-// values must refer to the same column, and neither split may be stratified.
-func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
-	const conflict = "cannot be combined with %s, which keeps the rows of a %[1]s together; remove one of them"
-	switch {
-	case test+validation == "":
-	case test != "" && validation != "" && test != validation:
-		bad("validation."+key, "is %q, but test.%s is %q; both splits go by one column", validation, key, test)
-	case s.Test.Stratify:
-		bad("test.stratify", conflict, key)
-	case s.Validation.Stratify:
-		bad("validation.stratify", conflict, key)
+// checkShared validates a setting that applies to both the test and the validation split, such as "group". The
+// arguments test and validation are the setting's values in the two splits, which must not contradict each other.
+func checkShared(key, test, validation string, bad core.Reporter) {
+	if test != "" && validation != "" && test != validation {
+		bad("validation."+key, "is %q, but test.%s is %q; the setting applies to both splits, so remove one of them", validation, key, test)
 	}
 }
 
@@ -69,6 +67,8 @@ func checkHeldOut(split string, f Files, bad core.Reporter) {
 		bad(".fold", "needs folds, the number of all folds")
 	case f.Folds != 0 && (f.Fold == 0 || f.Fold > f.Folds):
 		bad(".fold", "expected the fold to test, from 1 to %d; `lockstep cv` trains all of them", f.Folds)
+	case named && f.Column != "":
+		bad(".column", "selects rows of the training file, but the set has files of its own; remove one of them")
 	case named && core.HeldOut(f), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
 		bad("", "give only one of path, fraction, last and from")
 	case !named && !core.HeldOut(f):
@@ -77,6 +77,8 @@ func checkHeldOut(split string, f Files, bad core.Reporter) {
 		bad(".stratify", "goes with fraction; the set has files of its own")
 	case named && f.Group != "":
 		bad(".group", "goes with fraction; the set has files of its own")
+	case named && f.Copies != "":
+		bad(".copies", "goes with fraction; the set has files of its own")
 	case named && f.Time != "":
 		bad(".time", "goes with fraction; the set has files of its own")
 	case named && core.MainFile(f) == "":

@@ -68,7 +68,7 @@ func TestGroupSplit(t *testing.T) {
 	}))})
 	fraction := map[string]any{"fraction": 0.2}
 	section := map[string]any{"format": "csv", "train": "t.csv", "test": fraction, "validation": fraction, "target": "y", "columns": map[string]any{"patient": "ignore"}}
-	wantWarnings(t, section, root, "validation.group=COLUMN` (also in the test set: 64 of 64 records)") // the setting holds for both
+	wantWarnings(t, section, root, "validation.copies=together` (also in the test set: 64 of 64 records)") // the setting holds for both
 	wantWarnings(t, with(section, map[string]any{"test": "t.csv", "validation": nil}), root, "320 of 320 test records")
 
 	grouped := map[string]any{"fraction": 0.2, "group": "patient"}
@@ -82,10 +82,9 @@ func TestGroupSplit(t *testing.T) {
 	all(t, open(t, spec, root, test, "")) // a worker finds the same records: their checksums hold
 
 	for want, test := range map[string]map[string]any{
-		`did you mean "patient"?`:       {"fraction": 0.2, "group": "patent"},
-		"cannot be combined with group": {"fraction": 0.2, "group": "patient", "stratify": true},
-		"goes with fraction":            {"path": "t.csv", "group": "patient"},
-		"leaves none for training":      {"fraction": 0.99, "group": "patient"},
+		`did you mean "patient"?`:  {"fraction": 0.2, "group": "patent"},
+		"goes with fraction":       {"path": "t.csv", "group": "patient"},
+		"leaves none for training": {"fraction": 0.99, "group": "patient"},
 	} {
 		spec, err := Decode(with(section, map[string]any{"test": test}))
 		if err == nil {

@@ -105,10 +105,14 @@ func (s *Spec) splitter() int {
 // needsExactSplit reports whether the spec requests a kind of split that the first version of the random split
 // algorithm (core.FirstSplitter) does not support.
 func (s *Spec) needsExactSplit() bool {
+	if h := s.holdout(); h.Column+h.Copies != "" || h.Group != "" && s.Test.Stratify || len(s.AppendedAt()) > 0 {
+		return true
+	}
 	numeric := s.hooks().NumericStrata
 	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify || s.Test.Stratify && numeric != nil && numeric()
 }
 
 func (s *Spec) holdout() *core.Holdout {
-	return &core.Holdout{Test: s.Test, Validation: s.Validation, Group: cmp.Or(s.Test.Group, s.Validation.Group), Time: cmp.Or(s.Test.Time, s.Validation.Time)}
+	return &core.Holdout{Test: s.Test, Validation: s.Validation, Group: cmp.Or(s.Test.Group, s.Validation.Group), Time: cmp.Or(s.Test.Time, s.Validation.Time),
+		Column: cmp.Or(s.Test.Column, s.Validation.Column), Copies: cmp.Or(s.Test.Copies, s.Validation.Copies)}
 }

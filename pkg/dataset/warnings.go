@@ -290,7 +290,7 @@ func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 		advice = "remove the duplicates"
 	}
 	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
-		advice += ", or keep related rows in one split with " + remedy.Set("data."+name+".group", remedy.Verbatim("COLUMN"))
+		advice += ", or keep them in one split with " + remedy.Set("data."+name+".copies", core.CopiesTogether)
 	}
 	once.Add(name, core.Topic{Kind: "trained inputs", Amount: fmt.Sprintf("%s of %d records", count, p.Records)},
 		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))

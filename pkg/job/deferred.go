@@ -90,7 +90,7 @@ func isPretrainedOption(name string) bool {
 func isRefinement(path []seg) bool {
 	switch field := path[len(path)-1].key; joinPath(path[:len(path)-1]) {
 	case "data.test", "data.validation":
-		return slices.Contains([]string{"stratify", "seed", "group", "time"}, field)
+		return slices.Contains([]string{"stratify", "seed", "group", "time", "copies"}, field)
 	case "local_steps":
 		return field != "steps" && slices.ContainsFunc(nn.LocalStepsFields(), func(f nn.Field) bool { return f.Name == field })
 	}

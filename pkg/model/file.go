@@ -276,8 +276,8 @@ func withoutFiles(format string) []string {
 				return slices.ContainsFunc(f.Fields, func(p nn.Field) bool { return p.Name == part })
 			}
 			switch {
-			case f.Name == "name":
-				set = append(set, "data.name=null")
+			case f.Name == "name", f.Name == "appended_at":
+				set = append(set, "data."+f.Name+"=null")
 			// These fields are options and not files, so keep them.
 			case len(f.Fields) == 0, f.Name == "image", f.Name == "template_arguments":
 			case f.Name != "train":

@@ -33,6 +33,13 @@ type Files struct {
 	// Time is the name of a column of dates or numbers in format csv. The rows with the latest values are held out.
 	// Like Group, it applies to both the test and the validation split.
 	Time string
+	// Column is the name of a column in format csv that names the split of each row, with values such as train and test.
+	// The split consists of the rows that the column marks for it, unless Fraction or Folds is set. In either case, the
+	// rows that are marked as test are never trained on.
+	Column string
+	// Copies specifies how rows with equal inputs are split in format csv: "together", "appended" or "apart", which is
+	// the default. Like Group, it applies to both the test and the validation split.
+	Copies string
 	// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
 	// Folds. They are an alternative to Fraction in formats csv, images and arrays.
 	Folds, Fold int
@@ -46,7 +53,17 @@ type Files struct {
 func (f Files) IsZero() bool { return f == Files{} }
 
 // HeldOut reports whether the split is held out from the training files instead of having files of its own.
-func HeldOut(f Files) bool { return f.Fraction != 0 || f.Folds != 0 || f.Last != 0 || f.From != "" }
+func HeldOut(f Files) bool { return Drawn(f) || f.Last != 0 || f.From != "" || f.Column != "" }
+
+// Drawn reports whether the split is a fraction or a fold of the training records.
+func Drawn(f Files) bool { return f.Fraction != 0 || f.Folds != 0 }
+
+// These are the values of Files.Copies.
+const (
+	CopiesTogether = "together"
+	CopiesAppended = "appended"
+	CopiesApart    = "apart"
+)
 
 // MainFile returns the file that holds the inputs.
 func MainFile(f Files) string {

@@ -27,6 +27,7 @@ func SplitterField() nn.Field {
 type Holdout struct {
 	Test, Validation Files
 	Group, Time      string               // the column to split by, if any
+	Column, Copies   string               // the values of Files.Column and Files.Copies, from whichever split sets them
 	roles            partition.Assignment // the split of each record; nil until Split.Assigned has computed it
 	sizes            partition.Sizes
 }
@@ -47,6 +48,14 @@ func (h *Holdout) Field(key string) string {
 		return "data.test." + key
 	}
 	return "data.validation." + key
+}
+
+// ColumnField returns the path of the job field that sets h.Column.
+func (h *Holdout) ColumnField() string {
+	if h.Test.Column != "" {
+		return "data.test.column"
+	}
+	return "data.validation.column"
 }
 
 func holdoutOf(f Files) partition.Holdout {
@@ -100,6 +109,10 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 		empty = "the validation set"
 	default:
 		return nil
+	}
+	if h.Column != "" && h.Test.Folds == 0 {
+		return &Error{Path: h.ColumnField(), File: file, Msg: fmt.Sprintf(
+			"column %q leaves no rows for %s; mark some rows that have a target for it, or hold out a fraction instead", h.Column, empty)}
 	}
 	remedy, key := "lower the fraction", "group"
 	if h.Test.Folds > 0 {

@@ -17,7 +17,7 @@ const (
 	InTraining Role = iota
 	InValidation
 	InTest
-	Unused // In cross-validation by time, the records after the test fold are not used at all.
+	Unused // These records are not used at all, such as those after the test fold of a cross-validation by time.
 )
 
 // Assignment holds the split of each record, indexed by record number. Records beyond the end of the slice belong to
@@ -74,10 +74,18 @@ type Plan struct {
 	Test, Validation Holdout
 	Key              Key
 
+	// These fields hold the records that have been added since the last call of Draw.
 	records []record
 	names   map[string]uint32
 	values  []float64
+
+	followers []follower
+	roles     Assignment
+	sizes     Sizes
 }
+
+// follower is a record that goes to the same split as an earlier record, its leader.
+type follower struct{ number, leader uint32 }
 
 // record is a record that takes part in the split. key is the index of its class, bin, group or time.
 type record struct{ number, key uint32 }
@@ -105,16 +113,47 @@ func (p *Plan) AddValue(number int64, value float64) {
 	p.values = append(p.values, value)
 }
 
+// Place puts a record into the given split. The record takes no part in any draw.
+func (p *Plan) Place(number int64, role Role) {
+	p.grow(uint32(number))
+	p.roles[number] = role
+	p.sizes[role]++
+}
+
+// Follow puts a record into the same split as the leader, which must have been added before. The record takes no part
+// in any draw, so the held-out fractions then apply to the leaders.
+func (p *Plan) Follow(number, leader int64) {
+	p.followers = append(p.followers, follower{uint32(number), uint32(leader)})
+}
+
+// grow extends p.roles so that it includes the record with the given number.
+func (p *Plan) grow(number uint32) {
+	p.roles = append(p.roles, make(Assignment, max(int(number)+1-len(p.roles), 0))...)
+}
+
 // Sizes holds the number of records in each split, indexed by Role.
 type Sizes [Unused + 1]int
 
 // Assign computes the split of every record, and the size of each split. It must be called only once.
 func (p *Plan) Assign() (Assignment, Sizes) {
-	var sizes Sizes
-	if len(p.records) == 0 {
-		return Assignment{}, sizes
+	p.Draw()
+	for _, f := range p.followers {
+		p.Place(int64(f.number), p.roles.Of(int64(f.leader)))
 	}
-	roles := make(Assignment, p.records[len(p.records)-1].number+1)
+	if p.roles == nil {
+		p.roles = Assignment{} // A nil Assignment would mean that the records have not been assigned.
+	}
+	return p.roles, p.sizes
+}
+
+// Draw splits the records that have been added since its last call. Records that are added later cannot change the
+// result, so the rows of a table keep their splits when more rows are appended.
+func (p *Plan) Draw() {
+	if len(p.records) == 0 {
+		return
+	}
+	p.grow(p.records[len(p.records)-1].number)
+	roles, sizes := p.roles, &p.sizes
 	d := draw{records: p.records, keys: p.numberKeys()}
 	for i, h := range []Holdout{p.Test, p.Validation} {
 		if h.IsZero() || len(d.records) == 0 {
@@ -140,8 +179,8 @@ func (p *Plan) Assign() (Assignment, Sizes) {
 			return roles[r.number] != InTraining
 		})
 	}
-	sizes[InTraining] = len(d.records)
-	return roles, sizes
+	sizes[InTraining] += len(d.records)
+	p.records, p.names, p.values = p.records[:0], nil, nil
 }
 
 // numberKeys renumbers the keys, which are the classes, bins, groups or times that the split is based on. It numbers

@@ -145,7 +145,7 @@ func (o *CSV) checkZones(bad core.Reporter) {
 }
 
 // checkSplit validates the columns by which the test and validation sets are stratified, grouped or ordered. It also
-// marks a group or time column as ignored, unless the job gives that column a type, lists it in a named input, or uses
+// marks a group, time or split column as ignored, unless the job gives that column a type, lists it in a named input, or uses
 // it as the weight.
 func (o *CSV) checkSplit(a nn.Args, bad core.Reporter) {
 	for _, set := range []string{"test", "validation"} {
@@ -153,7 +153,10 @@ func (o *CSV) checkSplit(a nn.Args, bad core.Reporter) {
 			bad(set+".stratify", "needs a target of classes or numbers")
 		}
 	}
-	for _, key := range []string{"group", "time"} {
+	if !slices.IsSorted(o.AppendedAt) {
+		bad("appended_at", "is %v; list the numbers of rows in ascending order", o.AppendedAt)
+	}
+	for _, key := range []string{"group", "time", "column"} {
 		switch name := cmp.Or(a.Mapping("test").Text(key), a.Mapping("validation").Text(key)); {
 		case name == "":
 		case IsTarget(o, name):

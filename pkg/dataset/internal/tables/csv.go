@@ -123,6 +123,9 @@ type CSV struct {
 	// Totals selects how to handle rows that are sums of other rows: "keep" or "drop". If it is empty, such rows are
 	// dropped unless they look like ordinary records.
 	Totals string
+	// AppendedAt lists the sizes that the training table had, in rows, each time before more rows were appended to it.
+	// The parts between these positions are split separately, so that appending rows moves no older row to another split.
+	AppendedAt []int
 	// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
 	// trained. 0 selects the default version.
 	Rules int
@@ -153,6 +156,7 @@ const (
 func Format() core.Format {
 	fields := append(core.FilesFields("path", "stratify", "group", "time", "folds", "fold"), Fields(core.ColNumber, core.ColCategory, core.ColDate, core.ColList, core.ColVector, core.ColID, core.ColText, core.ColImage, core.ColIgnore)...)
 	extendTableFields(fields)
+	fields = withSplitFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
 	fields[target].Summary += ". Several columns are either the separate targets of `outputs`, or one numeric vector for a single `loss`. A target is required, except for autoencoders, the `contrastive` loss and rerankers that learn from negative examples"
@@ -283,6 +287,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		MaxNegatives:     a.Int("max_negatives"),
 		Negatives:        a.Texts("negatives"),
 		Totals:           a.Text("totals"),
+		AppendedAt:       a.Ints("appended_at"),
 		Rules:            a.Int("rules"),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {

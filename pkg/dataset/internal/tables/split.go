@@ -12,57 +12,108 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
+
+// withSplitFields adds the settings for splitting that only tables have to the job fields.
+func withSplitFields(fields []nn.Field) []nn.Field {
+	for i := range fields {
+		if f := &fields[i]; f.Name == "test" || f.Name == "validation" {
+			f.Fields = append(f.Fields,
+				nn.Field{Name: "column", Type: nn.TypeText,
+					Summary: "holds out the rows that this column marks with the name of the split, such as test or val. The column may also be " +
+						"a flag such as `is_test`. With `fraction` or `folds`, the set is drawn at random instead, and rows that are marked as test are not used"},
+				nn.Field{Name: "copies", Type: nn.TypeText, Values: []string{core.CopiesTogether, core.CopiesAppended, core.CopiesApart},
+					Summary: "how to split rows that have equal inputs. `together` keeps them in one split, and `apart` treats them like any " +
+						"other rows. `appended` keeps a copy with its original only if it was appended later. The rule applies to both the " +
+						"test set and the validation set, unless they are split by `group` or `time`"})
+		}
+	}
+	return append(fields, nn.Field{Name: "appended_at", Type: nn.TypeIntegers, Min: core.Bound(0),
+		Summary: "the number of rows that the training table had before more were appended, or a list of such numbers. Each part is split " +
+			"separately, so that older rows stay in their splits. lockstep sets it when you continue a model. 0 declares that all rows are new"})
+}
 
 // assign decides which rows of the training file go to the training, validation and test sets, and returns s with that
 // assignment. It returns s unchanged unless the job holds out an exact number of rows.
 func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 	s.Split, err = s.Assigned(func(plan *partition.Plan, whole core.Split) error {
 		h, all := s.Holdout, csvSource{s.opts, s.env, whole}
-		switch target := ClassTarget(s.opts); {
-		case h.Time != "":
+		if h.Time != "" {
 			plan.Key = partition.ByTime
 			return all.addTimes(ctx, plan, h)
-		case h.Group != "":
-			plan.Key = partition.ByGroup
-			return all.eachKey(ctx, h.Field("group"), h.Group, addName(plan))
-		case target != "" && ColumnType(s.opts, target) == core.ColCategory:
-			plan.Key = partition.ByClass
-			return all.eachKey(ctx, "data.target", target, addName(plan))
-		case target != "" && (plan.Test.Stratify || plan.Validation.Stratify):
-			plan.Key = partition.ByTarget
-			return all.eachKey(ctx, "data.target", target, func(rows *tablefile.Rows, at int) error {
-				// Ignore the error, because the encoding pass reports invalid values.
-				value, _ := rows.Parse(at, rows.Field(at))
-				plan.AddValue(rows.Number, value)
-				return nil
-			})
 		}
-		return all.eachCounted(ctx, func(rows *tablefile.Rows) error {
-			plan.Expect(rows.Expected())
-			plan.Add(rows.Number, "")
-			return nil
-		})
+		return all.addRows(ctx, plan, h)
 	})
 	return s, err
 }
 
-// addName returns a callback that adds the current row to the plan that assigns rows to splits. The row's value in the
-// given column is used as its class or group.
-func addName(plan *partition.Plan) func(rows *tablefile.Rows, at int) error {
-	return func(rows *tablefile.Rows, at int) error {
-		plan.Expect(rows.Expected())
-		plan.Add(rows.Number, cell.Canonical(rows.Field(at)))
-		return nil
+// splitKey returns the attribute by which rows are drawn, the column that holds it, and the job field that names this
+// column. A stratified split by group draws the first row of each group by its target, and the other rows follow.
+func splitKey(o *CSV, h *core.Holdout) (key partition.Key, column, field string) {
+	stratified := h.Test.Stratify || h.Validation.Stratify
+	switch target := ClassTarget(o); {
+	case h.Group != "" && !stratified:
+		return partition.ByGroup, h.Group, h.Field("group")
+	case target != "" && ColumnType(o, target) == core.ColCategory:
+		return partition.ByClass, target, "data.target"
+	case target != "" && stratified:
+		return partition.ByTarget, target, "data.target"
 	}
+	return partition.ByNothing, "", ""
+}
+
+// addRows adds each row to plan, for a random split.
+func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
+	key, column, field := splitKey(s.opts, h)
+	plan.Key = key
+	marks, related := marker{Holdout: h}, newRelatedRows(s.opts, h, key)
+	borders := s.opts.AppendedAt
+
+	var at []int
+	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
+		if at == nil && column != "" {
+			if at, err = rows.FindFor(field, []string{column}); err != nil {
+				return err
+			}
+		}
+		for ; len(borders) > 0 && rows.Number >= int64(borders[0]); borders = borders[1:] {
+			plan.Draw()
+			related.partStart = rows.Number
+		}
+
+		if placed, err := marks.place(plan, rows); placed || err != nil {
+			return err
+		}
+		if follows, err := related.follow(plan, rows); follows || err != nil {
+			return err
+		}
+
+		plan.Expect(rows.Expected())
+		switch key {
+		case partition.ByNothing:
+			plan.Add(rows.Number, "")
+		case partition.ByTarget:
+			// Ignore the error, because the encoding pass reports invalid values.
+			value, _ := rows.Parse(at[0], rows.Field(at[0]))
+			plan.AddValue(rows.Number, value)
+		default:
+			plan.Add(rows.Number, cell.Canonical(rows.Field(at[0])))
+		}
+		return nil
+	})
 }
 
 // addTimes adds each row that has a timestamp to plan, for a split by time. It makes two passes, because the first one
 // must determine the order of day and month.
 func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
 	times := cell.Dates(s.opts.rules())
-	pass := func(f func(row int64, t cell.Time)) error {
+	pass := func(into *partition.Plan, f func(row int64, t cell.Time)) error {
+		marks := marker{Holdout: h}
 		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tablefile.Rows, at int) error {
+			if placed, err := marks.place(into, rows); placed || err != nil {
+				return err
+			}
 			if isMissing(rows, at, core.ColDate) {
 				return nil
 			}
@@ -74,7 +125,7 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 			return nil
 		})
 	}
-	if err := pass(func(int64, cell.Time) {}); err != nil {
+	if err := pass(&partition.Plan{}, func(int64, cell.Time) {}); err != nil {
 		return err
 	}
 	if times.Settle(s.opts.Dates, "") != nil {
@@ -82,7 +133,7 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 			"dates of column %q may begin with the day or the month; use %s or %s",
 			h.Time, remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))}
 	}
-	return pass(func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
+	return pass(plan, func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
 }
 
 // eachKey calls f for each row that takes part in the split, and passes it the index of the given column. Error
@@ -100,7 +151,8 @@ func (s csvSource) eachKey(ctx context.Context, field, column string, f func(row
 }
 
 // eachCounted calls f for each row that counts toward the sizes of the splits. It skips rows that have no target, rows
-// that are dropped for a missing value, and the repeated copies of a row whose lists were expanded.
+// that are dropped for a missing value, and the repeated copies of a row whose lists were expanded. f may
+// return io.EOF to stop early.
 func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) error) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "splitting")
@@ -117,8 +169,8 @@ func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) erro
 		if rows.Repeated || slices.ContainsFunc(required, missing) || len(targets) > 0 && !slices.ContainsFunc(targets, present) {
 			continue
 		}
-		if err := f(rows); err != nil {
-			return err
+		if err = f(rows); err != nil {
+			break
 		}
 	}
 	if err == io.EOF {

@@ -241,9 +241,9 @@ func (w *warner) warnInput(col *csvColumn) {
 	switch {
 	case w.Opts.isSeries && col.Name == w.Opts.Target:
 	case isSplitColumn(col):
-		w.warn(field, "names the split of each row, but it is an input, and the rows of all splits are trained on; "+
-			"to hold rows out, move them to a file of their own and use %s; otherwise use %s",
-			remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
+		w.warn(field, "may name the split of each row, but it is an input, and the rows of all splits are trained on; "+
+			"to hold rows out, give them the value test and use %s; otherwise use %s",
+			remedy.Set("data.test", map[string]string{"column": col.Name}), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
 		w.warnOf(finding.Empty, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
 			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
@@ -271,7 +271,7 @@ var (
 )
 
 // isSplitColumn reports whether a column appears to record which split each row belongs to, judging by the column's name
-// or its categories.
+// or its categories. A new job obeys such a column, unless its values are ambiguous or the job chooses other test rows.
 func isSplitColumn(col *csvColumn) bool {
 	values := len(col.Categories)
 	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
