@@ -91,7 +91,7 @@ func TestOverridesChangePartsOfDefaults(t *testing.T) {
 		{"table", "data.test.seed=3", "data.test", "map[fraction:0.2 seed:3 stratify:true]"},
 		{"table", "data.test.time=median_house_value", "data.test", "map[fraction:0.2 time:median_house_value]"},
 		{"table", "data.test.seed=null", "data.test", "map[fraction:0.2 stratify:true]"},
-		{"continued", "data.test.seed=3", "data.test.seed", "3"},
+		{"continued", "data.test.seed=3 data.appended_at=0", "data.test.seed", "3"},
 		{"photos", "augment[0].crop.padding=1", "augment", "[map[crop:1]]"},
 		{"encoder", "model.mode=lora lr=0.0001", "model[0].pretrained.mode", "lora"},
 		{"texts", "groups[0].lr_factor=7", "groups[0].lr_factor", "7"},

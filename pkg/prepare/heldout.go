@@ -1,6 +1,7 @@
 package prepare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ func (j *Job) isolate(old *startmodel.Model) {
 	unrelated := old.Data == nil || old.Job != nil && old.Job.Data.Format != j.Spec.Data.Format
 	isolated := j.isolated[:0]
 	for name, s := range j.Splits() {
-		if unrelated || old.Isolates(name, s.Manifest, j.Train.Manifest) {
+		if unrelated || old.Isolates(name, s.Manifest, j.Train.Manifest) || old.IsolatesAppended(name, &j.Spec.Data) {
 			isolated = append(isolated, name)
 		}
 	}
@@ -38,6 +39,31 @@ func (j *Job) isolate(old *startmodel.Model) {
 		judged, files = shard.Validation, j.Spec.Data.Validation
 	}
 	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
+}
+
+// SplitNote tells the user which rule decides the splits of a table, if its rows are not simply drawn at random.
+// Otherwise it returns "".
+func (j *Job) SplitNote() string {
+	test, validation := j.Spec.Data.Test, j.Spec.Data.Validation
+	var rules []string
+	if column := cmp.Or(test.Column, validation.Column); column != "" {
+		rules = append(rules, fmt.Sprintf("the rows that column %q marks are held out", column))
+	}
+	if at := j.Spec.Data.AppendedAt(); len(at) > 0 && at[len(at)-1] > 0 {
+		rules = append(rules, fmt.Sprintf("the first %d rows stay in the splits that they had before more were appended", at[len(at)-1]))
+	}
+
+	_, isTable := j.Spec.Data.Options.(*dataset.CSV)
+	if group := cmp.Or(test.Group, validation.Group); group != "" && isTable {
+		rules = append(rules, fmt.Sprintf("rows with the same %q stay in one split", group))
+	} else if copies := cmp.Or(test.Copies, validation.Copies); copies != "" && copies != dataset.CopiesApart {
+		rules = append(rules, "copies of a row stay in one split")
+	}
+
+	if rules == nil {
+		return ""
+	}
+	return "split: " + strings.Join(rules, "; ")
 }
 
 // leaks returns warnings about validation and test splits on which the given model may have been trained. That model is

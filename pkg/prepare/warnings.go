@@ -123,7 +123,7 @@ func (j *Job) Notes() []string {
 	for _, note := range defaults.Of(j.Spec).Notes {
 		notes = append(notes, "warning: "+note)
 	}
-	for _, note := range []string{j.PrecisionNote(), j.PrefixNote(), j.ScaleNote(), j.MemoryNote()} {
+	for _, note := range []string{j.SplitNote(), j.PrecisionNote(), j.PrefixNote(), j.ScaleNote(), j.MemoryNote()} {
 		if note != "" {
 			notes = append(notes, note)
 		}

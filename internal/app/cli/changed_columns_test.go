@@ -155,18 +155,22 @@ func TestContinuedModelAndAnEmptyColumn(t *testing.T) {
 
 func TestColumnThatNamesTheSplit(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for column, warns := range map[string]bool{
-		"x: train valid test": true, "x: Training PublicTest PrivateTest": true, "x: train val test restval": true,
-		"is_train: True False": true, "isTest: 0 1": true, "train: T F": true, "split: 0 1 2": true,
-		"x: train bus car": false, "x: dev test prod": false, "x: train bus test": false, "x: dev sales test training": false,
-		"is_valid: True False": false, "train: ICE RE S": false, "split: 0.5 1 2": false, "split: 31 35 42": false,
+	const obeyed, ambiguous, feature = "marks are held out", "may name the split", ""
+	for column, want := range map[string]string{
+		"x: train valid test": obeyed, "x: Training PublicTest PrivateTest": obeyed, "x: train val test restval": obeyed,
+		"is_train: True False": obeyed, "isTest: 0 1": obeyed, "train: T F": ambiguous, "split: 0 1 2": ambiguous,
+		"x: train bus car": feature, "x: dev test prod": feature, "x: train bus test": feature, "x: dev sales test training": feature,
+		"is_valid: True False": feature, "train: ICE RE S": feature, "split: 0.5 1 2": feature, "split: 31 35 42": feature,
 	} {
 		name, values, _ := strings.Cut(column, ":")
 		words := strings.Fields(values)
 		table := shopTable(0, func(row int) string { return words[row%len(words)] })
 		write(t, "t.csv", strings.Replace(table, "extra", name, 1))
-		if out := typedLine(t, "validate t.csv --target units"); strings.Contains(out, "names the split") != warns {
-			t.Errorf("%s:\n%s", column, out)
+		out := typedLine(t, "validate t.csv --target units")
+		for _, message := range []string{obeyed, ambiguous} {
+			if strings.Contains(out, message) != (message == want) {
+				t.Errorf("%s: want the message %q:\n%s", column, want, out)
+			}
 		}
 	}
 }

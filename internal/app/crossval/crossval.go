@@ -132,8 +132,15 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	}
 	// Keep the grouping or time order of the job's own splits. If it has neither, stratify the folds by class.
 	split := autojob.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
-	if len(split) == 0 && (classes || data.Test.Stratify) {
+	if len(split) == 0 && classes || data.Test.Stratify {
 		split["stratify"] = true
+	}
+	// Rows that a column marks as test stay out of all folds, like the rows of a test file.
+	if data.Test.Column != "" {
+		split["column"] = data.Test.Column
+	}
+	if data.Test.Copies != "" {
+		split["copies"] = data.Test.Copies
 	}
 	split["folds"] = folds
 	if data.Test.Seed != 0 {

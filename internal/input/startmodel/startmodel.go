@@ -157,3 +157,19 @@ func (m *Model) Isolates(split shard.Split, records, train *shard.Manifest) bool
 	}
 	return same(shard.Train, train) || split != shard.Train && (same(shard.Test, records) || same(shard.Validation, records))
 }
+
+// IsolatesAppended is like Isolates, for a new job whose table has rows that were appended since this model was
+// trained. The job's data.appended_at then keeps the older rows in their splits.
+func (m *Model) IsolatesAppended(split shard.Split, data *dataset.Spec) bool {
+	at := data.AppendedAt()
+	if slices.Equal(at, []int{0}) { // The user has declared that all rows are new.
+		return split != shard.Train
+	}
+	if m.Training == nil || m.Training.Data.Refit || len(at) <= len(m.Training.Data.AppendedAt()) {
+		return false
+	}
+
+	test, validation := data.DrawsLike(&m.Training.Data)
+	sameRows := validation || test && split == shard.Test
+	return sameRows && (m.Splits[split].Isolated || m.Training.Start.Weights == "")
+}

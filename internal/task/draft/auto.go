@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
@@ -27,6 +26,8 @@ type AutoJob struct {
 	Root string
 	// Table holds the inferred column types. It is nil until Profile has run.
 	Table *profile.Table
+
+	marked int // the number of rows that a split column holds out
 }
 
 // TypeID is the type of a categorical column whose values are mapped to learned embeddings.
@@ -99,10 +100,6 @@ func asClasses(c *profile.Column, rows int64) string {
 	return fmt.Sprintf("; if its values are classes, use %s", remedy.Column(c.Name, "category"))
 }
 
-// MayUseNewFields reports whether defaults may add job fields that old workers do not support. They may not if the job
-// explicitly asks for the first edition (the oldest version of the numerics).
-func (a *AutoJob) MayUseNewFields() bool { return !a.Has("edition") || a.Edition != edition.First }
-
 // SetZones sets data.zones, which records for each date column whether its values include a time zone. It skips a job
 // that starts from another model's weights, because that job must read times in the same way as that model.
 func (a *AutoJob) SetZones() {
@@ -140,6 +137,7 @@ func HeldOutFraction(usual float64, records int) float64 {
 // also returns the approximate number of records that remain for training.
 func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 	t, data := a.Defaults(), a.Data
+	records = max(records-a.marked, 1)
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
 		if split.IsZero() {
 			split.Fraction, split.Stratify = HeldOutFraction(fraction, records), stratify
@@ -182,6 +180,10 @@ func (a *AutoJob) SetSplits(records int, classes bool) int {
 }
 
 func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
+	if a.Has(path + ".column") {
+		return
+	}
+
 	fields := object{"fraction": fraction}
 	if stratify {
 		fields["stratify"] = true

@@ -71,6 +71,9 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	}
 	a.findTexts()
 	a.chooseTypes(targets)
+	if err := a.SplitTable(ctx, targets); err != nil {
+		return err
+	}
 	if a.start == nil {
 		if err := draft.Review(ctx, a.Spec, a.Root, a.Table); err != nil {
 			return err

@@ -294,7 +294,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
+	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.SplitNote(), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}
