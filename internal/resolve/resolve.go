@@ -40,6 +40,7 @@ func stages() (completing, pinning, reading, training []stage) {
 	pinning = []stage{
 		{(*resolver).inherit, defaults.StartModel, "as in the job that trained it"},
 		{(*resolver).pin, defaults.Default, "follows from the files of the pretrained model"},
+		{(*resolver).splitColumn, defaults.Default, "the table names the split of each row"},
 	}
 	reading = []stage{
 		{(*resolver).claim, defaults.Default, "the data show the task"},
@@ -48,6 +49,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).chats, defaults.Default, "the conversations need it"},
 		labels,
 		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
+		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 	}
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{

@@ -62,7 +62,7 @@ func (d *decoder) fieldOfEdition14() string {
 	if d.dataRules() >= rules.CleanedChats {
 		return "data.rules"
 	}
-	return ""
+	return d.splitFieldOfEdition14()
 }
 
 // fieldOfEdition13 returns the name of a field in the job that release 0.10 does not support, or "" if there is none. A
