@@ -247,3 +247,7 @@ short prefix-full "data: {train: prompts.jsonl, $held}" 'model: {pretrained: gem
 
 # Version 0.12: early stopping gets a validation set.
 short early-stop-validated 'version: "0.12"' "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam' 'early_stop: {patience: 2}'
+
+# Edition 14: the rules 8, which this job gets by default.
+calls='{% if tools %}w10 {% endif %}{% for m in messages %}{{ m.content }} {% for c in m.tool_calls | default([]) %}{{ c.function.name }} {% for key in c.function.arguments %}{{ key }} {% endfor %}{% endfor %}{{ eos_token }} {% endfor %}'
+short cleaned-chats "data: {train: strays.jsonl, template: '$calls', $held}" 'model: {pretrained: llama}'
