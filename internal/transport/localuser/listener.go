@@ -9,8 +9,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc/codes"
 )
 
 // requestTimeout is how long a client that has not been admitted may take to send a request.
@@ -128,9 +126,12 @@ func (o *oneConn) Accept() (net.Conn, error) {
 // Close leaves the underlying listener open.
 func (*oneConn) Close() error { return nil }
 
+// These are gRPC status codes.
+const permissionDenied, unavailable = 7, 14
+
 // refuse denies a request over gRPC, with the given code, or over HTTP. It also closes the connection, so that the
 // client's next attempt is checked again.
-func refuse(w http.ResponseWriter, r *http.Request, code codes.Code, message string) {
+func refuse(w http.ResponseWriter, r *http.Request, code int, message string) {
 	w.Header().Set("Connection", "close")
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 		http.Error(w, message, http.StatusForbidden)
@@ -138,6 +139,6 @@ func refuse(w http.ResponseWriter, r *http.Request, code codes.Code, message str
 	}
 	// A gRPC error is a response without a body, whose headers hold the status.
 	w.Header().Set("Content-Type", "application/grpc")
-	w.Header().Set("Grpc-Status", strconv.Itoa(int(code)))
+	w.Header().Set("Grpc-Status", strconv.Itoa(code))
 	w.Header().Set("Grpc-Message", url.PathEscape(message))
 }

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"google.golang.org/grpc/codes"
 )
 
 const (
@@ -78,7 +76,7 @@ func byOwner(l net.Listener, tables fs.FS, owner int, group string) *Listener {
 		}
 		return conn, uid == owner || uid == 0 || group != "" && isMember(ctx, uid, group)
 	}
-	return newListener(l, check, func(w http.ResponseWriter, r *http.Request) { refuse(w, r, codes.PermissionDenied, message) })
+	return newListener(l, check, func(w http.ResponseWriter, r *http.Request) { refuse(w, r, permissionDenied, message) })
 }
 
 // isMember reports whether a user belongs to the named group. It asks the program id, because without cgo the package

@@ -15,8 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
@@ -97,9 +95,9 @@ func (g *tokenGuard) refuse(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	code := codes.PermissionDenied
+	code := permissionDenied
 	if time.Now().Before(g.strictFrom) {
-		code = codes.Unavailable
+		code = unavailable
 	}
 	refuse(w, r, code, fmt.Sprintf("the lockstep node at %s serves only the user who started it, whose commands find its token in %s. "+
 		"If that is you, use lockstep 0.12 or newer with the same LOCKSTEP_HOME, and open the web UI with `lockstep ui -c %s`; otherwise %s",
