@@ -12,12 +12,11 @@ type ErrorKind int
 
 // These are the kinds that callers react to.
 const (
-	OtherError   ErrorKind = iota
-	DiskFull               // The disk is full, or the user's quota is used up.
-	TooManyLinks           // A file has too many hard links. ext4 allows 65,000, and NTFS 1,024.
-	Unreadable             // The disk has lost the data.
-	FileBusy               // Windows only: the file may be open elsewhere, which prevents renaming and deleting it.
-	InvalidName            // Windows only: the file name is not allowed, for example because it contains * or ?.
+	OtherError  ErrorKind = iota
+	DiskFull              // The disk is full, or the user's quota is used up.
+	Unreadable            // The disk has lost the data.
+	FileBusy              // Windows only: the file may be open elsewhere, which prevents renaming and deleting it.
+	InvalidName           // Windows only: the file name is not allowed, for example because it contains * or ?.
 )
 
 // KindOf classifies a system error, which may be wrapped.
@@ -26,8 +25,6 @@ func KindOf(err error) ErrorKind {
 	switch code {
 	case syscall.ENOSPC, syscall.EDQUOT:
 		return DiskFull
-	case syscall.EMLINK:
-		return TooManyLinks
 	case syscall.EIO:
 		return Unreadable
 	}

@@ -11,10 +11,9 @@ import (
 
 func TestKindOf(t *testing.T) {
 	_, missing := os.Open("missing")
-	kinds := map[error]ErrorKind{nil: OtherError, missing: OtherError, syscall.ENOSPC: DiskFull, syscall.EMLINK: TooManyLinks, syscall.EIO: Unreadable}
+	kinds := map[error]ErrorKind{nil: OtherError, missing: OtherError, syscall.ENOSPC: DiskFull, syscall.EIO: Unreadable}
 	if runtime.GOOS == "windows" { // the numbers of winerror.h
 		kinds[syscall.Errno(112)] = DiskFull
-		kinds[syscall.Errno(1142)] = TooManyLinks
 		kinds[syscall.Errno(23)] = Unreadable
 		kinds[syscall.Errno(32)] = FileBusy
 		kinds[syscall.Errno(123)] = InvalidName

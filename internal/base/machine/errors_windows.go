@@ -11,8 +11,6 @@ func nativeKind(code syscall.Errno) ErrorKind {
 	switch code {
 	case windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED:
 		return DiskFull
-	case windows.ERROR_TOO_MANY_LINKS:
-		return TooManyLinks
 	case windows.ERROR_CRC, windows.ERROR_IO_DEVICE, windows.ERROR_FILE_CORRUPT:
 		return Unreadable
 	case windows.ERROR_SHARING_VIOLATION, windows.ERROR_DELETE_PENDING,

@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // Tree is a temporary directory of hard links, in which a job can read its uploaded files under their original paths.
+// Where the file system refuses a link, the tree has a copy.
 type Tree struct {
 	// Root is the directory against which the job's relative paths are resolved. It is not a local path: Scope maps it
 	// to one.
@@ -74,10 +74,10 @@ func (t *Tree) link(ctx context.Context) (err error) {
 		}
 		from := cmp.Or(copies[e.File], t.store.path("files", e.SHA256))
 		err := os.Link(from, path)
-		// Many files can have the same content, as label files often do. At the file system's link limit, make a copy
-		// and link further duplicates to that copy.
-		if machine.KindOf(err) == machine.TooManyLinks {
-			copies[e.File], err = path, copyFile(from, path)
+		// Some file systems refuse hard links, and all limit their number, which label files with the same content can
+		// reach. Make a copy then, and link further duplicates to that copy.
+		if err != nil {
+			copies[e.File], err = path, copyFile(ctx, from, path)
 		}
 		if err != nil {
 			return err
@@ -91,7 +91,8 @@ func (t *Tree) link(ctx context.Context) (err error) {
 	return nil
 }
 
-func copyFile(from, to string) error {
+// copyFile copies a file in pieces, so that a large one shows progress and can be interrupted.
+func copyFile(ctx context.Context, from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
 		return err
@@ -101,7 +102,14 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, in)
+	for err == nil {
+		_, err = io.CopyN(out, in, syncBytes)
+		progress.Advance(ctx)
+		err = cmp.Or(err, ctx.Err())
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
 	return errors.Join(err, out.Close())
 }
 
