@@ -179,6 +179,8 @@ func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 type Collect struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`
+	// KeepOptimizer keeps the optimizer's state nevertheless, for a cluster that adopts the job (see [Adoption]).
+	KeepOptimizer bool `json:"keep_optimizer,omitzero" log:"8"`
 }
 
 func (*Collect) kind() string { return "collect" }
@@ -194,7 +196,9 @@ func (o *Collect) apply(s *State, _ Command) (string, error) {
 			return fmt.Errorf("%w: it is %s, and has no result", ErrPhase, j.Phase)
 		}
 		j.Call.Collected = true
-		j.dropOptimizer()
+		if !o.KeepOptimizer {
+			j.dropOptimizer()
+		}
 		return nil
 	})
 }

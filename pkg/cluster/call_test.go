@@ -31,7 +31,7 @@ func TestOnlyTheLastClientOwnsACall(t *testing.T) {
 
 	refuses := func(lease uint64) {
 		t.Helper()
-		for _, op := range []Op{&Cancel{Job: "a-1", Lease: &lease}, &AppendFeed{Job: "a-1", Lease: lease}, &Collect{"a-1", lease}} {
+		for _, op := range []Op{&Cancel{Job: "a-1", Lease: &lease}, &AppendFeed{Job: "a-1", Lease: lease}, &Collect{Job: "a-1", Lease: lease}} {
 			if _, err := s.apply(op); !errors.Is(err, ErrReplaced) {
 				t.Errorf("%T: %v", op, err)
 			}
@@ -73,7 +73,7 @@ func TestOptimizerIsKeptUntilItIsCollected(t *testing.T) {
 		{&Done{Job: "a-1", Generation: 1, WeightsSHA: "abc"}, true, true},
 		{&Lost{Job: "a-1", Blob: state}, false, true},
 		{store, true, true},
-		{&Collect{"a-1", lease}, false, false},
+		{&Collect{Job: "a-1", Lease: lease}, false, false},
 		{&Archive{"a-1"}, false, false},
 	} {
 		must(t, s.state, step.op)
@@ -134,7 +134,7 @@ func TestCallIsRestoredFromSourcesInAnyOrder(t *testing.T) {
 			case "client":
 				applyOn(t, restored, 3, &RestoreLease{j.ID, j.Call.Lease})
 			case "collect":
-				applyOn(t, restored, 3, &Collect{j.ID, j.Call.Lease})
+				applyOn(t, restored, 3, &Collect{Job: j.ID, Lease: j.Call.Lease})
 				want.Call.Collected, want.Optimizer = true, Blob{}
 			}
 		}

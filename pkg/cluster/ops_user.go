@@ -27,6 +27,8 @@ type Submit struct {
 	// Resumes, if it is not nil, refers to a cancelled job with the same job file and data. That job is resumed instead
 	// of queueing a new one.
 	Resumes *Resume `json:"resumes,omitzero" log:"5"`
+	// Adopts, if it is not nil, makes the job continue a job of another cluster.
+	Adopts *Adoption `json:"adopts,omitzero" log:"8"`
 	// Follows is set if the job continues the training of an earlier job. Only its fields Job, Epochs and Steps are
 	// used.
 	Follows Follows `json:"follows,omitzero" log:"7"`
@@ -198,6 +200,9 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	}
 	if o.Follows.Job != "" {
 		s.linkSuccessor(j, o.Follows, c)
+	}
+	if o.Adopts != nil && o.Adopts.Job != nil {
+		j = o.adopt(s, c, j)
 	}
 	s.put(j)
 	return j.ID, nil

@@ -57,7 +57,7 @@ func (d *commandGenerator) network() Network {
 func (d *commandGenerator) callOp(id string) Op {
 	lease := uint64(d.now.UnixMilli()) * d.Uint64N(2)
 	attach := &Attach{Job: id, RequestID: fmt.Sprint(d.IntN(9)), Call: Call{Leased: d.IntN(3) > 0}, Supervised: d.IntN(3) > 0, MinWorkers: d.IntN(3), MaxWorkers: d.IntN(5)}
-	return []Op{attach, attach, &RestoreLease{id, lease}, &Collect{id, lease}, &Cancel{Job: id, Lease: &lease}}[d.IntN(5)]
+	return []Op{attach, attach, &RestoreLease{id, lease}, &Collect{Job: id, Lease: lease}, &Cancel{Job: id, Lease: &lease}}[d.IntN(5)]
 }
 
 func (d *commandGenerator) op(s *State) Op {

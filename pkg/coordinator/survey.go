@@ -7,8 +7,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -23,7 +21,7 @@ type planningService struct {
 // If the user is repeating a request with "machines: all" whose earlier job can be continued, Survey instead returns
 // that job's id and the number of machines that was planned for it.
 func (p *planningService) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
-	if j := calls.Planned(p.jobs.c.fsm.Clone(), auth.UserOf(ctx).Name, r); j != nil {
+	if j := p.jobs.c.submissions.Planned(ctx, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
 	}
 

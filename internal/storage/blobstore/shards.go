@@ -43,7 +43,7 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	list, _ := ListFile(id) // This cannot fail, because encode has just produced the id.
 	// Hold the list too, because a deleted job may have had an identical list that is now being removed.
 	release = s.Hold(append(files, list)...)
-	if err = s.adoptAll(ctx, files, path); err == nil {
+	if err = s.AdoptAll(ctx, files, path); err == nil {
 		err = s.Put(ctx, list, bytes.NewReader(text))
 	}
 	if err != nil {
@@ -53,9 +53,9 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
 }
 
-// adoptAll adds local files to the store if it lacks them. It hard-links each file where possible, which needs no disk
+// AdoptAll adds local files to the store if it lacks them. It hard-links each file where possible, which needs no disk
 // space, and copies it otherwise. The caller must protect the files with Hold.
-func (s *Store) adoptAll(ctx context.Context, files []File, path func(name string) string) error {
+func (s *Store) AdoptAll(ctx context.Context, files []File, path func(name string) string) error {
 	missing := s.Missing(files)
 	if err := s.makeRoomForLinks(missing); err != nil {
 		return err

@@ -42,7 +42,7 @@ func TryLock(path string) (io.Closer, error) {
 func Held(path string) bool {
 	lock, err := tryFlock(path)
 	if unsupported(err) {
-		return leased(path)
+		return Leased(path, maxSkew)
 	}
 	return err != nil || lock.Close() != nil
 }

@@ -171,15 +171,15 @@ func removeClaim(file string) error {
 // maxSkew is the largest clock difference between machines that is tolerated when judging a lease by its age.
 const maxSkew = time.Hour
 
-// leased reports whether any process might hold the lease for path. It neither waits for a heartbeat nor takes the
-// lease over.
-func leased(path string) bool {
+// Leased reports whether any process might hold the lease for path. A holder on another machine counts as gone once its
+// last heartbeat is older than maxSilence. Leased neither waits for a heartbeat nor takes the lease over.
+func Leased(path string, maxSilence time.Duration) bool {
 	c, err := readClaim(path + leaseSuffix)
 	if c == nil {
 		return err != nil
 	}
 	state := c.holder.state()
-	return state == running || state == unknown && time.Since(c.refreshed) < maxSkew
+	return state == running || state == unknown && time.Since(c.refreshed) < maxSilence
 }
 
 // gone reports whether an error means that a file was removed, by this machine or another.

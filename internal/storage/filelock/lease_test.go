@@ -47,13 +47,13 @@ func TestLeaseIsExclusiveAndLeavesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := TryLease(path); !errors.Is(err, ErrLocked) || !leased(path) {
-			t.Errorf("a second lease: %v; leased: %t", err, leased(path))
+		if _, err := TryLease(path); !errors.Is(err, ErrLocked) || !Leased(path, maxSkew) {
+			t.Errorf("a second lease: %v; leased: %t", err, Leased(path, maxSkew))
 		}
 		if err := errors.Join(lease.Refresh(), lease.Close(), lease.Close()); err != nil {
 			t.Error(err)
 		}
-		if left, _ := os.ReadDir(dir); len(left) > 0 || leased(path) {
+		if left, _ := os.ReadDir(dir); len(left) > 0 || Leased(path, maxSkew) {
 			t.Errorf("left: %v", left)
 		}
 	}
@@ -128,8 +128,8 @@ func TestHolderWhoseClockStandsStillKeepsItsLease(t *testing.T) {
 		}
 		refresh()
 		time.AfterFunc(refreshEvery+time.Millisecond, refresh)
-		if _, err := TryLease(path); !errors.Is(err, ErrLocked) || !leased(path) {
-			t.Errorf("a second lease: %v; leased: %t", err, leased(path))
+		if _, err := TryLease(path); !errors.Is(err, ErrLocked) || !Leased(path, maxSkew) {
+			t.Errorf("a second lease: %v; leased: %t", err, Leased(path, maxSkew))
 		}
 	})
 }

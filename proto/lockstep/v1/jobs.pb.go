@@ -845,6 +845,10 @@ type SubmitRequest struct {
 	// If true, and the newest job that matches this request's attach_key was cancelled, that job is resumed from its
 	// checkpoint. Whether the resumed job pauses for callbacks is decided by this request's "supervised" field.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
+	// If true together with resume_cancelled, the request only finds the unfinished job that it would continue, and
+	// starts no training. SubmitResponse.job_id is empty if there is no such job. Only the cluster of `lockstep run`
+	// supports this; other clusters ignore the field.
+	FindOnly bool `protobuf:"varint,70,opt,name=find_only,json=findOnly,proto3" json:"find_only,omitempty"`
 	// If true, the client can fetch the optimizer's state, and Supervision.Weights includes it.
 	//
 	// A job without callbacks (see the "supervised" field) then pauses after its last epoch, so that the client can
@@ -1015,6 +1019,13 @@ func (x *SubmitRequest) GetAttachKey() string {
 func (x *SubmitRequest) GetResumeCancelled() bool {
 	if x != nil {
 		return x.ResumeCancelled
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetFindOnly() bool {
+	if x != nil {
+		return x.FindOnly
 	}
 	return false
 }
@@ -3573,7 +3584,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x15\n" +
-	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\xf5\a\n" +
+	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\x92\b\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -3594,7 +3605,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x0estep_callbacks\x18% \x01(\v2\x1a.lockstep.v1.StepCallbacksR\rstepCallbacks\x12\x1d\n" +
 	"\n" +
 	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
-	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
+	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12\x1b\n" +
+	"\tfind_only\x18F \x01(\bR\bfindOnly\x12%\n" +
 	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12\x14\n" +
 	"\x05feeds\x18! \x01(\bR\x05feeds\x12,\n" +
 	"\x12omit_cluster_notes\x18) \x01(\bR\x10omitClusterNotes\x124\n" +

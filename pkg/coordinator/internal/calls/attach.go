@@ -266,7 +266,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		if slices.Contains(exact, j) {
 			return true
 		}
-		if _, known := compared[j.ID]; !known && sameData(op, j) {
+		if _, known := compared[j.ID]; !known && op.SameData(j) {
 			compared[j.ID] = c.sameSettings(ctx, op, j, len(compared) < maxComparisons)
 		}
 		return compared[j.ID]
@@ -288,15 +288,6 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		}
 	}
 	return all, twins
-}
-
-// sameData reports whether an existing job and a newly submitted job have the same name, dataset, data manifests and
-// number of lanes (slices of the global batch).
-func sameData(op *cluster.Submit, j *cluster.Job) bool {
-	return j.Name == op.Name && j.Data == op.Data && j.Lanes == op.Lanes &&
-		slices.EqualFunc(op.TextFields(), j.TextFields(), func(a, b cluster.TextField) bool {
-			return a.Inline == &op.Spec || a.Inline == &op.About || a.Blob() == b.Blob()
-		})
 }
 
 // sameSettings reports whether the job j and the submission op train the same model, although their job files differ.

@@ -55,6 +55,8 @@ type Config struct {
 	Notify  func()
 	// Status turns an error into a gRPC status.
 	Status func(error) error
+	// KeepsOptimizers keeps the optimizer's final state of a job even after its client has collected it.
+	KeepsOptimizers bool
 
 	// Text returns the content of a job file. For a small file, the argument inline already holds the content. A large
 	// file is read from the blob store.

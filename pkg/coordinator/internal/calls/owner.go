@@ -88,5 +88,5 @@ func (s *collection) Collect(ctx context.Context, r *pb.CollectRequest) (*pb.Col
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CollectResponse{}, c.Status(c.propose(&cluster.Collect{Job: j.ID, Lease: r.Lease}))
+	return &pb.CollectResponse{}, c.Status(c.propose(&cluster.Collect{Job: j.ID, Lease: r.Lease, KeepOptimizer: c.KeepsOptimizers}))
 }

@@ -43,6 +43,7 @@ const (
 // lease protects it.
 type outputs struct {
 	*node
+	beforeCollect func() error // beforeCollect may be nil; see Store.BeforeCollect.
 
 	mu     sync.Mutex // mu guards the leases. It also keeps a file from being deleted while it is being pinned.
 	leases map[lease]leased
@@ -270,6 +271,12 @@ func (o *outputs) collect() {
 	}
 	o.copies.forget(func(key string) bool { return !blobstore.IsID(key) && !needed[key] })
 
+	if o.beforeCollect != nil {
+		if err := o.beforeCollect(); err != nil {
+			o.log.Warn("old checkpoints and models are kept for now", zap.Error(err))
+			return
+		}
+	}
 	unneeded := slices.DeleteFunc(o.Blobs.Pinned(), func(hash string) bool { return needed[hash] })
 	if err := o.Blobs.Unpin(unneeded...); err != nil {
 		o.log.Warn("cannot delete a checkpoint or model", zap.Error(err))

@@ -52,7 +52,7 @@ func (s *Service) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried
 	// If the user is running the same command again, reuse the earlier job's plan, so that the request can continue
 	// that job.
 	r.CallDigest = calls.Key(fmt.Sprintf("%q %q", r.JobYaml, r.Overrides))
-	if j := calls.Planned(s.State.Clone(), auth.UserOf(ctx).Name, r, tried...); j != nil {
+	if j := s.Planned(ctx, r, tried...); j != nil {
 		r.Overrides, r.ScaleOverride = append(r.Overrides, j.Call.Scale), j.Call.Scale
 		note := fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)
 		return expansion{request: r, notes: []string{note}, borrowed: true}, nil

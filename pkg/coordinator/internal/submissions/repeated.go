@@ -31,6 +31,7 @@ func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, data
 	content.FileName, content.RequestId = head.Name, ""
 	content.PackedImages, content.TableBytes, content.AppliedOverrides = 0, 0, nil
 	content.Detach, content.ResumeCancelled, content.WantsLease = false, false, false
+	content.FindOnly = false
 	content.Supervised, content.StepCallbacks, content.WithOptimizer = false, nil, false
 
 	var complete bool

@@ -38,6 +38,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/siblings"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -64,6 +65,8 @@ type Config struct {
 	Intake  *intake.Intake
 	Checker *jobcheck.Checker
 	Log     *zap.Logger
+	// Siblings finds the jobs of other launches. It is nil outside `lockstep run`.
+	Siblings *siblings.Finder
 	// Now returns the wall-clock time, as it is stored in the replicated state.
 	Now func() time.Time
 	// Status turns an error into a gRPC status.

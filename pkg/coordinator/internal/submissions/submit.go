@@ -33,6 +33,7 @@ func stages() (admitting []stage[*admission], queuing []stage[*candidate]) {
 		(*candidate).checkJob,
 		(*candidate).advise,
 		(*candidate).attachPrepared,
+		(*candidate).adoptEarlier,
 		(*candidate).replanBorrowed,
 		(*candidate).replicateData,
 		(*candidate).commit,

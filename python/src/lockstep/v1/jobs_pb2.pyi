@@ -425,7 +425,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., job_id: _Optional[str] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["applied_overrides", "attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
+    __slots__ = ["applied_overrides", "attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "find_only", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -442,6 +442,7 @@ class SubmitRequest(_message.Message):
     FEEDS_FIELD_NUMBER: _ClassVar[int]
     FILE_DIGESTS_FIELD_NUMBER: _ClassVar[int]
     FILE_NAME_FIELD_NUMBER: _ClassVar[int]
+    FIND_ONLY_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
     OMIT_CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
@@ -466,6 +467,7 @@ class SubmitRequest(_message.Message):
     feeds: bool
     file_digests: _containers.ScalarMap[str, str]
     file_name: str
+    find_only: bool
     follows: Follows
     job_yaml: bytes
     omit_cluster_notes: bool
@@ -481,7 +483,7 @@ class SubmitRequest(_message.Message):
     validate_only: bool
     wants_lease: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., find_only: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "benchmark", "finished", "job_id", "knows_follows", "lease", "notes", "reference"]

@@ -1,0 +1,170 @@
+package siblings
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+type change func(*cluster.Job)
+
+func supervised(j *cluster.Job) { j.Supervised = true }
+func fed(j *cluster.Job)        { j.Fed = true }
+func collected(j *cluster.Job)  { j.Call.Collected = true }
+func otherData(j *cluster.Job)  { j.TrainManifest = []byte("other") }
+
+// jobAt returns a job of 100 steps with a checkpoint at the given step. At step 100, the job has succeeded.
+func jobAt(spec string, step int64, changes ...change) *cluster.Job {
+	j := &cluster.Job{Name: "net", Spec: []byte(spec), Phase: cluster.Running, Epochs: 1, StepsPerEpoch: 100}
+	if step == 100 {
+		j.Phase, j.Model = cluster.Succeeded, cluster.Blob{SHA256: "model", Size: 1}
+	} else if step > 0 {
+		j.Checkpoints = []cluster.Checkpoint{{Cursor: cluster.Cursor{Step: step}, SHA256: fmt.Sprint("step ", step), Stored: true}}
+	}
+	for _, change := range changes {
+		change(j)
+	}
+	return j
+}
+
+func stateOf(t *testing.T, jobs ...*cluster.Job) *cluster.State {
+	t.Helper()
+	for i, j := range jobs {
+		j.ID, j.Number, j.SubmittedAt = fmt.Sprint("net-", i+1), uint64(i+1), time.Unix(int64(i), 0)
+	}
+	text, _ := json.Marshal(map[string]any{"v": 1, "log_version": 8, "jobs": jobs})
+	state, err := cluster.Restore(bytes.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return state
+}
+
+func published(t *testing.T, sameScript bool, jobs ...*cluster.Job) Sibling {
+	t.Helper()
+	p := Publisher{DataDir: t.TempDir(), State: func() *cluster.State { return stateOf(t, jobs...) }}
+	if err := p.Publish(); err != nil {
+		t.Fatal(err)
+	}
+	return Sibling{p.DataDir, sameScript}
+}
+
+// finderOf returns a Finder for which copying a file fails with the error that the map has for the file's hash.
+func finderOf(failures map[string]error, own []*cluster.Job, siblings ...Sibling) *Finder {
+	return &Finder{
+		List:         func() []Sibling { return siblings },
+		Own:          func() []*cluster.Job { return own },
+		Import:       func(_ context.Context, _ string, files []cluster.Blob) error { return failures[files[0].SHA256] },
+		SameSettings: func(_ context.Context, a, b []byte) bool { return bytes.EqualFold(a, b) },
+	}
+}
+
+func TestWhichJobIsAdopted(t *testing.T) {
+	const none, finished = 0, 101
+	type jobs = []*cluster.Job
+	for name, c := range map[string]struct {
+		theirs, own        jobs
+		op                 cluster.Submit
+		sameScript, paused bool
+		want               int64
+	}{
+		"the most advanced":                    {theirs: jobs{jobAt("a", 10), jobAt("a", 30), jobAt("a", 20), jobAt("b", 90)}, want: 30},
+		"other settings":                       {theirs: jobs{jobAt("b", 10)}, want: none},
+		"another spelling":                     {theirs: jobs{jobAt("A", 10)}, want: 10},
+		"other data":                           {theirs: jobs{jobAt("a", 10, otherData)}, want: none},
+		"no checkpoint":                        {theirs: jobs{jobAt("a", 0)}, want: none},
+		"a model that was received":            {theirs: jobs{jobAt("a", 99), jobAt("a", 100, collected)}, want: finished},
+		"a model, but a checkpoint is wanted":  {theirs: jobs{jobAt("a", 100)}, paused: true, want: none},
+		"a model without its optimizer":        {theirs: jobs{jobAt("a", 100)}, op: cluster.Submit{WithOptimizer: true}, want: none},
+		"callbacks of the same script":         {theirs: jobs{jobAt("a", 10, supervised)}, op: cluster.Submit{Supervised: true}, sameScript: true, want: 10},
+		"callbacks after starting over":        {theirs: jobs{jobAt("a", 30, supervised), jobAt("a", 10, supervised)}, op: cluster.Submit{Supervised: true}, sameScript: true, want: 10},
+		"callbacks of another script":          {theirs: jobs{jobAt("a", 10, supervised)}, op: cluster.Submit{Supervised: true}, want: none},
+		"callbacks that were removed":          {theirs: jobs{jobAt("a", 10, supervised)}, sameScript: true, want: none},
+		"callbacks that must run again":        {theirs: jobs{jobAt("a", 100, supervised, collected)}, op: cluster.Submit{Supervised: true}, sameScript: true, want: none},
+		"the loader of the same script":        {theirs: jobs{jobAt("a", 100, fed)}, sameScript: true, want: finished},
+		"the loader of another script":         {theirs: jobs{jobAt("a", 100, fed)}, want: none},
+		"a second loader for the same job too": {theirs: jobs{jobAt("a", 100, fed)}, own: jobs{jobAt("a", 100, fed)}, sameScript: true, want: none},
+	} {
+		op := c.op
+		op.Name, op.Spec = "net", []byte("a")
+		if err := finderOf(nil, c.own, published(t, c.sameScript, c.theirs...)).Adopt(t.Context(), &op, c.paused); err != nil {
+			t.Fatal(err)
+		}
+		var got int64
+		if op.Adopts != nil {
+			got = op.Adopts.Job.SavedSteps()
+		}
+		if got != c.want {
+			t.Errorf("%s: %d steps are adopted, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestDamagedSiblingIsReportedAndSkipped(t *testing.T) {
+	unreadable := Sibling{DataDir: t.TempDir()}
+	if err := os.WriteFile(filepath.Join(unreadable.DataDir, jobsFile), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	deleted := Sibling{DataDir: filepath.Join(t.TempDir(), "deleted")}
+	all := []Sibling{unreadable, deleted, published(t, false, jobAt("a", 20)), published(t, false, jobAt("a", 10))}
+
+	op := &cluster.Submit{Name: "net", Spec: []byte("a")}
+	if err := finderOf(map[string]error{"step 20": blobstore.ErrDiffers}, nil, all...).Adopt(t.Context(), op, false); err != nil {
+		t.Fatal(err)
+	}
+	if notes := strings.Join(op.Notes, "\n"); strings.Count(notes, "warning") != 2 || !strings.Contains(notes, "continues from step 10") {
+		t.Errorf("want two warnings and the older checkpoint, got\n%s", notes)
+	}
+
+	// A full disk says nothing against the checkpoint, so the job must not start without it.
+	op = &cluster.Submit{Name: "net", Spec: []byte("a")}
+	if err := finderOf(map[string]error{"step 20": blobstore.ErrFull}, nil, all...).Adopt(t.Context(), op, false); !errors.Is(err, blobstore.ErrFull) {
+		t.Errorf("with a full disk: %v", err)
+	}
+}
+
+func TestWhatASiblingStillHolds(t *testing.T) {
+	type jobs = []*cluster.Job
+	for name, c := range map[string]struct {
+		theirs, own       jobs
+		repeated, missing int
+	}{
+		"continued":                   {jobs{jobAt("a", 10)}, jobs{jobAt("a", 10)}, 1, 0},
+		"finished":                    {jobs{jobAt("a", 10)}, jobs{jobAt("a", 100)}, 1, 0},
+		"the sibling is ahead":        {jobs{jobAt("a", 20)}, jobs{jobAt("a", 10)}, 0, 1},
+		"another job":                 {jobs{jobAt("b", 10)}, jobs{jobAt("a", 100)}, 0, 1},
+		"a skipped model":             {jobs{jobAt("a", 100, collected), jobAt("b", 10)}, jobs{jobAt("b", 100)}, 1, 0},
+		"a model that was not saved":  {jobs{jobAt("a", 100), jobAt("b", 10)}, jobs{jobAt("b", 100)}, 1, 1},
+		"only a common first stage":   {jobs{jobAt("a", 100, collected), jobAt("b", 100, collected)}, jobs{jobAt("a", 100)}, 1, 1},
+		"callbacks of another script": {jobs{jobAt("a", 10, supervised)}, jobs{jobAt("a", 100, supervised)}, 0, 1},
+		"nothing saved":               {jobs{jobAt("b", 0)}, jobs{jobAt("a", 100)}, 0, 0},
+	} {
+		repeated, missing, err := published(t, false, c.theirs...).Compare(c.own)
+		if err != nil || repeated != c.repeated || missing != c.missing {
+			t.Errorf("%s: %d repeated, %d missing, %v; want %d and %d", name, repeated, missing, err, c.repeated, c.missing)
+		}
+	}
+}
+
+func TestEveryCheckpointIsPublished(t *testing.T) {
+	p := Publisher{DataDir: t.TempDir()}
+	for _, step := range []int64{0, 10, 20} {
+		p.State = func() *cluster.State { return stateOf(t, jobAt("a", step)) }
+		if err := p.Publish(); err != nil {
+			t.Fatal(err)
+		}
+		if jobs, err := Read(p.DataDir); err != nil || len(jobs) != 1 || jobs[0].SavedSteps() != step {
+			t.Errorf("after step %d: %v, %v", step, jobs, err)
+		}
+	}
+}
