@@ -24,11 +24,14 @@ func (l *leader) callsConfig() calls.Config {
 		Files: c.files, Room: c.files.Room, Text: c.files.Text, Status: c.toStatus,
 		Read: c.fsm.Read, Propose: c.propose, Changed: c.fsm.Changed, Notify: c.fsm.Notify,
 		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.progress.CountWait, FindModel: l.models().Find,
-		SameSettings: func(ctx context.Context, a, b []byte) bool {
-			same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
-			return err == nil && same
-		},
+		SameSettings: c.sameSettings, KeepsOptimizers: c.conf.Siblings != nil,
 	}
+}
+
+// sameSettings reports whether two resolved jobs train the same model.
+func (c *Coordinator) sameSettings(ctx context.Context, a, b []byte) bool {
+	same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
+	return err == nil && same
 }
 
 // resumption returns the operation that resumes the job j.

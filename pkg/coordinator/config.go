@@ -66,6 +66,10 @@ type Config struct {
 	// Pretrained weights are then read from their original location instead of being copied into the blob store. The
 	// coordinator also does not record the evaluation of a finished model, because the command does that itself.
 	BaseInPlace bool
+	// Siblings, if not nil, makes this the only coordinator of a temporary cluster whose jobs may outlast it, as for
+	// `lockstep run`. It lists the data directories of other such coordinators, which may still be running. A job that
+	// one of them has begun or finished is continued instead of being trained from the beginning.
+	Siblings func() []Sibling
 	// ImageCache is the directory in which prepared datasets are cached. The nodes on one machine can share it. The
 	// default is a subdirectory of DataDir. Jobs may not use its files as input.
 	ImageCache string
@@ -223,6 +227,9 @@ func (c Config) Validate() error {
 		bad("--peers says %s=%s, --advertise says %s: they must agree", c.ID, own, c.Advertise)
 	} else if n := len(raftnode.PeerName(c.ID, own, buildinfo.LogVersion)); len(c.Peers) > 1 && n > raftnode.MaxName {
 		bad("--id and the address are too long: they take %d bytes, at most %d are allowed", n, raftnode.MaxName)
+	}
+	if c.Siblings != nil && len(c.Peers) > 1 {
+		bad("Siblings is set, but only a coordinator without --peers can continue the jobs of other clusters")
 	}
 	if c.Join && len(c.Peers) < 2 {
 		bad("--join needs --peers: name the coordinators of the group, and this one")

@@ -91,6 +91,7 @@ type Coordinator struct {
 	recorder *recorder.Recorder
 	identity *identity.Service
 	files    *filestore.Store
+	publish  func() error // publish writes the jobs to the data directory, for the coordinators of later launches.
 
 	stopping  context.Context // is canceled when shutdown begins, so that long RPCs return
 	stop      context.CancelFunc
@@ -114,6 +115,10 @@ func Run(ctx context.Context, conf Config) error {
 	c, err := open(conf)
 	if err == nil {
 		err = c.run(ctx)
+	}
+	// Publish the checkpoints that the workers have handed over at the very end.
+	if err == nil {
+		err = c.publish()
 	}
 	if left, ok := errors.AsType[*raftnode.LeftOut](err); ok {
 		err = retire(ctx, conf, left)
@@ -159,6 +164,11 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if c.access, err = webAccess(conf); err != nil {
 		return nil, err
 	}
+	// Publish before the Raft log exists, so that no sibling mistakes this directory for one of an older release.
+	c.publish = c.newPublisher()
+	if err := c.publish(); err != nil {
+		return nil, err
+	}
 	node := conf.raftNode(c.fsm)
 	node.OtherDirs = []string{filepath.Join(conf.DataDir, "sent")} // The blob store may be on a separate file system.
 	if c.raft, err = raftnode.Open(node); err != nil {
@@ -169,6 +179,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if c.files, err = c.openFiles(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
+	c.files.BeforeCollect(c.publish)
 	if c.identity, err = c.openIdentity(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}

@@ -235,6 +235,9 @@ func (l trialJobs) Check(ctx context.Context, h *cluster.Search, r *pb.SubmitReq
 }
 
 func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, err error) {
+	if err := l.c.siblings().Adopt(ctx, &op, false); err != nil {
+		return "", err
+	}
 	if err := l.c.files.EnsureRoom(&op); err != nil {
 		return "", err
 	}

@@ -44,6 +44,7 @@ func (c *Coordinator) newSubmissions(jobs *jobs) *submissions.Service {
 	return &submissions.Service{Config: submissions.Config{
 		State: c.fsm, Propose: c.propose, Files: c.files, Intake: c.intake, Checker: c.checker, Log: c.log,
 		Now: c.conf.Faults.Now, Status: c.toStatus, KeepFor: c.conf.KeepFor, Temporary: c.conf.BaseInPlace,
+		Siblings: c.siblings(),
 		HasPeers: func() bool { return len(c.raft.Voters()) > 1 },
 		Leading: func() *submissions.Manager {
 			if l := c.leading.Load(); l != nil {

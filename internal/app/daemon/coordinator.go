@@ -19,8 +19,12 @@ import (
 
 // Coordinator returns the command that runs a coordinator.
 func Coordinator(kinds nn.Kinds) *cobra.Command {
+	return CoordinatorWith(coordinator.Config{Kinds: kinds})
+}
+
+// CoordinatorWith is like [Coordinator]. The configuration provides the settings that have no flag.
+func CoordinatorWith(conf coordinator.Config) *cobra.Command {
 	var c common
-	conf := coordinator.Config{Kinds: kinds}
 	var forgetOthers bool
 	var prepareGiB float64
 	cmd := &cobra.Command{

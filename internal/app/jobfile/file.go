@@ -34,8 +34,10 @@ type File struct {
 	Path      string
 	Content   []byte // Content, if not nil, is the text of the job file. It is used instead of reading the file at Path.
 	Overrides []string
-	DataRoot  string
-	Log       io.Writer // Log receives warnings and progress bars. If it is nil, they go to standard error.
+	// EarlierRelease, if not empty, is the release whose defaults the job keeps, because that release began its training.
+	EarlierRelease string
+	DataRoot       string
+	Log            io.Writer // Log receives warnings and progress bars. If it is nil, they go to standard error.
 	// copies holds overrides that replace the job's URLs with the paths of their local copies. Fetched is true if the
 	// job uses any remote file.
 	copies  []string
@@ -101,6 +103,9 @@ func (f *File) Warnings() io.Writer {
 // files.
 func (f *File) Settings() []string {
 	settings := slices.Concat(f.Overrides, f.copies)
+	if f.EarlierRelease != "" {
+		settings = append(settings, job.Setting{Path: "version", Value: f.EarlierRelease}.Override())
+	}
 	if f.finetunes() { // Leave out the overrides for the pretrained model, because completeWithModel applies them later.
 		return slices.DeleteFunc(settings, setsModelField)
 	}

@@ -88,6 +88,9 @@ func (f *File) callDigest(spec *job.Spec, hashes []string) string {
 	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
 		spec = unbounded
 	}
+	if written, err := spec.With(job.Setting{Path: "version"}); err == nil && f.EarlierRelease != "" {
+		spec = written
+	}
 	parts = append(parts, string(resolve.Respelled(spec).Canonical()))
 
 	if f.finetunes() { // The pretrained model and its overrides are not part of the job yet, so add them separately.

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 )
 
 // These are the names of the coordinator's data directory and log file. Both are in the state folder, which `lockstep
@@ -23,8 +24,9 @@ const (
 // coordinatorSettings holds the settings for the coordinator of `lockstep run`. They are chosen by rank 0, the process
 // that runs the coordinator.
 type coordinatorSettings struct {
-	state             string // state is the path of the folder that holds the coordinator's data, as returned by Config.openState.
+	state             string // state is the path of the folder that holds the coordinator's data, as returned by Config.newState.
 	listen, advertise string
+	pageToken         string // pageToken is the file with the token for the web UI.
 	security          secure.Config
 }
 
@@ -43,7 +45,7 @@ func (c Config) runCoordinator(ctx context.Context, s coordinatorSettings) error
 	}
 	args := []string{
 		"--id", "c1", "--listen", s.listen, "--advertise", s.advertise, "--log-format", "text",
-		"--data-dir", filepath.Join(s.state, coordinatorDir), "--data-cache", c.DataCache,
+		"--data-dir", filepath.Join(s.state, coordinatorDir), "--data-cache", c.DataCache, "--page-token", s.pageToken,
 		"--tls-ca", s.security.CA, "--tls-cert", s.security.Cert, "--tls-key", s.security.Key,
 	}
 	// Do not override LOCKSTEP_DATA_ROOTS, because the user knows best which folders the machines share.
@@ -56,7 +58,7 @@ func (c Config) runCoordinator(ctx context.Context, s coordinatorSettings) error
 		args = append(args, "--worker-ttl", "10s")
 	}
 
-	cmd := daemon.Coordinator(c.Kinds)
+	cmd := daemon.CoordinatorWith(coordinator.Config{Kinds: c.Kinds, Siblings: func() []coordinator.Sibling { return c.siblings(s.state) }})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs(args)
 	cmd.SetOut(log)

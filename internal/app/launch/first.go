@@ -35,15 +35,14 @@ const (
 type first struct {
 	Config
 	log     *log.Logger
-	state   lockedDir
+	state   stateDir
 	scratch lockedDir
 	roster  *roster
 	client  *client.Client
 	// shared holds the settings that are the same for all ranks, in the message that tells a rank to start its worker.
 	shared  start
 	cluster launchenv.Cluster // cluster tells the user's command how to connect to the coordinator.
-	// earlier lists the ids of the jobs that earlier runs of the same command have left in the coordinator's data.
-	earlier []string
+	access  access
 
 	// background tracks the goroutines that run the coordinator and serve the connections from the other ranks. They
 	// keep running after a signal, so that the workers can still hand over their training state. They have a separate
@@ -68,10 +67,10 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 		return 0, err
 	}
 	defer f.scratch.remove()
-	if err := c.awaitPredecessor(signaled); err != nil {
+	if err := c.awaitPredecessors(signaled); err != nil {
 		return 0, err
 	}
-	if f.state, err = c.openState(); err != nil {
+	if f.state, err = c.newState(); err != nil {
 		return 0, err
 	}
 
@@ -81,18 +80,13 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 
-	// If the state folder has data from an earlier launch, assume that it holds unfinished work and keep it. We ask the
-	// coordinator below, if the launch gets that far.
-	_, missing := os.Stat(filepath.Join(f.state.path, coordinatorDir))
-	keep := missing == nil
 	if err = f.form(serving); err == nil {
 		defer f.client.Close()
 		code, err = f.work(ctx, signaled)
 	}
-	// The workers became ready, so the coordinator is running and can tell us whether any work is left.
-	if f.cluster.Workers > 0 {
-		keep = f.hasWorkToContinue(serving, code == 0 && err == nil && ctx.Err() == nil)
-	}
+	// The command has run only if the workers became ready.
+	succeeded := code == 0 && err == nil && ctx.Err() == nil
+	keep := f.cluster.Workers > 0 && f.hasWorkToContinue(serving, succeeded)
 	if failure, ok := context.Cause(ctx).(aborted); ok {
 		err = failure.error
 	}
@@ -110,12 +104,8 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	stopServing()
 	f.background.Wait()
 
-	if keep {
-		f.state.release()
-		f.log.Printf("%s keeps the state, from which the same command continues; delete it to start from the beginning", f.state.path)
-	} else if err := f.state.remove(); err != nil {
-		f.log.Printf("warning: could not remove the state of the cluster: %v", err)
-	}
+	_ = os.RemoveAll(f.access.dir) // Ignore the error: only this user can read the folder.
+	f.closeState(keep, succeeded)
 	return code, err
 }
 
@@ -123,7 +113,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 // or lets the other ranks connect. Everything that it starts runs until ctx is cancelled.
 func (f *first) form(ctx context.Context) (err error) {
 	host, listenHost, port := f.chooseAddress(ctx)
-	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: portableSettings()}
+	f.shared = start{Cluster: filepath.Base(f.state.path), Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: portableSettings()}
 	f.roster = &roster{threads: f.Threads, ranks: max(f.Task.Ranks, len(f.Hosts)), launch: f.launchID(), members: map[int]*enrolled{}}
 	if port != 0 {
 		f.roster.firstPort = port + 2
@@ -140,9 +130,12 @@ func (f *first) form(ctx context.Context) (err error) {
 		f.cluster.Address = hostPort(listenHost, f.shared.CoordinatorPort)
 	}
 
+	listen, advertise := hostPort(listenHost, f.shared.CoordinatorPort), hostPort(host, f.shared.CoordinatorPort)
+	if err := errors.Join(f.prepareRepetition(), f.grantAccess(advertise)); err != nil {
+		return err
+	}
 	f.background.Go(func() {
-		listen, advertise := hostPort(listenHost, f.shared.CoordinatorPort), hostPort(host, f.shared.CoordinatorPort)
-		if err := f.runCoordinator(ctx, coordinatorSettings{f.state.path, listen, advertise, security}); err != nil {
+		if err := f.runCoordinator(ctx, coordinatorSettings{f.state.path, listen, advertise, f.access.tokenFile(), security}); err != nil {
 			f.abort(err)
 		}
 	})
@@ -231,7 +224,11 @@ func (f *first) invite(ctx context.Context, host, listen string, security secure
 		_ = listener.Close()
 	}
 	invited := invitation{hostPort(host, listener.Addr().(*net.TCPAddr).Port), f.shared.Secret}
-	return invited.replace(path, f.state.path)
+	// Keep a copy, by which the launch that deletes this state folder recognizes the file (see removeInvitation).
+	if err := invited.publish(filepath.Join(f.state.path, invitationCopy)); err != nil {
+		return err
+	}
+	return invited.publish(path)
 }
 
 // runLocalMember runs a member, the part of a rank that starts and stops its worker, inside this process. An in-memory
@@ -263,6 +260,7 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	f.log.Print(f.access.advice())
 
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()

@@ -57,8 +57,7 @@ func (f *first) gather(ctx context.Context) error {
 		f.log.Printf("warning: starting without %s, which can still join later", f.describeMissing())
 	}
 
-	// Cancel the jobs of earlier launches before starting the workers, so that no worker begins to train one of them.
-	if err := f.cancelEarlierJobs(ctx); err != nil {
+	if err := f.awaitCoordinator(ctx); err != nil {
 		return err
 	}
 	f.roster.open(f.shared)

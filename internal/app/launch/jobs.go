@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
@@ -18,39 +17,15 @@ import (
 
 const stuckCheckInterval = 2 * time.Second
 
-// cancelEarlierJobs waits for the coordinator, and cancels the jobs and hyperparameter searches that an interrupted
-// launch has left. The user may have changed the script since, and the old jobs would then occupy the workers for
-// nothing. A cancelled job keeps its checkpoint, and resumes if the command submits the same job again.
-func (f *first) cancelEarlierJobs(ctx context.Context) error {
-	var searches []*pb.Search
-	var err error
-	if stopped := poll(ctx, func(time.Duration) bool {
-		searches, err = f.client.Searches(ctx)
+// awaitCoordinator waits until the coordinator answers.
+func (f *first) awaitCoordinator(ctx context.Context) (err error) {
+	stopped := poll(ctx, func(time.Duration) bool {
+		_, err = f.client.Searches(ctx)
 		return !errors.Is(err, client.ErrUnreachable)
 	}, func() {
-		f.log.Printf("waiting for the coordinator to read its state in %s", f.state.path)
-	}); stopped != nil || err != nil {
-		return errors.Join(stopped, err)
-	}
-
-	for _, search := range searches {
-		if search.GetEndedAt() == nil {
-			if _, err := f.client.CancelSearch(ctx, search.GetId()); err != nil {
-				return fmt.Errorf("cancel the search %s of an earlier launch: %w", search.GetId(), err)
-			}
-		}
-	}
-
-	jobs, _, err := f.client.JobSummaries(ctx, false)
-	for _, job := range jobs {
-		f.earlier = append(f.earlier, job.GetId())
-		if job.GetEndedAt() == nil {
-			if _, err := f.client.Cancel(ctx, job.GetId()); err != nil {
-				return fmt.Errorf("cancel the job %s of an earlier launch: %w", job.GetId(), err)
-			}
-		}
-	}
-	return err
+		f.log.Printf("waiting for the coordinator to start in %s", f.state.path)
+	})
+	return errors.Join(stopped, err)
 }
 
 // abortIfStuck ends the launch if a job waits for workers that will never come, instead of blocking the machines until
@@ -100,11 +75,8 @@ func (f *first) saveModels(ctx context.Context) error {
 		case job.GetCollected() || isTrial[id] || state == pb.JobState_JOB_STATE_CANCELLED:
 			continue
 		case state == pb.JobState_JOB_STATE_FAILED:
-			// Only warn about a failed job, because the script may have expected the failure. Jobs of earlier launches
-			// are not reported again.
-			if !slices.Contains(f.earlier, id) {
-				f.log.Printf("warning: %s has failed: %s", id, job.GetError())
-			}
+			// Only warn about a failed job, because the script may have expected the failure.
+			f.log.Printf("warning: %s has failed: %s", id, job.GetError())
 			continue
 		case job.GetEndedAt() == nil:
 			f.log.Printf("the command has ended; waiting for its job %s", id)
@@ -154,13 +126,6 @@ func (f *first) hasWorkToContinue(ctx context.Context, succeeded bool) bool {
 	for _, job := range jobs {
 		if job.GetEndedAt() == nil {
 			f.log.Printf("warning: the command has ended before its job %s, which stops with the cluster; make the command wait for it", job.GetId())
-			return true
-		}
-
-		// Keep the checkpoint of an earlier job that this launch did not resume. The same command line may have trained
-		// something else this time, after an edit of its script or with other environment variables.
-		if job.GetState() == pb.JobState_JOB_STATE_CANCELLED && !job.GetCollected() && slices.Contains(f.earlier, job.GetId()) {
-			f.log.Printf("an earlier launch has left the job %s unfinished, and this command has not asked for it", job.GetId())
 			return true
 		}
 	}

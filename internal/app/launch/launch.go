@@ -29,8 +29,11 @@
 //
 // # Continuing
 //
-// The coordinator keeps its data in the state folder, whose name depends on the command (state.go). If the command does
-// not succeed, the folder stays, and the next launch of the same command finds its jobs and their checkpoints there.
+// Every launch keeps its coordinator's data in a state folder of its own (state.go), which stays if the command does not
+// succeed. A command line does not identify a training, because it may read variables, so a launch chooses no folder to
+// continue. Instead, whenever a job is submitted, the coordinator looks for the same job in the folders of all other
+// launches, and copies its checkpoint or model (see coordinator.Config.Siblings). When the launch ends, it deletes the
+// folders whose work it has taken over.
 package launch
 
 import (

@@ -151,40 +151,6 @@ func TestLinkOutlastsSilenceButNotDeath(t *testing.T) {
 	})
 }
 
-func TestStateBelongsToOneLaunch(t *testing.T) {
-	dir := t.TempDir()
-	open := func(launch, arrayIndex string, command ...string) lockedDir {
-		t.Helper()
-		state, err := Config{Dir: dir, Command: command, Log: io.Discard, Task: launchenv.Task{Job: launch, ArrayIndex: arrayIndex}}.openState()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return state
-	}
-	reopen := func(launch, arrayIndex string, command ...string) string {
-		t.Helper()
-		state := open(launch, arrayIndex, command...)
-		state.release()
-		return state.path
-	}
-
-	first := reopen("job 1", "", "train")
-	if reopen("job 2", "", "train") != first {
-		t.Error("the same command does not continue")
-	}
-	if reopen("job 3", "", "train", "-x") == first || reopen("job 4", "1", "train") == first {
-		t.Error("another command, or a task of an array, has taken the state")
-	}
-
-	// Two launches of one command run at once, and are both requeued.
-	a, b := open("job 5", "", "train"), open("job 6", "", "train")
-	a.release()
-	b.release()
-	if a.path == b.path || reopen("job 6", "", "train") != b.path || reopen("job 5", "", "train") != a.path {
-		t.Error("launches that run at the same time have mixed their states")
-	}
-}
-
 func TestScratchOfKilledRankIsRemoved(t *testing.T) {
 	for _, variable := range []string{"TMPDIR", "TMP"} {
 		t.Setenv(variable, t.TempDir())
@@ -234,15 +200,16 @@ func TestInvitationIsPrivate(t *testing.T) {
 }
 
 func TestInvitationOfKilledLaunchIsRemoved(t *testing.T) {
-	dir, state, otherState := t.TempDir(), t.TempDir(), t.TempDir()
+	dir, state := t.TempDir(), t.TempDir()
 	invite := func(step, state string) string {
-		path := Config{Dir: dir, Task: launchenv.Task{Launch: step}}.invitationPath()
-		if err := (invitation{"first:7400", "secret of " + step}).replace(path, state); err != nil {
+		path, invited := Config{Dir: dir, Task: launchenv.Task{Launch: step}}.invitationPath(), invitation{"first:7400", "secret of " + step}
+		if err := errors.Join(invited.publish(filepath.Join(state, invitationCopy)), invited.publish(path)); err != nil {
 			t.Fatal(err)
 		}
 		return path
 	}
-	killed, running, requeued := invite("step 0", state), invite("another job", otherState), invite("step 1", state)
+	killed, running, requeued := invite("step 0", state), invite("another job", t.TempDir()), invite("step 1", t.TempDir())
+	removeInvitation(dir, state)
 
 	for path, want := range map[string]bool{killed: false, running: true, requeued: true} {
 		if _, err := os.Stat(path); (err == nil) != want {

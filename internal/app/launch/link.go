@@ -43,6 +43,8 @@ type order struct {
 
 // start is the message that tells a rank to start its worker.
 type start struct {
+	// Cluster identifies the coordinator's data. It changes if the launcher replaces the first rank.
+	Cluster         string
 	Name            string
 	Threads         int
 	Port            int // Port is the worker's listen port, or 0 to pick a free one.

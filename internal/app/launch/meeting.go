@@ -49,35 +49,34 @@ func (c Config) invitationPath() string {
 	return filepath.Join(c.Dir, fmt.Sprintf("%s%s-%d.invitation", filePrefix, c.launchID(), os.Getuid()))
 }
 
-// replace publishes the invitation, and removes the invitation of the previous launch that used the given state folder.
+// invitationCopy is the file in a state folder that holds a copy of the launch's invitation.
+const invitationCopy = "invitation"
+
+// removeInvitation removes from dir the invitation of the launch that has left the given state folder.
 //
 // A first rank that is killed leaves its invitation behind, and the next launch usually has another file name. The
 // state folder therefore keeps a copy, by whose content the stale file can be told from those of running launches.
-func (i invitation) replace(path, state string) error {
-	kept := filepath.Join(state, "invitation")
-	if previous, err := os.ReadFile(kept); err == nil && len(previous) > 0 {
-		entries, _ := os.ReadDir(filepath.Dir(path)) // Ignore the error: publish reports a folder that cannot be used.
-		for _, entry := range entries {
-			if !strings.HasPrefix(entry.Name(), filePrefix) {
-				continue
-			}
+func removeInvitation(dir, state string) {
+	previous, err := os.ReadFile(filepath.Join(state, invitationCopy))
+	if err != nil || len(previous) == 0 {
+		return
+	}
+	entries, _ := os.ReadDir(dir) // Ignore the error: a stale invitation does no harm.
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), filePrefix) {
+			continue
+		}
 
-			// Never open another user's file, which could be huge or could block the read.
-			info, err := entry.Info()
-			if err != nil || info.Size() != int64(len(previous)) || checkOwner(filepath.Dir(path), info) != nil {
-				continue
-			}
-			other := filepath.Join(filepath.Dir(path), entry.Name())
-			if text, _ := os.ReadFile(other); bytes.Equal(text, previous) {
-				_ = os.Remove(other) // Ignore the error: nothing accepts that file's secret any more.
-			}
+		// Never open another user's file, which could be huge or could block the read.
+		info, err := entry.Info()
+		if err != nil || info.Size() != int64(len(previous)) || checkOwner(dir, info) != nil {
+			continue
+		}
+		other := filepath.Join(dir, entry.Name())
+		if text, _ := os.ReadFile(other); bytes.Equal(text, previous) {
+			_ = os.Remove(other) // Ignore the error: nothing accepts that file's secret any more.
 		}
 	}
-
-	if err := i.publish(kept); err != nil {
-		return err
-	}
-	return i.publish(path)
 }
 
 // publish writes the invitation file, which holds the launch's secret, so that only this user can read it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -78,6 +79,7 @@ type member struct {
 	program string
 	hello   hello
 	scratch lockedDir
+	cluster string // cluster is the start.Cluster for which the worker has last run.
 	log     io.Writer
 
 	// ip is the address at which other workers reach this one.
@@ -155,6 +157,14 @@ func (m *member) serve(ctx context.Context, l *link) (end, error) {
 // coordinator. The given channel is closed if the connection to the first rank is lost. The coordinator is then
 // unreachable, so the worker is killed instead.
 func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{}) (stop func(), err error) {
+	// A new first rank has a new cluster, which would take the worker's records of the old one for a lost backup.
+	if s.Cluster != m.cluster {
+		if err := os.RemoveAll(filepath.Join(m.scratch.path, "worker")); err != nil {
+			return nil, err
+		}
+		m.cluster = s.Cluster
+	}
+
 	security, err := certify(m.scratch.path, s.Secret)
 	if err != nil {
 		return nil, err

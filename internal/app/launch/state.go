@@ -5,8 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,18 +12,30 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 )
+
+// Every launch creates a state folder in Config.Dir. No other launch ever writes to that folder, except to delete it.
+//
+//	.lockstep-run-COMMAND.JOB-123456/    COMMAND and JOB are digests of the command line and of the scheduler's job
+//	  coordinator/                       the coordinator's data, from which other launches copy checkpoints and models
+//	  lock.lease/                        a heartbeat, for as long as the launch runs
+//	  access/                            the credentials for a second terminal (watch.go)
+//	  seed-…                             the seeds that scripts have drawn, if they set none (repeat.go)
+//
+// Release 0.11 named its folders .lockstep-run-COMMAND-123456, and held a file lock on the file "lock".
 
 // filePrefix is the prefix of the files that a launch creates in Config.Dir. The leading dot hides them, so that a job
 // that trains on the working directory does not read them as data.
 const filePrefix = ".lockstep-run-"
 
-// scratchPrefix is the prefix of the scratch folders that ranks create in the machine's temporary directory.
-const scratchPrefix = "lockstep-run-"
-
-// launchFile is the name of a file next to the coordinator's data. It holds the id of the scheduler job (Task.Job) that
-// last used that data.
-const launchFile = "launch"
+const (
+	lockFile = "lock"
+	// A launch on another machine that has sent no heartbeat for presumedDead has probably been killed. Its folder is
+	// deleted only after certainlyDead, because the scheduler may just have suspended it.
+	presumedDead  = time.Minute
+	certainlyDead = 24 * time.Hour
+)
 
 // errForeign means that another user has created a file under the name that this launch needs. The caller must fail
 // instead of retrying.
@@ -34,34 +44,6 @@ var errForeign = errors.New("belongs to another user: remove it, or name a folde
 // digestOf returns a short hash of a command line and an additional string, for use in file names and ids.
 func digestOf(command []string, more string) string {
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q %q", command, more)))
-}
-
-// lockedDir is a folder that only the current user can access. This process holds an exclusive lock on it until release
-// or remove is called.
-type lockedDir struct {
-	path string
-	lock io.Closer
-}
-
-func lockDir(path string) (lockedDir, error) {
-	lock, err := filelock.TryLock(filepath.Join(path, "lock"))
-	return lockedDir{path, lock}, err
-}
-
-// newLockedDir creates and locks a new folder with a unique name that begins with prefix.
-func newLockedDir(parent, prefix string) (lockedDir, error) {
-	for {
-		path, err := os.MkdirTemp(parent, prefix)
-		if err != nil {
-			return lockedDir{}, err
-		}
-		// Until we have locked the new folder, another launch may mistake it for an abandoned one and take it. In that
-		// case, try again with another folder.
-		dir, err := lockDir(path)
-		if !errors.Is(err, filelock.ErrLocked) && !errors.Is(err, fs.ErrNotExist) {
-			return dir, err
-		}
-	}
 }
 
 // dirsWithPrefix returns the folders of this user in parent whose names begin with prefix.
@@ -78,123 +60,126 @@ func dirsWithPrefix(parent, prefix string) (paths []string) {
 	return paths
 }
 
-// Ignore the error from Close, because no data is lost when a lock is released.
-func (d lockedDir) release() { _ = d.lock.Close() }
+// commandPrefix returns the prefix of the state folders of all launches with this command line.
+func (c Config) commandPrefix() string { return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) }
 
-// remove deletes the folder. It releases the lock last, so that no other launch takes a folder that is half deleted.
-func (d lockedDir) remove() error {
-	entries, err := os.ReadDir(d.path)
-	for _, entry := range entries {
-		if !strings.HasPrefix(entry.Name(), "lock") {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, entry.Name())))
-		}
+// jobPrefix returns the prefix of the state folders of this launch and its predecessors. A predecessor is an earlier
+// start of the same scheduler job or, without a scheduler, a launch of the same command on the same machine.
+func (c Config) jobPrefix() string { return c.commandPrefix() + "." + digestOf(nil, c.Task.Job) + "-" }
+
+// hasEnded reports whether the launch of a state folder has ended, or has been silent for the given time.
+func hasEnded(state string, silence time.Duration) bool {
+	lock := filepath.Join(state, lockFile)
+	if _, err := os.Stat(lock); err == nil {
+		return !filelock.Held(lock)
 	}
-	d.release()
-	return errors.Join(err, os.RemoveAll(d.path))
+	return !filelock.Leased(lock, silence)
 }
 
-// openScratch creates a scratch folder in the machine's temporary directory, for TLS keys and the worker's caches. It
-// first removes the scratch folders of ranks that were killed, because their caches can be large.
-func openScratch() (lockedDir, error) {
-	// A rank writes its host name to this file after locking its scratch folder. We remove only folders that have our
-	// own host name. That protects unrelated folders of the user, new folders that are not locked yet, and the folders
-	// of other machines, whose locks may be invisible here.
-	const hostFile = "scratch-of-host"
-	host, _ := os.Hostname()
-	for _, path := range dirsWithPrefix(os.TempDir(), scratchPrefix) {
-		if owner, err := os.ReadFile(filepath.Join(path, hostFile)); err != nil || string(owner) != host+"\n" {
-			continue
-		}
-		if abandoned, err := lockDir(path); err == nil {
-			_ = abandoned.remove() // Ignore the error, because the next launch tries again.
-		}
-	}
-
-	dir, err := newLockedDir("", scratchPrefix)
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir.path, hostFile), []byte(host+"\n"), 0o600)
-	}
-	if err != nil {
-		return dir, fmt.Errorf("%w; set TMPDIR to a folder on this machine's disk", err)
-	}
-	return dir, nil
-}
-
-// statePrefix returns the prefix of the names of all folders in which runs of this command keep their coordinator's
-// data.
-func (c Config) statePrefix() string {
-	return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) + "-"
-}
-
-// isOwnState reports whether the state folder at path was last used by the same scheduler job as this launch. That is
-// the case after the scheduler has restarted the job.
-func (c Config) isOwnState(path string) bool {
-	// Ignore the error, because a launch that was killed early has not written the file.
-	launch, _ := os.ReadFile(filepath.Join(path, launchFile))
-	return string(launch) == c.Task.Job
-}
-
-// awaitPredecessor applies when the scheduler has restarted the first rank. It waits until the previous first rank has
-// unlocked the state folder.
-//
-// If a Job is deleted and applied again, Kubernetes starts the new pods while the old ones are still handing over their
-// state. A file server also keeps the lock of a dead machine for a while. In both cases openState would otherwise
-// create a new folder, and the training would start from the beginning.
-func (c Config) awaitPredecessor(ctx context.Context) error {
-	states := dirsWithPrefix(c.Dir, c.statePrefix())
-	own := slices.IndexFunc(states, c.isOwnState)
-	if own < 0 || !c.Task.Restarts && !c.Task.Requeued {
+// awaitPredecessors applies when the scheduler has restarted the first rank. It waits until the previous first rank has
+// ended, because the last checkpoint appears only then. If a Job is deleted and applied again, Kubernetes starts the
+// new pods while the old ones are still handing over their state.
+func (c Config) awaitPredecessors(ctx context.Context) error {
+	if !c.Task.Restarts && !c.Task.Requeued {
 		return nil
 	}
-
-	var locked bool
-	err := poll(ctx, func(waited time.Duration) bool {
-		dir, err := lockDir(states[own])
-		if err == nil {
-			dir.release()
+	for _, path := range dirsWithPrefix(c.Dir, c.jobPrefix()) {
+		err := poll(ctx, func(waited time.Duration) bool {
+			// Taking the lease over also records that a predecessor whose machine has died is gone.
+			lease, err := filelock.TryLease(filepath.Join(path, lockFile))
+			if err == nil {
+				_ = lease.Close() // Ignore the error: at worst, the folder is not deleted.
+			}
+			return !errors.Is(err, filelock.ErrLocked) || waited > c.Wait
+		}, func() {
+			fmt.Fprintf(c.Log, "lockstep: waiting up to %s for the previous start of this job to save its state in %s\n", c.Wait, path)
+		})
+		if err != nil {
+			return err
 		}
-		// Wait only for the lock. Any other error is reported later by openState.
-		locked = errors.Is(err, filelock.ErrLocked)
-		return !locked || waited > c.Wait
-	}, func() {
-		fmt.Fprintf(c.Log, "lockstep: waiting up to %s for the previous start of this job to release %s\n", c.Wait, states[own])
-	})
-	if err == nil && locked {
-		return fmt.Errorf("the previous start of this job is still using %s after %s: end its first task or pod, or allow more time with --wait", states[own], c.Wait)
 	}
-	return err
+	return nil
 }
 
-// openState locks and returns the state folder, which holds the coordinator's data. It reuses a folder that an earlier
-// launch of the same command has left. It skips the folders of launches that are still running, because the same
-// command may run twice at once with different environment variables.
-func (c Config) openState() (lockedDir, error) {
-	prefix := c.statePrefix()
+// stateDir is the state folder of this launch.
+type stateDir struct {
+	path  string
+	lease *filelock.Lease
+}
 
-	// Several interrupted launches of this command may have left folders. A launch that the scheduler has restarted
-	// must get its own folder back, so try that one first.
-	candidates := dirsWithPrefix(c.Dir, prefix)
-	if own := slices.IndexFunc(candidates, c.isOwnState); own > 0 {
-		candidates[0], candidates[own] = candidates[own], candidates[0]
-	}
-
-	dir, err := lockedDir{}, filelock.ErrLocked
-	for _, path := range candidates {
-		if dir, err = lockDir(path); !errors.Is(err, filelock.ErrLocked) {
-			break
-		}
-		fmt.Fprintf(c.Log, "lockstep: another launch of the same command is using %s, so this one does not continue its jobs\n", path)
-	}
-	if errors.Is(err, filelock.ErrLocked) {
-		dir, err = newLockedDir(c.Dir, prefix)
+// newState creates the state folder of this launch. The caller must close its lease.
+func (c Config) newState() (state stateDir, err error) {
+	state.path, err = os.MkdirTemp(c.Dir, c.jobPrefix())
+	if err == nil {
+		state.lease, err = filelock.TryLease(filepath.Join(state.path, lockFile))
 	}
 	if err != nil {
-		return dir, fmt.Errorf("folder for the cluster's state: %w; name one that you can write to with --state-dir", err)
+		return state, fmt.Errorf("folder for the cluster's state: %w; name one that you can write to with --state-dir", err)
 	}
+	return state, nil
+}
 
-	if err := os.WriteFile(filepath.Join(dir.path, launchFile), []byte(c.Task.Job), 0o600); err != nil {
-		dir.release()
-		return dir, err
+// endedStates returns the state folders with a prefix whose launches have ended, or have been silent for the given time.
+func (c Config) endedStates(prefix string, silence time.Duration) []string {
+	return slices.DeleteFunc(dirsWithPrefix(c.Dir, prefix), func(path string) bool { return !hasEnded(path, silence) })
+}
+
+// earlierRuns returns the state folders of the launches that this one probably repeats. These are its predecessors or,
+// if it has none, the launches of the same command line that have ended.
+func (c Config) earlierRuns() []string {
+	if predecessors := c.endedStates(c.jobPrefix(), presumedDead); len(predecessors) > 0 {
+		return predecessors
 	}
-	return dir, nil
+	return c.endedStates(c.commandPrefix(), presumedDead)
+}
+
+// siblings returns the coordinators' data of all other launches in Config.Dir, given this launch's state folder.
+func (c Config) siblings(own string) (all []coordinator.Sibling) {
+	earlier := c.earlierRuns()
+	for _, path := range dirsWithPrefix(c.Dir, filePrefix) {
+		if path != own {
+			all = append(all, coordinator.Sibling{DataDir: filepath.Join(path, coordinatorDir), SameScript: slices.Contains(earlier, path)})
+		}
+	}
+	return all
+}
+
+// closeState ends the launch's use of the state folders, after its coordinator has stopped. It deletes the launch's own
+// folder unless keep is set.
+func (f *first) closeState(keep, succeeded bool) {
+	keep = keep || hasSeeds(f.state.path)
+	f.removeSuperseded(keep, succeeded)
+
+	// Release the lease only now. Two launches that end together then cannot delete each other's folders.
+	_ = f.state.lease.Close() // Ignore the error: at worst, the folder is not deleted.
+	if keep {
+		f.log.Printf("%s keeps the state, from which the same command continues; delete it to start from the beginning", f.state.path)
+	} else if err := os.RemoveAll(f.state.path); err != nil {
+		f.log.Printf("warning: could not remove the state of the cluster: %v", err)
+	}
+}
+
+// removeSuperseded deletes the folders of the launches whose work this one has taken over. Nothing else is ever deleted,
+// however old it is. keep says whether this launch's own folder stays, with its unfinished jobs.
+func (f *first) removeSuperseded(keep, succeeded bool) {
+	for _, sibling := range f.siblings(f.state.path) {
+		path := filepath.Dir(sibling.DataDir)
+		if !hasEnded(path, certainlyDead) {
+			continue
+		}
+
+		repeated, missing, err := sibling.Compare(filepath.Join(f.state.path, coordinatorDir), !keep)
+		followsIt := succeeded && strings.HasPrefix(filepath.Base(path), f.jobPrefix())
+		switch {
+		case err != nil: // The launch has not started its coordinator, or ours has already warned about the folder.
+		case !hasEnded(path, certainlyDead): // The launch was only just starting, and had no lease yet.
+		case missing > 0 && followsIt:
+			f.log.Printf("%s keeps a training that this launch has not finished; delete that folder if you no longer need it", path)
+		case missing == 0 && (repeated > 0 || followsIt):
+			removeInvitation(f.Dir, path)
+			if err := os.RemoveAll(path); err != nil {
+				f.log.Printf("warning: could not remove the state of an earlier launch: %v", err)
+			}
+		}
+	}
 }

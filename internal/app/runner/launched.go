@@ -3,14 +3,20 @@ package runner
 import (
 	"context"
 	"fmt"
+	"io"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -53,6 +59,54 @@ func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.Subm
 		return nil, usererr.Usage(usererr.Hint(err, "start more machines, or use "+remedy.Set("workers.min", workers)))
 	}
 	return fitRequest(ctx, spec, request, spec.Workers.Min, c.on.Log)
+}
+
+// FindInterrupted returns the id of the unfinished job that a request would continue inside `lockstep run`, or "" if
+// there is none. It starts no training.
+func (c *Conn) FindInterrupted(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (string, error) {
+	request = proto.CloneOf(request)
+	request.FindOnly, request.Feeds = true, spec.FeedSteps > 0
+	c.on.identifyCall(request)
+	request, err := c.fitToLaunch(ctx, spec, request)
+	if err != nil {
+		return "", err
+	}
+	answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+	return answer.GetJobId(), err
+}
+
+// keepEarlierDefaults handles a command whose interrupted launch ran an older release. Newer defaults could make it a
+// different job, which would start from the beginning. If the job has a checkpoint under that release's defaults,
+// keepEarlierDefaults therefore makes the file use them.
+func (t *Target) keepEarlierDefaults(ctx context.Context, f *jobfile.File) {
+	if t.Launch == nil || t.Attach != AttachCancelled || len(t.Launch.EarlierReleases) == 0 {
+		return
+	}
+	// A job that states its version, or leaves nothing to the defaults, is the same in every release.
+	written, _, err := f.Decode()
+	if err != nil || written.Has("version") || defaults.Of(resolve.Versioned(written)).Version < defaults.Newest {
+		return
+	}
+
+	for _, release := range t.Launch.EarlierReleases {
+		quiet, older := *t, *f
+		quiet.Log, older.Log = io.Discard, io.Discard
+		older.EarlierRelease = release
+
+		// Ignore the errors. The job may be invalid under the older defaults, and the caller meets any other problem too.
+		var id string
+		if spec, request, err := quiet.Read(ctx, &older); err == nil {
+			_ = quiet.With(ctx, func(ctx context.Context, c *Conn) (err error) {
+				id, err = c.FindInterrupted(ctx, spec, request)
+				return err
+			})
+		}
+		if id != "" {
+			pipe.Notify(t.Log, "release %s began this training, so the job keeps the defaults of that release", release)
+			f.EarlierRelease = release
+			return
+		}
+	}
 }
 
 // ReportIdle returns an observer that tells the user, at most once, if a job leaves some machines of `lockstep run`

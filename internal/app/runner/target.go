@@ -94,6 +94,7 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 // ReadToTrain is like [Target.Read], for commands that train a job once instead of tuning it. It warns if the job file
 // has a search section that is dropped before submission, because the coordinator then cannot warn about it.
 func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
+	t.keepEarlierDefaults(ctx, f)
 	spec, request, err := t.Read(ctx, f)
 	if f.SearchDropped {
 		fmt.Fprintln(t.Log, "lockstep:", tune.Unsearched)

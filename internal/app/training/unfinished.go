@@ -3,6 +3,8 @@ package training
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // Unfinished describes a model that was written from the checkpoint of an interrupted training. It is the output of
@@ -25,10 +29,13 @@ type Unfinished struct {
 	WeightsSHA256 string `json:"weights_sha256"`
 }
 
+const sameJobHint = "the job file, --set and the data must be those of that training"
+
 // WriteUnfinished writes a model from the checkpoint of the job's interrupted training. The training can still be
 // resumed afterwards.
-func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root string) (_ *Unfinished, err error) {
-	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints {
+func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (_ *Unfinished, err error) {
+	root := request.GetDataRoot()
+	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints && t.On.Launch == nil {
 		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
 	}
 	if t.WithoutBase {
@@ -43,6 +50,10 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if err := cmp.Or(t.guard(ctx, out, spec, root), outfile.CheckModel(ctx, out)); err != nil {
 		return nil, err
 	}
+	if t.On.Launch != nil {
+		return t.downloadUnfinished(ctx, spec, request, out)
+	}
+
 	store, next, err := t.Resume.identify(ctx, &t.File, t.Runs, spec, root, t.On.Log)
 	if err != nil {
 		return nil, err
@@ -54,7 +65,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	case err != nil:
 		return nil, err
 	case kept == nil:
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set and the data must be those of that training"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), sameJobHint))
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
 	if kept.Inherited != nil {
@@ -78,4 +89,34 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 		})
 	})
 	return r, err
+}
+
+// downloadUnfinished implements WriteUnfinished inside `lockstep run`, whose cluster has the checkpoints.
+func (t *Training) downloadUnfinished(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest, out string) (*Unfinished, error) {
+	r := &Unfinished{State: "unfinished", Model: out}
+	return r, t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
+		id, err := c.FindInterrupted(ctx, spec, request)
+		if err != nil {
+			return err
+		}
+		if id == "" {
+			return usererr.Usage(usererr.Hint(errors.New("no launch in this folder has left a checkpoint of this job"), sameJobHint))
+		}
+
+		j, err := c.Job(ctx, id)
+		if err != nil {
+			return err
+		}
+		r.Total = (&runner.SpecCache{Reader: t.File.Reader}).TotalSteps(j)
+		if _, err := t.planned(ctx, c, id, spec); err != nil {
+			return err
+		}
+
+		return outfile.WriteModel(ctx, out, func(w io.Writer) (err error) {
+			hash := sha256.New()
+			r.Steps, err = c.DownloadUnfinished(ctx, id, io.MultiWriter(w, hash))
+			r.WeightsSHA256 = hex.EncodeToString(hash.Sum(nil))
+			return err
+		})
+	})
 }

@@ -184,7 +184,7 @@ func TestLaunchLosesNoWork(t *testing.T) {
 		return s.startRank([]string{"EPOCHS=" + epochs}, "run", "sh", "-c", "exec lockstep train job.yaml --set epochs=$EPOCHS")
 	}
 	sweep("100000").prints("epoch +1/").signal(syscall.SIGTERM).ends(130)
-	sweep("1").ends(0, "left the job rows-1 unfinished", "keeps the state")
+	sweep("1").ends(0, "keeps a training that this launch has not finished", "!keeps the state")
 	sweep("100000").prints("attached to rows-1").signal(syscall.SIGTERM).ends(130)
 
 	// A job that diverges does not cost the model of the next one.
@@ -222,7 +222,7 @@ func TestLaunchWithAddressAndSecret(t *testing.T) {
 	pods[0].prints(`on 3 workers(?s:.*)epoch +1/`).signal(syscall.SIGTERM).ends(143)
 
 	pods[0] = pod(0, secret, "4m")
-	allEnd(pods, 0, "attached to rows-1", "on 3 workers", `is durable(?s:.*)cancelled by the user\n(?s:.*)queued again; it continues from`)
+	allEnd(pods, 0, "attached to rows-1", "on 3 workers", `is durable(?s:.*)queued again; it continues from`)
 	s.same("want", "got")
 	s.awaitClean()
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
-	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -135,12 +134,6 @@ func (t *trainCommand) addResumeFlags(f *pflag.FlagSet) {
 // useLaunch directs the training to the temporary cluster of `lockstep run`, if the command is running inside it. That
 // cluster then keeps the checkpoints.
 func (t *trainCommand) useLaunch(cmd *cobra.Command) error {
-	if t.unfinished { // With --unfinished nothing is trained, and the checkpoint is read from this machine.
-		if launch, _ := launchenv.Inside(); launch != nil {
-			pipe.Notify(cmd.ErrOrStderr(), "warning: --unfinished reads only the checkpoints of trainings outside `lockstep run`")
-		}
-		return nil
-	}
 	if err := useLaunch(cmd, &t.On); err != nil || t.On.Launch == nil {
 		return err
 	}
@@ -170,7 +163,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	}
 	root := request.GetDataRoot()
 	if t.unfinished {
-		return t.printUnfinished(ctx, spec, root, stdout)
+		return t.printUnfinished(ctx, spec, request, stdout)
 	}
 	if !t.On.Remote {
 		defer warnOfCopy(ctx, spec, root, stderr)()
@@ -295,8 +288,8 @@ func (t *trainCommand) awaitSecondInterrupt(ctx context.Context) (context.Contex
 	return ctx, end
 }
 
-func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root string, out io.Writer) error {
-	r, err := t.WriteUnfinished(ctx, spec, root)
+func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest, out io.Writer) error {
+	r, err := t.WriteUnfinished(ctx, spec, request)
 	if err != nil {
 		return err
 	}

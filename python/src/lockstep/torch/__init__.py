@@ -20,7 +20,9 @@ with _versions.checked(torch.__version__):
     from lockstep.torch._epochs import Epoch
     from lockstep.torch._feed._seeds import mark_seeded as _mark_seeded
     from lockstep.torch._fit import fit, load, save
+    from lockstep.torch._launch_seed import LAUNCH_SEED as _LAUNCH_SEED
 
+_LAUNCH_SEED.take_over()
 torch.nn.modules.module.register_module_parameter_registration_hook(_mark_seeded)
 
 __all__ = ["Epoch", "fit", "load", "save"]

@@ -124,7 +124,7 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
     if follower:
         follower.begin_job(course)
 
-    with explained(course.job.name(), cluster, training.flags), Relay(course, callbacks.roots) as relay, ExitStack() as result:
+    with explained(course.job.name(), training.module, cluster, training.flags), Relay(course, callbacks.roots) as relay, ExitStack() as result:
         relay.resume()
         if follower:
             follower.recover(max(relay.seen, course.steps))

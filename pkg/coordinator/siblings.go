@@ -1,0 +1,59 @@
+package coordinator
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/siblings"
+)
+
+// Sibling is the data directory of another temporary cluster, whose jobs a coordinator may continue. See
+// [Config.Siblings].
+type Sibling struct {
+	DataDir string
+	// SameScript means that the sibling served an earlier run of the script that submits this cluster's jobs. Only then
+	// are jobs with callbacks or with batches from a loader continued, because their settings and data do not fully
+	// describe them.
+	SameScript bool
+}
+
+// Compare tells whether a sibling is still needed, given the data directory of a stopped coordinator. It returns the
+// number of the sibling's jobs that this coordinator has trained at least as far, and the number of jobs whose progress
+// would be lost without the sibling. With onlyFinished, the coordinator's unfinished jobs are ignored.
+func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing int, err error) {
+	own, err := siblings.Read(dataDir)
+	if err != nil {
+		return 0, 0, err
+	}
+	if onlyFinished {
+		own = slices.DeleteFunc(own, func(j *cluster.Job) bool { return j.Phase != cluster.Succeeded && !j.Followed })
+	}
+	return siblings.Sibling(s).Compare(own)
+}
+
+// EarlierReleases returns the names of the older releases with whose defaults the sibling's unfinished jobs were
+// resolved. A client must use the same defaults to submit such a job again.
+func (s Sibling) EarlierReleases() []string { return siblings.Sibling(s).EarlierReleases() }
+
+// newPublisher returns the function that publishes this coordinator's jobs for its siblings. The function does nothing
+// if the coordinator has no siblings.
+func (c *Coordinator) newPublisher() func() error {
+	if c.conf.Siblings == nil {
+		return func() error { return nil }
+	}
+	return (&siblings.Publisher{DataDir: c.conf.DataDir, State: c.fsm.Clone}).Publish
+}
+
+// siblings returns the finder for the jobs of this coordinator's siblings, or nil if it has none.
+func (c *Coordinator) siblings() *siblings.Finder {
+	if c.conf.Siblings == nil {
+		return nil
+	}
+	list := func() (all []siblings.Sibling) {
+		for _, s := range c.conf.Siblings() {
+			all = append(all, siblings.Sibling(s))
+		}
+		return all
+	}
+	return &siblings.Finder{List: list, Own: c.fsm.Recent, Import: c.files.Import, SameSettings: c.sameSettings}
+}
