@@ -85,7 +85,7 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 		return slices.Max(append(d.Data.AppendedAt(), 0)) > 0, false, nil
 	}
 	data, old := d.Data, r.start.Training
-	if !r.defaults().TestsUnseenRows || old == nil || old.Data.Refit ||
+	if !r.defaults().TestsUnseenRows || old == nil ||
 		!slices.Equal(draft.Texts(d.Value("data.target")), draft.Texts(old.Value("data.target"))) {
 		return false, false, nil
 	}
@@ -99,7 +99,7 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 	trained := trainedOn(r.start)
 	rebuilt, rows, more := trained.Rebuild(ctx, data, r.root)
 	begins := rebuilt != nil && startmodel.Digest(rebuilt) == r.start.Splits[shard.Train].SHA256
-	if sameTest, _ := data.DrawsLike(&old.Data); begins && sameTest {
+	if sameTest, _ := data.DrawsLike(&old.Data); begins && sameTest && !old.Data.Refit {
 		borders := old.Data.AppendedAt()
 		if more {
 			borders = append(slices.Clone(borders), int(rows))
@@ -112,6 +112,8 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 	}
 
 	switch {
+	case drawsTest && begins && old.Data.Refit:
+		return false, false, trainedRowsError(d.Spec, "data.refit left none of them out", "Continue from a model without refit")
 	case drawsTest && begins:
 		return false, false, trainedRowsError(d.Spec, "the job splits the table differently", "Keep the split that the model was trained with")
 	case drawsTest && trained.OccursIn(ctx, data, r.root):
