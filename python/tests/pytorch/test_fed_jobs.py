@@ -242,7 +242,7 @@ def test_only_abandoned_handovers_expire() -> None:
 
 def test_a_failed_job_names_the_arguments_of_python() -> None:
     with pytest.raises(lockstep.JobFailed, match="the same call continues from there; add unfinished=True"):
-        fit(Uneven(), epochs=25, **LOCAL)
+        fit(Uneven(), epochs=25, overrides={"checkpoint.every": 10}, **LOCAL)
 
 
 def test_resized_records_show_no_padding_value() -> None:
