@@ -135,7 +135,6 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 		if u.config.Dir, err = u.defaultPlainDir(); err != nil {
 			return err
 		}
-		fmt.Fprintf(u.info, "lockstep: jobs and models are kept in %s\n", u.config.Dir)
 	}
 	lock, err := lockDir(u.config.Dir)
 	if err != nil {
@@ -224,6 +223,7 @@ func listProcesses(out io.Writer, c *localcluster.Cluster) {
 // describe prints the processes of the cluster and how to use it.
 func describe(out io.Writer, c *localcluster.Cluster) {
 	listProcesses(out, c)
+	fmt.Fprintf(out, "jobs and models are kept in %s\n", c.Dir())
 	flag := ""
 	usual := connect.Session{Coordinators: []string{fmt.Sprintf("127.0.0.1:%d", connect.BasePort)}, Joined: &connect.Joined{Addressed: func() bool { return false }}}
 	// Find the cluster that commands use by default. If it is another one, the printed example needs --coordinators.
