@@ -35,21 +35,51 @@ func CountImages(ctx context.Context, spec Spec, root string) (int64, error) {
 // already. twoForms is true if some class occurs in two Unicode forms, and unlabeled is true if some images have no
 // label. Errors are ignored here, because Build reports them later.
 func NeededByLabels(ctx context.Context, spec Spec, root string) (decoder int, twoForms, unlabeled bool) {
-	if _, ok := spec.Options.(*Images); !ok || spec.Local() != nil {
-		return 0, false, false
-	}
-
-	spec.Options = new(Images) // Use the default options, because none of the options changes a label.
-	needs, err := remember(ctx, spec, root, "labels", func() (*images.Needs, error) {
-		return images.Needed(images.WithListings(ctx), spec.env(root), spec.sets())
-	})
-	if err != nil {
-		return 0, false, false
-	}
+	needs := examineLabels(ctx, spec, root)
 	if needs.Denormalized {
 		decoder = images.NewestDecoder
 	}
 	return decoder, needs.TwoForms, needs.Unlabeled
+}
+
+// ImageFolders returns the sorted names of the class folders in the training data of format images. It returns nil if
+// the classes come from labels, or if the data cannot be read.
+func ImageFolders(ctx context.Context, spec Spec, root string) []string {
+	return examineLabels(ctx, spec, root).Folders
+}
+
+// examineLabels describes the class labels of an image dataset. The result is empty for other data, and after an error.
+func examineLabels(ctx context.Context, spec Spec, root string) images.Needs {
+	if _, ok := spec.Options.(*Images); !ok || spec.Local() != nil {
+		return images.Needs{}
+	}
+
+	spec.Options = new(Images) // Use the default options, because none of the options changes a label.
+	needs, err := remember(ctx, spec, root, "classes", func() (*images.Needs, error) {
+		return images.Needed(images.WithListings(ctx), spec.env(root), spec.sets())
+	})
+	if err != nil {
+		return images.Needs{}
+	}
+	return *needs
+}
+
+// FindMasks looks for segmentation masks among the images of a dataset. It returns the value of data.masks that leaves
+// them out, and their number. It decodes only a few of the images whose names come in pairs. Errors are ignored here,
+// because Build reports them later.
+func FindMasks(ctx context.Context, spec Spec, root string) (patterns []string, count int) {
+	if _, ok := spec.Options.(*Images); !ok || spec.Local() != nil {
+		return nil, 0
+	}
+
+	spec.Options = new(Images) // The result does not depend on the options.
+	masks, err := remember(ctx, spec, root, "masks", func() (*images.Masks, error) {
+		return images.FindMasks(images.WithListings(ctx), spec.env(root), spec.sets())
+	})
+	if err != nil {
+		return nil, 0
+	}
+	return masks.Patterns, masks.Count
 }
 
 // concludeBitDepth works out which bit depth and black level suit the 16-bit images of each split, and stores them in

@@ -81,6 +81,10 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 	if err != nil {
 		return err
 	}
+	isMask, err := o.maskFilter(ctx, e, s)
+	if err != nil {
+		return err
+	}
 	is := rules{first: o.Decoder == FirstDecoder && !s.Unlabelled}
 	under, byLabel := s.Files.Under, false
 	depth := 0
@@ -113,6 +117,9 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 			skipImage(s.Seen, "no images", file.place())
 			return nil
 		case s.Unlabelled:
+		case isMask(file):
+			skipImage(s.Seen, "masks", file.place())
+			return nil
 		case o.SkipUnlabeled && (byLabel && m.isUnlabeled() || !byLabel && inventory.IsNoLabel(class)):
 			skipImage(s.Seen, skipUnlabeled, file.place())
 			unlabeled++
@@ -164,7 +171,8 @@ func HasParts(ctx context.Context, e *core.Env, s core.Split) (bool, error) {
 
 // Count implements dataset.CountImages.
 func Count(ctx context.Context, given *Images, e *core.Env, s core.Split) (n int, err error) {
-	err = (&Images{SkipUnlabeled: given != nil && given.SkipUnlabeled}).allFiles(ctx, e, s, func(File) error {
+	given = cmp.Or(given, new(Images))
+	err = (&Images{SkipUnlabeled: given.SkipUnlabeled, Masks: given.Masks}).allFiles(ctx, e, s, func(File) error {
 		n++
 		return nil
 	})

@@ -14,7 +14,7 @@ func (o *Images) hooks() core.Hooks {
 		Ignored:    o.ignored,
 		ShardBytes: func(files, _ int64) int64 { return files * PixelBytes(o) },
 		OpenDecoded: func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images {
-			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o), o.SkipUnlabeled))
+			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o), o.SkipUnlabeled, o.Masks))
 		},
 		Parts:        partFiles,
 		BitDepth:     o.BitDepth,

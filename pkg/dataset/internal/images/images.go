@@ -45,6 +45,9 @@ type Images struct {
 	BlackLevel int
 	// SkipUnlabeled leaves out the images whose label is -1, or null in Parquet.
 	SkipUnlabeled bool
+	// Masks lists the name patterns of segmentation masks, such as "*mask*.png". A file with such a name is left out if
+	// the split has the photo that belongs to it.
+	Masks []string
 	// Broken is the largest fraction of a split's images that may be undecodable. Such images are skipped. If Broken is
 	// 0, any broken image is an error.
 	Broken float64
@@ -68,7 +71,9 @@ func Format() core.Format {
 			Fields: append(append(core.FilesFields("path", "under", "stratify", "folds", "fold"), PixelFields()...),
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: core.Bound(1), Max: core.Bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
-				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
+				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false,
+					Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio. " +
+						"From version 0.12 on, lockstep turns this on unless the job sets a `crop_pct` below 1 or continues a model"},
 				nn.Field{Name: "interpolation", Type: nn.TypeText, Default: "bilinear", Values: []string{"bilinear", "bicubic"}, Summary: "the resampling filter, antialiased as in Pillow"},
 				nn.Field{Name: "crop_pct", Type: nn.TypeNumber, Min: core.Bound(0.1), Max: core.Bound(1),
 					Summary: "resizes the image to size/crop_pct and then crops the center, as timm does. Without this field, lockstep takes the largest center crop and resizes it"},
@@ -82,6 +87,9 @@ func Format() core.Format {
 					Summary: "an offset that is subtracted from the pixels of 16-bit images before `bit_depth` applies. Lower values become black. From " +
 						"version 0.10 on, lockstep estimates this from the training images, and older versions assume 0"},
 				SkipUnlabeledField(),
+				nn.Field{Name: "masks", Type: nn.TypeTexts,
+					Summary: "how the segmentation masks among the images are named, such as `*.png` or `*mask*.png`. A mask is left out if its photo is in " +
+						"the same split. From version 0.12 on, lockstep finds the masks and fills in this field. With `[]`, all files are examples"},
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: core.Bound(0), Max: core.Bound(1),
 					Summary: "the largest fraction of a split's images that may be unreadable. lockstep skips unreadable images up to this limit, and reports an error above it"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: defaultDecoder, Min: core.Bound(FirstDecoder), Max: core.Bound(NewestDecoder),
@@ -105,7 +113,7 @@ func SkipUnlabeledField() nn.Field {
 func Decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Images{Grey: a.Bool("grey"), Stretch: a.Bool("stretch"), Black: a.Text("background") == "black",
 		Bicubic: a.Text("interpolation") == "bicubic", CropPct: a.Float("crop_pct"), CropDown: a.Text("crop_rounding") == "down",
-		BitDepth: a.Int("bit_depth"), BlackLevel: a.Int("black_level"), SkipUnlabeled: a.Bool("skip_unlabeled"),
+		BitDepth: a.Int("bit_depth"), BlackLevel: a.Int("black_level"), SkipUnlabeled: a.Bool("skip_unlabeled"), Masks: a.Texts("masks"),
 		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: DecodePixels(a, bad)}
 	size := a.Ints("size")
 	if len(size) != 1 && len(size) != 2 {

@@ -25,6 +25,7 @@ type Needs struct {
 	Denormalized bool // true if some class name is not in Unicode NFC
 	TwoForms     bool // true if such a class also occurs in its NFC form
 	Unlabeled    bool
+	Folders      []string // the sorted classes of the training split, if they are the names of folders
 }
 
 // Needed examines the class labels of all splits of a job, without decoding any image. The training split must be the
@@ -48,11 +49,14 @@ func Needed(ctx context.Context, e *core.Env, splits []core.Split) (*Needs, erro
 		if slices.ContainsFunc(s.Seen.Skipped, func(s core.Skipped) bool { return s.Reason == skipUnlabeled }) {
 			classes[inventory.NoLabel] = true
 		}
+		l, _ := list(ctx, e, s) // Ignore the error: allFiles has already reported it.
 		if i == 0 {
-			trained = slices.Collect(maps.Keys(classes))
+			trained = slices.Sorted(maps.Keys(classes))
 		}
-		// Ignore the error: allFiles has already reported it.
-		if l, _ := list(ctx, e, s); l != nil && l.hasRowWithoutLabel() {
+		if i == 0 && (l == nil || !l.byLabel) {
+			needs.Folders = trained
+		}
+		if l != nil && l.hasRowWithoutLabel() {
 			needs.Unlabeled = true
 		}
 	}
