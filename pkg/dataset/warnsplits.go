@@ -15,7 +15,7 @@ import (
 // test. It reports whether it did. A single such name among other classes is accepted, because "train" can also be a
 // vehicle.
 func warnSplitFolders(s *Summary, spec Spec) bool {
-	if !spec.hooks().ClassFolders {
+	if !spec.hooks().ClassFolders || spec.Train.Under == "." { // With "under: .", the user confirms the classes.
 		return false
 	}
 	var names []string

@@ -1,12 +1,14 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
@@ -57,9 +59,11 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		trains, several = groups[""], true
 	}
 
-	// Beside other folders, such as car, the folders train and test could be classes. That is unlikely if there is a
-	// validation folder too.
-	mostlySplits := len(groups[Train]) > 0 && len(groups[Validation]) > 0 && len(groups[Test]) > 0 && 2*len(groups[""]) < len(top.folders)
+	// Label files, not folders, give the classes of a WebDataset. Its reader checks the folders train and test itself.
+	mostlySplits := MostlySplits(top.classes())
+	if len(groups[Validation]) == 0 || len(groups[Test]) == 0 {
+		mostlySplits = mostlySplits && !slices.ContainsFunc(groups[Train], func(name string) bool { return byLabel(top.folders[name]) })
+	}
 	switch {
 	case several && len(trains) == 1:
 		l := top.imageSplits(trains[0], splitOf, byLabel)
@@ -72,7 +76,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		// train_station and test_tube may be classes, and only cause a warning.
 		related, _ := belongingTo(groups[Train], heldOut, path.Base, false)
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
-			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
+			"sort the images into train/CLASS, or train on a table of their names and labels, with --target. If these folders are the classes, use %s",
+			strings.Join(top.classes(), ", "), remedy.Set("data.train.under", cmp.Or(top.path, "."))))
 	}
 
 	// The top level has no splits. Reject the folder if most subfolders have splits of their own, because treating
@@ -106,6 +111,13 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		l.Splits = map[string]string{Train: top.path}
 	}
 	return l
+}
+
+// MostlySplits reports whether the names of some folders are those of a training split and a held-out split, with at
+// most as many others. Among more names, such as the words of a sign language, train and test can be classes.
+func MostlySplits(names []string) bool {
+	groups := bySplit(names, ExactSplitOf)
+	return len(groups[Train]) > 0 && len(groups[Validation])+len(groups[Test]) > 0 && 2*len(groups[""]) <= len(names)
 }
 
 // hasExactSplits reports whether one subfolder is named as the training split, and another as a held-out split.

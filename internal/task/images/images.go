@@ -6,12 +6,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -40,6 +44,9 @@ const Side = 32
 // complete chooses the model and the training settings for a job with "model: auto" and a folder of images. If the job
 // specifies an image encoder, that pretrained model becomes the model, and its own defaults are applied later.
 func complete(ctx context.Context, a *draft.AutoJob) error {
+	if err := checkClasses(ctx, a); err != nil {
+		return err
+	}
 	images, err := countImages(ctx, a)
 	if err != nil {
 		return err
@@ -66,13 +73,28 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	return nil
 }
 
+// checkClasses refuses a training folder whose subfolders are splits instead of classes, as a command without a job
+// file does. A job that sets data.train.under has confirmed where its classes are.
+func checkClasses(ctx context.Context, a *draft.AutoJob) error {
+	if !a.Defaults().UnifiesAutoJobs || a.Data.Train.Under != "" {
+		return nil
+	}
+
+	folders := dataset.ImageFolders(ctx, a.Data, a.Root)
+	if !inventory.MostlySplits(folders) {
+		return nil
+	}
+	return nn.Error{Path: "data.train", Msg: fmt.Sprintf("has the subfolders %s, which look like splits instead of classes; name the folder of each split "+
+		"in data.train and data.test. If these folders are the classes, use %s", strings.Join(folders, ", "), remedy.Set("data.train.under", "."))}
+}
+
 // countImages estimates the number of images in the training files.
 func countImages(ctx context.Context, a *draft.AutoJob) (int, error) {
 	inParts, err := dataset.HasImageParts(ctx, a.Data, a.Root)
 	if err != nil {
 		return 0, err
 	}
-	if inParts {
+	if inParts || a.Has("data.masks") {
 		if n, err := dataset.CountImages(ctx, a.Data, a.Root); n > 0 || err != nil {
 			return int(n), err
 		}
