@@ -105,6 +105,6 @@ func withReadingSettings(ctx context.Context, spec *job.Spec, root string) (*job
 	}
 
 	r := newResolver(spec, root)
-	err := r.run(ctx, []stage{{run: (*resolver).dataRules}, {run: (*resolver).chats}, {run: (*resolver).labels}})
+	err := r.run(ctx, []stage{{run: (*resolver).dataRules}, {run: (*resolver).chats}, {run: (*resolver).labels}, {run: (*resolver).masks}})
 	return r.spec, err
 }

@@ -47,6 +47,19 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	return a.Spec, checkUnfrozen(spec, a.Spec)
 }
 
+// withOneLine gives a job with "model: auto" the same defaults as a command without a job file, unless the job sets
+// model.auto.one_line itself. All interfaces then train the same model from the same data.
+func withOneLine(spec *job.Spec) *job.Spec {
+	if spec.Auto == nil || spec.Has("model.auto.one_line") || !defaults.Of(spec).Version.Table().UnifiesAutoJobs {
+		return spec
+	}
+
+	changed, auto := *spec, *spec.Auto
+	auto.OneLine = true
+	changed.Auto = &auto
+	return &changed
+}
+
 // placeFinetuned opens the pretrained model in model.auto.finetune, and makes it the job's text encoder or image
 // encoder, depending on the kind of model.
 func (r *resolver) placeFinetuned(ctx context.Context) error {

@@ -87,7 +87,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 	if trial.spec, err = withBitDepth(trial.spec, seen); err != nil {
 		return err
 	}
-	inheriting := []stage{{run: (*resolver).inherit}, {run: (*resolver).splitter}, {run: (*resolver).labels}}
+	inheriting := []stage{{run: (*resolver).inherit}, {run: (*resolver).splitter}, {run: (*resolver).labels},
+		{run: (*resolver).masks}, {run: (*resolver).wholeImages}}
 	if err := trial.run(ctx, slices.Concat(inheriting, training)); err != nil {
 		return err
 	}

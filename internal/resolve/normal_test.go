@@ -182,7 +182,8 @@ func TestNormalFormKeepsTheMeaning(t *testing.T) {
 	for name, text := range tier.SampleKeys(t, tier.CI, 12, jobs) {
 		t.Run(name, func(t *testing.T) {
 			old := resolved(t, root, text, "version=0.8")
-			now := resolved(t, root, string(resolve.File(resolved(t, root, text, newest).Spec)))
+			// The defaults of later versions are meant to change the data and the model.
+			now := resolved(t, root, string(resolve.File(resolved(t, root, text, "version=0.11").Spec)))
 			if now.Spec.Has("shared_prefix") { // That default of version 0.11 is meant to change the computation.
 				now = resolved(t, root, string(resolve.File(now.Spec)), "shared_prefix=false")
 			}

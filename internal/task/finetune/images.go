@@ -42,6 +42,11 @@ func imageData(p *Pinner, e *Entry) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Model, err)
 	}
+	// The published preprocessing would still cut a margin off the stretched image.
+	if images.Stretch && p.Defaults().KeepsWholeImages && p.Start.Weights == "" && cmp.Or(images.CropPct, 1) == 1 {
+		fields["crop_pct"] = 1.0
+		delete(fields, "crop_rounding")
+	}
 	switch side := e.Network.ImageSize; {
 	case first && p.Has(section+"size") && side > 0 && (images.Height != side || images.Width != side):
 		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}

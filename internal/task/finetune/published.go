@@ -86,7 +86,13 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 
 // publishedImages returns the data section and the output kind for running a published model on a folder of images.
 func publishedImages(u Use, c pretrained.Config) (data string, output pretrained.Output) {
-	data = fmt.Sprintf("{format: images, train: %q}", cmp.Or(u.Labeled, "records"))
+	// State the published crop, so that the answers are those of the model's own library. A job would otherwise get the
+	// whole image. Ignore the error: it is reported when the job is resolved.
+	crop := ""
+	if fields, err := u.Folder.Preprocessing(); err == nil {
+		crop = fmt.Sprintf(", stretch: %v, crop_pct: %v", fields["stretch"], fields["crop_pct"])
+	}
+	data = fmt.Sprintf("{format: images, train: %q%s}", cmp.Or(u.Labeled, "records"), crop)
 	if timmClasses, _ := c["num_classes"].(float64); timmClasses == 0 && !HasHead(c, "ForImageClassification") {
 		return data, pretrained.Embedding
 	}

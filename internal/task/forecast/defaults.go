@@ -249,9 +249,8 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
 		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
-		// Add exponential smoothing to the input by default only for a job that was created without a job file or sets
-		// model.auto.one_line. The ONNX model that is exported from any other job file must keep reading only the
-		// window of past values.
+		// A job file of version 0.11 or older gets exponential smoothing only if it sets model.auto.one_line, because
+		// its exported ONNX model must keep reading only the window of past values.
 		if f.Auto.OneLine && last-first < maxSmoothed {
 			f.Set("data.smoothing", true)
 		}
