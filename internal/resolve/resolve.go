@@ -29,16 +29,21 @@ type stage struct {
 // hashes.
 func stages() (completing, pinning, reading, training []stage) {
 	labels := stage{(*resolver).labels, defaults.Default, "the classes of the images need it"}
+	masks := stage{(*resolver).masks, defaults.Default, "these files are masks of the photos beside them"}
+	wholeImages := stage{(*resolver).wholeImages, defaults.Default, "the model should see the whole image"}
 	completing = []stage{
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
 		{(*resolver).adjustable, defaults.Default, "the job leaves them open"},
 		{(*resolver).splitByColumn, defaults.Default, "the usual size of this split"},
 		labels,
+		masks,
 		{(*resolver).complete, defaults.Default, "suits the task and the training data"},
 		{(*resolver).adoptStart, defaults.StartModel, "its weights need the network that they were trained in"},
+		wholeImages,
 	}
 	pinning = []stage{
 		{(*resolver).inherit, defaults.StartModel, "as in the job that trained it"},
+		wholeImages,
 		{(*resolver).pin, defaults.Default, "follows from the files of the pretrained model"},
 		{(*resolver).splitColumn, defaults.Default, "the table names the split of each row"},
 	}
@@ -48,6 +53,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
 		{(*resolver).chats, defaults.Default, "the conversations need it"},
 		labels,
+		masks,
 		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 	}
@@ -104,7 +110,7 @@ func newResolver(spec *job.Spec, root string) *resolver {
 	if stated > record.Version {
 		d.Note(fmt.Sprintf("the job names defaults %d, which need a newer release of lockstep; it gets defaults %d", stated, record.Version))
 	}
-	return &resolver{spec: d.Spec, root: root}
+	return &resolver{spec: withOneLine(d.Spec), root: root}
 }
 
 // run runs the given stages in order, and records which settings each has chosen.

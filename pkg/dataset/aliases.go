@@ -118,6 +118,13 @@ type Errors = core.Errors
 //		// Time is the name of a column of dates or numbers in format csv. The rows with the latest values are held out.
 //		// Like Group, it applies to both the test and the validation split.
 //		Time string
+//		// Column is the name of a column in format csv that names the split of each row, with values such as train and test.
+//		// The split consists of the rows that the column marks for it, unless Fraction or Folds is set. In either case, the
+//		// rows that are marked as test are never trained on.
+//		Column string
+//		// Copies specifies how rows with equal inputs are split in format csv: "together", "appended" or "apart", which is
+//		// the default. Like Group, it applies to both the test and the validation split.
+//		Copies string
 //		// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
 //		// Folds. They are an alternative to Fraction in formats csv, images and arrays.
 //		Folds, Fold int
@@ -481,6 +488,9 @@ type ImageFile = images.ImageFile
 //		BlackLevel int
 //		// SkipUnlabeled leaves out the images whose label is -1, or null in Parquet.
 //		SkipUnlabeled bool
+//		// Masks lists the name patterns of segmentation masks, such as "*mask*.png". A file with such a name is left out if
+//		// the split has the photo that belongs to it.
+//		Masks []string
 //		// Broken is the largest fraction of a split's images that may be undecodable. Such images are skipped. If Broken is
 //		// 0, any broken image is an error.
 //		Broken float64
@@ -814,6 +824,9 @@ type SeriesTargets = series.SeriesTargets
 //		// Totals selects how to handle rows that are sums of other rows: "keep" or "drop". If it is empty, such rows are
 //		// dropped unless they look like ordinary records.
 //		Totals string
+//		// AppendedAt lists the sizes that the training table had, in rows, each time before more rows were appended to it.
+//		// The parts between these positions are split separately, so that appending rows moves no older row to another split.
+//		AppendedAt []int
 //		// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
 //		// trained. 0 selects the default version.
 //		Rules int

@@ -75,22 +75,23 @@ func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
 	for shop, days := range []int{100, 3, 2} {
 		table += daily(days, func(day int) string { return fmt.Sprint("shop", shop, ",", noise(day)+float64(day%7)) })
 	}
-	if text := string(forecastOf(t, table, "data.by=shop").Spec.Canonical()); !strings.Contains(text, "naive") {
+	if text := string(forecastOf(t, table, "data.by=shop", "data.smoothing=false").Spec.Canonical()); !strings.Contains(text, "naive") {
 		t.Errorf("the job has no path of the naive forecast:\n%s", text)
 	}
 }
 
-// A job file gets smoothing only if it asks, and the mean unless it declines.
+// A job file gets smoothing and the mean unless it declines. Up to version 0.11, it had to ask for smoothing.
 func TestForecasterOfAJobFile(t *testing.T) {
 	table := "day,sales\n" + daily(100, func(day int) string { return fmt.Sprint(noise(day)) })
 	for _, c := range []struct {
 		set           string
 		rows, outputs int // of the input beyond the window, and for each step
 	}{
-		{"model=auto", 0, 4},
-		{"data.smoothing=true", 5 * 7, 4},
-		{"loss={quantile: {quantiles: [0.1, 0.5, 0.9], mean: false}}", 0, 3},
-		{"loss={quantile: {quantiles: [0.5], mean: false}}", 0, 1},
+		{"model=auto", 5 * 7, 4},
+		{"data.smoothing=false", 0, 4},
+		{"version=0.11", 0, 4},
+		{"loss={quantile: {quantiles: [0.1, 0.5, 0.9], mean: false}}", 5 * 7, 3},
+		{"loss={quantile: {quantiles: [0.5], mean: false}}", 5 * 7, 1},
 	} {
 		j := forecastOf(t, table, "data.window=14", c.set)
 		if in, out := j.Train.Manifest.Input.Shape, j.Plan.Outputs()[0].Value.Shape; in[0] != 14+c.rows || !slices.Equal(out, []int{7, c.outputs}) {
@@ -99,7 +100,7 @@ func TestForecasterOfAJobFile(t *testing.T) {
 	}
 }
 
-func TestTwoFieldsGiveTheForecasterOfTheOneLineCommand(t *testing.T) {
+func TestAJobFileGivesTheForecasterOfTheOneLineCommand(t *testing.T) {
 	root := forecastOf(t, "day,sales\n"+daily(100, func(day int) string { return fmt.Sprint(noise(day)) })).Root
 	complete := func(oneLine bool, overrides ...string) (fields string) {
 		spec, err := job.Decode("job.yaml", []byte("name: auto\ndata: {train: t.csv, target: sales, time: day, horizon: 7}\n"), overrides)
@@ -115,7 +116,7 @@ func TestTwoFieldsGiveTheForecasterOfTheOneLineCommand(t *testing.T) {
 		}
 		return fields
 	}
-	if got, want := complete(false, "data.refit=true", "data.smoothing=true"), complete(true); got != want {
+	if got, want := complete(false), complete(true); got != want {
 		t.Errorf("the job file gives\n%s\nthe command\n%s", got, want)
 	}
 }

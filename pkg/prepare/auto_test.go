@@ -193,7 +193,7 @@ func TestRemediesForNamesAndTargets(t *testing.T) {
 	}
 }
 
-// A job file keeps the classes, and so the split, that it had before units were read.
+// A job file of an older version keeps the classes, and so the split, that it had before units were read.
 func TestTargetWithAUnit(t *testing.T) {
 	table := "x,churn\n"
 	for i := range 400 {
@@ -201,7 +201,7 @@ func TestTargetWithAUnit(t *testing.T) {
 	}
 	root := t.TempDir()
 	hubtest.Write(t, root, "t.csv", table)
-	for set, classes := range map[string]int{"epochs=1": 120, "data.columns.churn=number": 0, "loss=mae": 0} {
+	for set, classes := range map[string]int{"version=0.11": 120, "epochs=1": 0, "data.columns.churn=number": 0, "loss=mae": 0} {
 		j, err := autoJob(t, root, set)
 		if err != nil {
 			t.Fatalf("%s: %v", set, err)

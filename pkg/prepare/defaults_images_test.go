@@ -48,11 +48,17 @@ func TestImagesGetTheModelsPreprocessing(t *testing.T) {
 		overrides []string
 		want      dataset.Images
 	}{
-		{"timm-resnet", nil, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.95, Pixels: imageNet}},
-		{"resnet", nil, dataset.Images{Height: 24, Width: 24, Bicubic: true, CropPct: 0.875, CropDown: true, Pixels: halves}},
+		{"timm-resnet", nil, dataset.Images{Height: 40, Width: 40, Bicubic: true, Stretch: true, CropPct: 1, Pixels: imageNet}},
+		{"resnet", nil, dataset.Images{Height: 24, Width: 24, Bicubic: true, Stretch: true, CropPct: 1, Pixels: halves}},
+		{"dinov2", []string{"data.stretch=true", "data.size=28", "data.mean=0.5", "data.std=0.5"},
+			dataset.Images{Height: 28, Width: 28, Bicubic: true, Stretch: true, CropPct: 1, Pixels: halves}},
+		// An older version and a stated crop keep the published preprocessing.
+		{"timm-resnet", []string{"version=0.11"}, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.95, Pixels: imageNet}},
+		{"timm-resnet", []string{"data.crop_pct=0.5"}, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.5, Pixels: imageNet}},
+		{"resnet", []string{"data.stretch=false"}, dataset.Images{Height: 24, Width: 24, Bicubic: true, CropPct: 0.875, CropDown: true, Pixels: halves}},
 		{"vit", []string{"model.mode=lora"}, dataset.Images{Height: 24, Width: 24, Stretch: true, CropPct: 1, Pixels: halves}},
 		{"timm-resnet", []string{"data.size=32", "data.normalise=true"},
-			dataset.Images{Height: 32, Width: 32, Bicubic: true, CropPct: 0.95, Pixels: dataset.Pixels{Unit: true, Normalise: true}}},
+			dataset.Images{Height: 32, Width: 32, Bicubic: true, Stretch: true, CropPct: 1, Pixels: dataset.Pixels{Unit: true, Normalise: true}}},
 	} {
 		j, err := imageJob(t, c.model, c.overrides...)
 		if err != nil {
