@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
@@ -23,8 +24,8 @@ const (
 	minYear, maxYear = 1800, 2200
 )
 
-// yearName matches column names that contain the word for "year" in a common language.
-var yearName = regexp.MustCompile(`(?i)year|yr|fy|jahr|jaar|ann[eé]e|ann?o|año|år|rok|год|年|년`)
+// yearName matches lowercase column names that contain the word for "year" in a common language.
+var yearName = regexp.MustCompile(`year|yr|fy|jahr|jaar|ann[eé]e|ann?o|año|år|rok|год|年|년`)
 
 // drifted returns the columns that have moved on in the row that was just encoded. Only anomaly models need them.
 func (c *RowEncoder) drifted() drift.Columns {
@@ -65,7 +66,7 @@ func (c *RowEncoder) isComingYear(col *csvColumn, year, last float64) bool {
 	if !isYear(last) || !isYear(year) || year <= last || year > last+maxYearsAhead {
 		return false
 	}
-	return yearName.MatchString(col.Name) || slices.ContainsFunc(c.Inputs, func(other csvColumn) bool {
+	return yearName.MatchString(unicode15.ToLower(col.Name)) || slices.ContainsFunc(c.Inputs, func(other csvColumn) bool {
 		hasDate := other.Type == core.ColDate && !isMissing(c.Rows, other.At, other.Type)
 		return hasDate && float64(time.Unix(int64(other.latest), 0).UTC().Year()) == year
 	})
