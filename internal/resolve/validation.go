@@ -38,11 +38,12 @@ func SearchValidations(given, resolved *job.Spec, records int64) (ways [][]strin
 // validation set, and the job reports no test score.
 func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
 	test := spec.Data.Test
-	isFold := test.Folds > 0 // Cross-validation needs its test set, however few the records are.
+	// A fold of a cross-validation, and the rows that a column marks as test, cannot become the validation set.
+	keepsTest := test.Folds > 0 || test.Column != ""
 	// If a script has decided on the batches, removing records would mix them up.
 	isDivisible := !spec.InOrder && spec.Draws <= 1 && spec.FeedSteps == 0
 
-	if isDivisible && (records >= draft.MinValidated || isFold) {
+	if isDivisible && (records >= draft.MinValidated || keepsTest) {
 		split := object{"fraction": draft.HeldOutFraction(markOf(spec).Version.Table().ValidationFraction, int(records))}
 		if test.Last > 0 {
 			split = object{"last": test.Last}
@@ -52,7 +53,7 @@ func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
 		}
 		ways = append(ways, []job.Setting{{Path: "data.validation", Value: split}})
 	}
-	if !test.IsZero() && !isFold {
+	if !test.IsZero() && !keepsTest {
 		ways = append(ways, []job.Setting{{Path: "data.validation", Value: spec.Value("data.test")}, {Path: "data.test"}})
 	}
 	return ways

@@ -21,6 +21,11 @@ func TestEarlyStoppingNeverChoosesByTheTestSet(t *testing.T) {
 		}
 		hubtest.Write(t, root, name, rows)
 	}
+	marked := "x,y,split\n"
+	for i := range 50 {
+		marked += fmt.Sprintf("%d,%d,%s\n", i*7919%1009, i%2, []string{"test", "train"}[min(i%5, 1)])
+	}
+	hubtest.Write(t, root, "marked.csv", marked)
 	const (
 		training = "version: \"0.12\"\nmodel: [flatten, dense]\nloss: mse\noptimizer: adam\nepochs: 2\nglobal_batch: 8\nearly_stop: {patience: 2}\n"
 		table    = "data: {format: csv, train: large.csv, test: {fraction: 0.2}, target: y}\n" + training
@@ -37,16 +42,17 @@ func TestEarlyStoppingNeverChoosesByTheTestSet(t *testing.T) {
 		text, overrides string
 		want            [3]int64 // training, validation and test records
 	}{
-		"enough rows":           {table, "", [3]int64{360, 40, 100}},
-		"a test file":           {table, "data.test=small.csv", [3]int64{450, 50, 50}},
-		"no test set":           {table, "data.test=null", [3]int64{450, 50, 0}},
-		"few rows":              {table, "data.train=small.csv", [3]int64{40, 10, 0}},
-		"few rows, a test file": {table, "data.train=small.csv data.test=large.csv", [3]int64{50, 500, 0}},
-		"few rows, a fold":      {table, "data.train=small.csv data.test={folds:5,fold:1}", [3]int64{36, 4, 10}},
-		"fixed batches":         {table, "shuffle=none data.test=small.csv", [3]int64{500, 50, 0}},
-		"a series":              {series, "", [3]int64{390, 50, 50}},
-		"too short a series":    {series, "data.test.last=300", [3]int64{190, 300, 0}},
-		"an automatic model":    {"data: {train: small.csv, target: y}\nearly_stop: {patience: 2}\n", "", [3]int64{40, 10, 0}},
+		"enough rows":              {table, "", [3]int64{360, 40, 100}},
+		"a test file":              {table, "data.test=small.csv", [3]int64{450, 50, 50}},
+		"no test set":              {table, "data.test=null", [3]int64{450, 50, 0}},
+		"few rows":                 {table, "data.train=small.csv", [3]int64{40, 10, 0}},
+		"few rows, a test file":    {table, "data.train=small.csv data.test=large.csv", [3]int64{50, 500, 0}},
+		"few rows, a fold":         {table, "data.train=small.csv data.test={folds:5,fold:1}", [3]int64{36, 4, 10}},
+		"few rows, a split column": {table, "data.train=marked.csv data.test=null", [3]int64{36, 4, 10}},
+		"fixed batches":            {table, "shuffle=none data.test=small.csv", [3]int64{500, 50, 0}},
+		"a series":                 {series, "", [3]int64{390, 50, 50}},
+		"too short a series":       {series, "data.test.last=300", [3]int64{190, 300, 0}},
+		"an automatic model":       {"data: {train: small.csv, target: y}\nearly_stop: {patience: 2}\n", "", [3]int64{40, 10, 0}},
 
 		"its own validation set": {table, "data.validation.fraction=0.5", [3]int64{200, 200, 100}},
 		"no early stopping":      {table, "early_stop=null", [3]int64{400, 0, 100}},
