@@ -62,7 +62,8 @@ func TestRestoreFromALaptop(t *testing.T) {
 	h.run("next", "", "cluster", "restore", file)
 	h.run("anna", "needs the role admin", "cluster", "restore", file)
 	h.run("ada", "", "cluster", "restore", file, "-c", h.addresses[1]+","+at) // the first is down
-	h.run("anna", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
+	h.run("anna", "only its owner", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
+	h.run("ada", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
 
 	noError(t, os.Truncate(file, 2000))
 	h.run("ada", "is cut short", "cluster", "restore", file)
