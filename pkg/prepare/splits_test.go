@@ -70,9 +70,13 @@ func countShared(a, b []string) (n int) {
 	return n
 }
 
-// wantDisjoint checks that the job has three splits, and that no value of the column occurs in two of them.
+// wantDisjoint checks that the job has three splits, and that no value of the column occurs in two of them. Every
+// such job in these tests uses a setting of edition 14.
 func wantDisjoint(t *testing.T, j *prepare.Job, column string) {
 	t.Helper()
+	if j.Spec.Edition != 14 {
+		t.Errorf("the job has edition %d, but older workers cannot split it", j.Spec.Edition)
+	}
 	values := valuesBySplit(t, j, column)
 	if len(values) != 3 {
 		t.Fatalf("%d splits have rows, want 3", len(values))
@@ -221,7 +225,14 @@ func TestSplitColumnIsObeyed(t *testing.T) {
 		}
 	}
 
-	_, err := resolveTable(t, t.TempDir(), automaticTable, "s,a,b,y", []string{"train,1,2,no", "tset,2,3,yes"}, "data.test={column: s}")
+	marked := generate(len(rows), func(i int, _ *rand.Rand) string { return []string{"train,", "val,", "test,"}[i%3] + rows[i] })
+	j, err := resolveTable(t, t.TempDir(), automaticTable, "split,a,b,y", marked, "data.test.fraction=0.2")
+	noError(t, err)
+	if note := j.SplitNote(); note != "" {
+		t.Errorf("a job with its own test fraction has the note %q", note)
+	}
+
+	_, err = resolveTable(t, t.TempDir(), automaticTable, "s,a,b,y", []string{"train,1,2,no", "tset,2,3,yes"}, "data.test={column: s}")
 	if err == nil || !strings.Contains(err.Error(), `"tset", which is not the name of a split`) {
 		t.Errorf("a misspelled mark gives %v", err)
 	}

@@ -136,8 +136,8 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 		split["stratify"] = true
 	}
 	// Rows that a column marks as test stay out of all folds, like the rows of a test file.
-	if data.Test.Column != "" {
-		split["column"] = data.Test.Column
+	if column := cmp.Or(data.Test.Column, data.Validation.Column); column != "" {
+		split["column"] = column
 	}
 	if data.Test.Copies != "" {
 		split["copies"] = data.Test.Copies

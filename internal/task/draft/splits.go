@@ -74,7 +74,9 @@ func (a *AutoJob) SplitTable(ctx context.Context, targets []profile.Column) erro
 	}
 	data, records := a.Data.WithTypes(a.Table), int(a.Table.Rows-targets[0].Missing)
 
-	if a.Defaults().ObeysSplitColumn {
+	// A user who specifies how to draw the test rows has decided against a split column.
+	ownDraw := a.Has("data.test") && a.Data.Test.Path+a.Data.Test.Column == ""
+	if a.Defaults().ObeysSplitColumn && !ownDraw {
 		column := dataset.FindSplitColumn(ctx, data, a.Root)
 		a.marked = a.ObeyColumn(column, func(path string) bool { return !a.Has(path) })
 		if a.Data.Test.Column != "" { // The user or a cross-validation has already chosen the column.
