@@ -59,7 +59,11 @@ func HasTrainedRows(ctx context.Context, o *CSV, e *core.Env, whole core.Split, 
 	if len(fitted) == 0 {
 		return false, nil
 	}
-	values, err := csvSource{WithDefaults(o), e, whole}.numbersOf(ctx, fitted)
+	copied, err := HasCopies(ctx, o, e, whole)
+	if err != nil {
+		return false, err
+	}
+	values, err := csvSource{WithDefaults(o), e, whole}.numbersOf(ctx, fitted, copied)
 	for _, column := range values {
 		slices.Sort(column)
 	}
@@ -118,25 +122,28 @@ func hasQuantiles(fitted []shard.Column, values [][]float64, trained int64) bool
 	return votes > 0 || sum > significant*math.Sqrt(scored)
 }
 
-// numbersOf returns the values of the given numeric columns, with one slice for each column. It skips the copies of a
-// row, whose values do not repeat by chance.
-func (s csvSource) numbersOf(ctx context.Context, columns []shard.Column) ([][]float64, error) {
+// numbersOf returns the values of the given numeric columns, with one slice for each column. If copied is true, it
+// skips the copies of a row, whose values do not repeat by chance. Otherwise it keeps equal rows, because they show how
+// often values repeat by chance in a table with few inputs.
+func (s csvSource) numbersOf(ctx context.Context, columns []shard.Column, copied bool) ([][]float64, error) {
 	values, seen := make([][]float64, len(columns)), map[uint64]bool{}
 	var inputs columnSet
 	var index map[string]int
+	compared := 0
 	return values, s.eachCounted(ctx, func(rows *tablefile.Rows) error {
 		if index == nil {
 			index = rows.Index()
 			inputs, _ = inputsAndTargets(s.opts, rows)
 		}
-		if len(seen) == maxComparedRows {
+		if compared == maxComparedRows {
 			return io.EOF
 		}
 		fingerprint := inputs.fingerprint(rows)
-		if seen[fingerprint] {
+		if copied && seen[fingerprint] {
 			return nil
 		}
 		seen[fingerprint] = true
+		compared++
 
 		for i, c := range columns {
 			if at, ok := index[c.Name]; ok {
