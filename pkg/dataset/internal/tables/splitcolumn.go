@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -49,8 +50,8 @@ func (m *markReader) read(rows *tablefile.Rows) (role partition.Role, ok bool) {
 // roleOf returns the split that a value of the named column stands for.
 func roleOf(column, value string) (role partition.Role, ok bool) {
 	if match := flagName.FindStringSubmatch(column); match != nil {
-		yes := slices.Contains([]string{"1", "1.0", "true", "t", "yes", "y"}, strings.ToLower(value))
-		no := slices.Contains([]string{"0", "0.0", "false", "f", "no", "n"}, strings.ToLower(value))
+		yes := slices.Contains([]string{"1", "1.0", "true", "t", "yes", "y"}, unicode15.ToLower(value))
+		no := slices.Contains([]string{"0", "0.0", "false", "f", "no", "n"}, unicode15.ToLower(value))
 		if marksTest := match[1] != ""; yes && marksTest || no && !marksTest {
 			return partition.InTest, true
 		}
