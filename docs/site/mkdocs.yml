@@ -115,6 +115,7 @@ nav:
           - bench/results/one-machine.md
           - bench/results/mixed-precision.md
           - bench/results/default-models.md
+          - bench/results/text-heads.md
           - bench/results/serving.md
           - bench/results/recovery.md
           - bench/results/cluster-scaling.md
