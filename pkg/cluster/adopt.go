@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -51,10 +53,15 @@ func (j *Job) SavedSteps() int64 {
 	}
 }
 
-// IsTwin reports whether two jobs, which may be of different clusters, have the same job file and the same data.
-func (j *Job) IsTwin(other *Job) bool {
-	asSubmitted := Submit{Spec: j.Spec, TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest, Texts: j.Texts}
-	return j.Name == other.Name && j.Data == other.Data && asSubmitted.sameInput(other)
+// Identity returns a digest of the job's name, job file and data. It is the same in every cluster.
+func (j *Job) Identity() string {
+	parts := []any{j.Name, j.Data}
+	for _, f := range j.TextFields() {
+		if f.Inline != &j.About {
+			parts = append(parts, f.Blob().SHA256)
+		}
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
 }
 
 // SameData reports whether an existing job and a newly submitted job have the same name, dataset, data manifests and

@@ -31,6 +31,7 @@
 //	filestore    uploads, datasets, checkpoints and models
 //	jobcheck     validates a submitted job and prepares its data, helped by idle workers (package encoders)
 //	submissions  takes a job from a user's request to the queue
+//	siblings     continues the jobs of other temporary clusters, for `lockstep run`
 //	recorder     saves the training metrics of all jobs on this node's disk
 //	webbackend   carries out the actions of the web UI's visitors
 //	watchdog     detects a stuck scheduling loop

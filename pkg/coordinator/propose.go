@@ -27,7 +27,12 @@ func (c *Coordinator) endRaft() error {
 
 // propose commits a command through Raft and returns the state machine's result. It blocks until the command is
 // committed or this node loses the leadership, which the node notices within ElectionTimeout.
-func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.proposeAsync(op)() }
+func (c *Coordinator) propose(op cluster.Op) (job string, err error) {
+	if deletion, ok := op.(*cluster.Delete); ok && c.conf.Siblings != nil {
+		return c.deleteWithSiblings(deletion)
+	}
+	return c.proposeAsync(op)()
+}
 
 // proposeAsync submits a command to Raft, and returns a function that waits for the result. Commands that are submitted
 // by the same goroutine are applied in that order.

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"slices"
-
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/siblings"
 )
@@ -21,14 +19,7 @@ type Sibling struct {
 // number of the sibling's jobs that this coordinator has trained at least as far, and the number of jobs whose progress
 // would be lost without the sibling. With onlyFinished, the coordinator's unfinished jobs are ignored.
 func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing int, err error) {
-	own, err := siblings.Read(dataDir)
-	if err != nil {
-		return 0, 0, err
-	}
-	if onlyFinished {
-		own = slices.DeleteFunc(own, func(j *cluster.Job) bool { return j.Phase != cluster.Succeeded && !j.Followed })
-	}
-	return siblings.Sibling(s).Compare(own)
+	return siblings.Sibling(s).Compare(dataDir, onlyFinished)
 }
 
 // EarlierReleases returns the names of the older releases with whose defaults the sibling's unfinished jobs were
@@ -42,6 +33,16 @@ func (c *Coordinator) newPublisher() func() error {
 		return func() error { return nil }
 	}
 	return (&siblings.Publisher{DataDir: c.conf.DataDir, State: c.fsm.Clone}).Publish
+}
+
+// deleteWithSiblings deletes a job, and records that the siblings' copies of it are no longer needed either.
+func (c *Coordinator) deleteWithSiblings(op *cluster.Delete) (string, error) {
+	j, missing := c.fsm.Job(op.Job)
+	id, err := c.proposeAsync(op)()
+	if err == nil && missing == nil {
+		_ = siblings.RecordDeletion(c.conf.DataDir, j) // Ignore the error: at worst, a sibling's folder is not deleted.
+	}
+	return id, err
 }
 
 // siblings returns the finder for the jobs of this coordinator's siblings, or nil if it has none.

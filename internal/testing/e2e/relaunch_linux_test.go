@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -80,27 +81,34 @@ func (c command) awaitCheckpoint() command {
 	return c
 }
 
-func TestRelaunchKeepsFinishedModelsAndTrials(t *testing.T) {
+func TestRelaunchKeepsFinishedModels(t *testing.T) {
 	tier.From(t, tier.All)
 	s := newSite(t)
-	s.write("search.yaml", "search: {trials: 2, method: random, fields: {optimizer.adam.lr: [0.01, 0.003]}}\n")
 	s.write("script.sh", `set -e
 lockstep submit job.yaml --set epochs=1 --out first$1
-lockstep tune job.yaml --set epochs=2 --search search.yaml --out best$1
-lockstep logs rows-4
 lockstep train rows.csv --target y --set epochs=2 --machines all --out second$1
 exit $1
 `)
-	s.launch(2, "run", "sh", "script.sh", "1")[0].ends(1, "keeps the state")
-	s.awaitNoProcess()
+	allEnd(s.launch(2, "run", "sh", "script.sh", "1"), 1, "keeps the state")
 
-	out := s.launch(2, "run", "sh", "script.sh", "0")[0].ends(0, "!keeps")
-	if n := strings.Count(out, "another launch has finished this job"); n != 3 {
-		t.Errorf("%d jobs were taken over, want both models and the trial whose log is shown\n%s", n, out)
-	}
-	for _, name := range []string{"first", "best", "second"} {
-		s.same(name+"0", name+"1")
-	}
+	// One machine would get another plan, and so another job.
+	allEnd(s.launch(1, "run", "sh", "script.sh", "0"), 0, `(?s)(another launch has finished this job.*){2}`, "!running", "!keeps (the state|a training)")
+	s.same("first0", "first1")
+	s.same("second0", "second1")
+	s.awaitClean()
+}
+
+func TestRelaunchContinuesATrial(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newSite(t)
+	s.write("search.yaml", "search: {trials: 1, method: random, fields: {optimizer.adam.lr: [0.003, 0.01]}}\n")
+	tune := []string{"tune", "job.yaml", "--search", "search.yaml"}
+	s.start(append(tune, "--study", "calm.json", "--out", "want")...).ends(0)
+
+	line := slices.Concat([]string{"run", "lockstep"}, tune, []string{"--out", "got"})
+	s.startRank(nil, line...).awaitCheckpoint().signal(syscall.SIGTERM).ends(130, "keeps the state")
+	s.startRank(nil, line...).ends(0, "attached to rows-1", "!keeps (the state|a training)")
+	s.same("want", "got")
 	s.awaitClean()
 }
 
@@ -129,7 +137,7 @@ func TestLaunchCanBeWatchedAsItSays(t *testing.T) {
 	}
 	s.start("jobs", "--config", advice[3]).ends(0, "rows-1")
 
-	browser := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	browser := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}}}}
 	defer browser.CloseIdleConnections()
 	for token, want := range map[string]int{strings.TrimSpace(readFile(t, advice[2])): http.StatusOK, "a guess": http.StatusUnauthorized} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, advice[1], nil)

@@ -1,7 +1,13 @@
 package siblings
 
 import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -26,9 +32,47 @@ func (s Sibling) EarlierReleases() (releases []string) {
 	return releases
 }
 
-// Compare compares the jobs of a sibling with the given jobs of another coordinator. It implements
-// coordinator.Sibling.Compare.
-func (s Sibling) Compare(own []*cluster.Job) (repeated, missing int, err error) {
+// deletedFile is the file in a data directory that lists the identities of deleted jobs, one on each line.
+const deletedFile = "deleted-jobs"
+
+// RecordDeletion records that a job has been deleted from the coordinator with the given data directory. The siblings'
+// copies of the job are then not needed either. `lockstep tune`, for example, deletes every trial once it has its result.
+func RecordDeletion(dataDir string, j *cluster.Job) error {
+	file, err := os.OpenFile(filepath.Join(dataDir, deletedFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(file, j.Identity())
+	return errors.Join(err, file.Close())
+}
+
+// progress returns how far a stopped coordinator has come with each job, in steps by the job's identity. A job that was
+// deleted, or was handed over to a further job, counts as complete.
+func progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
+	steps := map[string]int64{}
+	jobs, err := Read(dataDir)
+	for _, j := range jobs {
+		if id := j.Identity(); j.Followed {
+			steps[id] = math.MaxInt64
+		} else if j.Phase == cluster.Succeeded || !onlyFinished {
+			steps[id] = max(steps[id], j.SavedSteps())
+		}
+	}
+
+	deleted, _ := os.ReadFile(filepath.Join(dataDir, deletedFile)) // Ignore the error: the file exists only after a deletion.
+	for id := range strings.FieldsSeq(string(deleted)) {
+		steps[id] = math.MaxInt64
+	}
+	return steps, err
+}
+
+// Compare implements coordinator.Sibling.Compare.
+func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing int, err error) {
+	own, err := progress(dataDir, onlyFinished)
+	if err != nil {
+		return 0, 0, err
+	}
+
 	jobs, err := Read(s.DataDir)
 	isNewest := true
 	for _, j := range slices.Backward(jobs) {
@@ -36,13 +80,13 @@ func (s Sibling) Compare(own []*cluster.Job) (repeated, missing int, err error) 
 			continue
 		}
 		saved := j.SavedSteps()
-		isAhead := func(twin *cluster.Job) bool { return j.IsTwin(twin) && (twin.SavedSteps() >= saved || twin.Followed) }
+		reached, isKnown := own[j.Identity()]
 
 		// A model that its client has received is not needed again, nor is an earlier trial of a search. The newest job
 		// always counts, because a launch that has not repeated it was doing something else, such as another point of a
 		// sweep with the same first stage.
 		switch {
-		case s.offers(j) && slices.ContainsFunc(own, isAhead):
+		case s.offers(j) && isKnown && reached >= saved:
 			repeated++
 		case saved > 0 && (isNewest || !j.Call.Collected && j.Search == ""):
 			missing++

@@ -153,7 +153,7 @@ func (f *Finder) suits(op *cluster.Submit, j *cluster.Job, paused bool) bool {
 		return false
 	case j.Fed:
 		// A script that repeats a job probably feeds it other batches the second time.
-		return !slices.ContainsFunc(f.Own(), j.IsTwin)
+		return !slices.ContainsFunc(f.Own(), func(own *cluster.Job) bool { return own.Identity() == j.Identity() })
 	}
 	return true
 }

@@ -149,10 +149,23 @@ func TestWhatASiblingStillHolds(t *testing.T) {
 		"callbacks of another script": {jobs{jobAt("a", 10, supervised)}, jobs{jobAt("a", 100, supervised)}, 0, 1},
 		"nothing saved":               {jobs{jobAt("b", 0)}, jobs{jobAt("a", 100)}, 0, 0},
 	} {
-		repeated, missing, err := published(t, false, c.theirs...).Compare(c.own)
+		repeated, missing, err := published(t, false, c.theirs...).Compare(published(t, false, c.own...).DataDir, false)
 		if err != nil || repeated != c.repeated || missing != c.missing {
 			t.Errorf("%s: %d repeated, %d missing, %v; want %d and %d", name, repeated, missing, err, c.repeated, c.missing)
 		}
+	}
+}
+
+func TestOnlyLastingResultsReplaceASibling(t *testing.T) {
+	theirs, own := published(t, false, jobAt("a", 10)), published(t, false, jobAt("a", 20))
+	if _, missing, err := theirs.Compare(own.DataDir, true); missing != 1 || err != nil {
+		t.Errorf("with a checkpoint that is about to be deleted, %d jobs are missing, %v; want 1", missing, err)
+	}
+	if err := RecordDeletion(own.DataDir, jobAt("a", 20)); err != nil {
+		t.Fatal(err)
+	}
+	if repeated, _, err := theirs.Compare(own.DataDir, true); repeated != 1 || err != nil {
+		t.Errorf("after the user has deleted the job, %d jobs are repeated, %v; want 1", repeated, err)
 	}
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Records the state folder that `lockstep run` of a release leaves when it is interrupted, and the model of the same
-# command without an interruption. The job leaves its learning rate open, so it depends on the release's defaults.
+# command without an interruption. The job needs a plan, so it depends on the release's defaults.
 #
 #   record.sh PROGRAM 14712e2
 set -eum
@@ -15,14 +15,14 @@ awk 'BEGIN { print "a,b,y"; for (i = 0; i < 1000; i++) print i * 37 % 101 "," i 
 cat >job.yaml <<'END'
 name: rows
 data: {format: csv, train: rows.csv, target: y, test: {fraction: 0.2}}
-model: [dense: 8, relu, dense: 8, relu, dense: 1]
+model: [dense: 8, relu, dense: 1]
 loss: mse
-optimizer: muon
+optimizer: adam
 epochs: 40
 global_batch: 8
 END
-echo "lockstep train job.yaml --out got.safetensors" >command
-read -ra command <command
+echo "lockstep train job.yaml --machines 2 --out got.safetensors" >./command
+read -ra command <./command
 "${command[@]}"
 sha256sum <got.safetensors | cut -c1-64 >want
 rm got.safetensors
