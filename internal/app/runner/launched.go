@@ -109,6 +109,19 @@ func (t *Target) keepEarlierDefaults(ctx context.Context, f *jobfile.File) {
 	}
 }
 
+// reportStepToPython tells a Python script inside `lockstep run` from which step its job continues. The cluster says so
+// in a note, but Python does not print notes.
+func (c *Conn) reportStepToPython(ctx context.Context, answer *pb.SubmitResponse) {
+	if c.on.Launch == nil || pipe.Of(c.on.Log) == nil || !answer.GetAttached() || answer.GetFinished() {
+		return
+	}
+	j, _ := c.Job(ctx, answer.GetJobId()) // Ignore the error: the job is watched next, which reports it.
+	if saved := j.GetCheckpoints(); len(saved) > 0 {
+		at := saved[len(saved)-1].GetCursor()
+		pipe.Notify(c.on.Log, "the job continues from step %d", int64(at.GetEpoch())*j.GetStepsPerEpoch()+at.GetStep())
+	}
+}
+
 // ReportIdle returns an observer that tells the user, at most once, if a job leaves some machines of `lockstep run`
 // idle. The user asked for those machines, and may be paying for them. Outside `lockstep run`, ReportIdle returns nil.
 func (c *Conn) ReportIdle(ctx context.Context, spec *job.Spec) Observer {

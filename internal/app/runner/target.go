@@ -258,6 +258,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	}
 	answer, err := c.submitAnnounced(ctx, spec, request)
 	c.reportAttached(answer)
+	c.reportStepToPython(ctx, answer)
 	if err == nil {
 		// Warn about outdated settings for "machines: all" only for the first job of this connection. The later folds
 		// of a cross-validation are meant to reuse the first fold's settings.
