@@ -29,6 +29,12 @@ func RunAgent(ctx context.Context, program string, log io.Writer) error {
 	}
 	defer m.scratch.remove()
 
+	var touching sync.WaitGroup
+	defer touching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	touching.Go(func() { keepCached(ctx, program) })
+
 	// The worker connects to this local port instead of the coordinator. We forward its connections through ssh.
 	listener, err := net.Listen("tcp", hostPort(loopback, 0))
 	if err != nil {

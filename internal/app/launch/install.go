@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 // remoteScript is the shell script that installs this program in a host's cache, if necessary, and starts it as an
@@ -33,7 +35,7 @@ import (
 // A copy is unpacked in a folder of its own, and that folder is then renamed. A rename cannot replace a folder that has
 // files, so it never replaces a program that another host is running, which would crash that host's worker on NFS.
 // Listing the cache makes an NFS client forget that the program was missing. A copy also removes the programs that
-// nobody has started for a month.
+// nobody has used for a month (see keepCached).
 //
 // The user's login shell parses the script first, and may be csh or fish. The script must therefore be a single line
 // without single quotes, backslashes or exclamation marks.
@@ -50,6 +52,17 @@ const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; nam
 	`cached) touch -c "$program" 2>/dev/null; wait; exec "$program" run --` + AgentFlag + `;; ` +
 	`installed) exec lockstep run --` + AgentFlag + `;; ` +
 	`*) exit 1;; esac; done`
+
+// keepCached touches a program in the cache once a day until ctx ends. Otherwise remoteScript would remove it during a
+// training that lasts longer than a month. A program that the user has installed is left alone.
+func keepCached(ctx context.Context, program string) {
+	if filepath.Base(filepath.Dir(filepath.Dir(program))) != "programs" {
+		return
+	}
+	for ctxtime.Sleep(ctx, 24*time.Hour) == nil {
+		_ = os.Chtimes(program, time.Time{}, time.Now()) // Ignore the error, because one success in a month is enough.
+	}
+}
 
 // maxCopies is the number of hosts that receive the program at the same time. More copies would not make a slow uplink
 // faster, but would delay the keep-alive messages of ssh until it drops the connections.

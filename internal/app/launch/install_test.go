@@ -2,6 +2,7 @@ package launch
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -69,4 +70,27 @@ func TestCopyTimesOutOnlyIfItStalls(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // Let the host notice that its connection is cut.
 	})
+}
+
+func TestRunningProgramStaysInTheCache(t *testing.T) {
+	for folder, wantTouched := range map[string]bool{"lockstep/programs/digest": true, "local/bin": false} {
+		synctest.Test(t, func(t *testing.T) {
+			program, began := filepath.Join(t.TempDir(), folder, "lockstep"), time.Now()
+			if err := errors.Join(os.MkdirAll(filepath.Dir(program), 0o700), os.WriteFile(program, nil, 0o700), os.Chtimes(program, began, began)); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 40*24*time.Hour)
+			defer cancel()
+			keepCached(ctx, program)
+			<-ctx.Done()
+
+			info, err := os.Stat(program)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if age := time.Since(info.ModTime()); (age < 48*time.Hour) != wantTouched {
+				t.Errorf("after 40 days, the program in %s is %s old", folder, age)
+			}
+		})
+	}
 }
