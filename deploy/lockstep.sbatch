@@ -42,16 +42,17 @@ progress=$PWD/.lockstep-$SLURM_JOB_ID-progress
 rm -f "$progress"
 
 requeue_before_time_limit() {
-	# SIGTERM makes the workers hand over their state. If the file exists, lockstep then writes its model and steps there.
+	# SIGTERM makes the workers hand over their state. If the file exists, lockstep then writes its progress there.
 	: >"$progress"
 	unset "${!SCANCEL_@}" # A default such as SCANCEL_PARTITION could make scancel skip this job.
 	scancel --signal=TERM "$job"
 	wait
-	read -r model steps <"$progress" || { model=none; steps=0; }
+	read -r model steps trials <"$progress" || { model=none; steps=0; trials=0; }
 	rm "$progress"
 	[ ! -e "$succeeded" ] || return 0
 
-	if [[ $model != none && $model != "${best_model:-}" ]] || [ "$steps" -gt "${best_steps:-0}" ]; then
+	# A start has made progress if it has finished a new model or a trial of a search, or has got further than all before it.
+	if [[ $model != none && $model != "${best_model:-}" ]] || [ "$trials" -gt 0 ] || [ "$steps" -gt "${best_steps:-0}" ]; then
 		best_steps=$steps idle_starts=0
 		[ "$model" = none ] || best_model=$model
 	else

@@ -47,11 +47,12 @@ func TestSbatchRequeuesOnlyAJobThatAdvances(t *testing.T) {
 		reports []string // reports has the progress at the end of each start.
 		stops   bool     // stops is true if the last start must not requeue the job.
 	}{
-		{"a long training", []string{"none 10", "none 20", "none 30", "none 40"}, false},
-		{"one model after another", []string{"none 90", "a 5", "none 8", "b 4", "c 3"}, false},
-		{"slow starts now and then", []string{"", "none 0", "none 1", "", ""}, false},
-		{"a launch that never trains", []string{"", "none 0", ""}, true},
-		{"a training that begins again", []string{"a 50", "a 48", "none 0", "a 49"}, true},
+		{"a long training", []string{"none 10 0", "none 20 0", "none 30 0", "none 40 0"}, false},
+		{"one model after another", []string{"none 90 0", "a 5 0", "none 8 0", "b 4 0", "c 3 0"}, false},
+		{"a search", []string{"none 90 0", "none 70 2", "none 50 1", "none 30 1"}, false},
+		{"slow starts now and then", []string{"", "none 0 0", "none 1 0", "", ""}, false},
+		{"a launch that never trains", []string{"", "none 0 0", ""}, true},
+		{"a training that begins again", []string{"a 50 0", "a 48 0", "none 0 0", "a 49 0"}, true},
 	} {
 		dir := t.TempDir()
 		for i, report := range c.reports {
@@ -90,9 +91,10 @@ func TestProgressNamesTheLatestModelAndCountsOtherSteps(t *testing.T) {
 	}
 	running := &pb.Job{State: pb.JobState_JOB_STATE_RUNNING, Cursor: &pb.Cursor{Epoch: 2, Step: 3}, StepsPerEpoch: 10}
 	for want, jobs := range map[string][]*pb.Job{
-		"none 0":   nil,
-		"none 46":  {running, running, {}},
-		"hash2 23": {finished(1), finished(2), running},
+		"none 0 0":   nil,
+		"none 46 0":  {running, running, {}},
+		"none 0 3":   {{Id: "my-net-2"}, {Id: "my-net-5"}},
+		"hash2 23 0": {finished(1), finished(2), running},
 	} {
 		if got := progressOf(jobs); got != want {
 			t.Errorf("got %q, want %q", got, want)
