@@ -13,7 +13,7 @@ import torch
 from test_operators import Probe, fractions, saved
 from torch import Tensor, nn
 from torch.nn import functional as F
-from torch.utils.data import DataLoader, Dataset, TensorDataset
+from torch.utils.data import DataLoader, TensorDataset
 
 import lockstep
 import lockstep.torch
@@ -216,24 +216,6 @@ def test_class_beyond_the_sample() -> None:
     job = save(nn.Linear(3, 2), data=data, loss=lambda out, y: out.gather(1, y[:, None]).mean())
     with pytest.raises(lockstep.JobFailed, match="loss is NaN"):
         lockstep.train(job)
-
-
-class Noisy(Dataset):
-    def __init__(self, draw: Callable[[], float]) -> None:
-        self.draw = draw
-
-    def __len__(self) -> int:
-        return 20
-
-    def __getitem__(self, index: int) -> tuple[Tensor, Tensor]:
-        return torch.full([3], index + self.draw()), torch.ones(1)
-
-
-@pytest.mark.parametrize("draw", [lambda: float(random.random() > 2), lambda: float(torch.rand(()) > 2), random.Random(0).random])
-def test_random_transforms_get_a_warning(draw: Callable[[], float]) -> None:
-    with pytest.warns(UserWarning, match="random transforms.*augment") as caught:
-        save(nn.Linear(3, 1), data=Noisy(draw))
-    assert caught[0].filename == __file__
 
 
 @pytest.mark.parametrize(("value", "name"), [(torch.nan, "NaN"), (torch.inf, "inf")])

@@ -8,6 +8,7 @@ they advance any generator or counter inside the dataset, so the batches are rep
 own loop.
 """
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -24,12 +25,14 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import Collation, examine, worker_options
-from lockstep.torch._feed._layout import checksums, fields, same
+from lockstep.torch._feed._layout import checksums, fields
 from lockstep.torch._feed._seeds import global_state
 
 Data: TypeAlias = Dataset[Any] | Iterable[Any]
 
-_FIRST = 8  # records of a Dataset that are read twice
+_FIRST = 8  # records in the first chunk of a Dataset
+_CHUNKS_AGAIN = 2  # chunks of a Dataset that are read twice, to notice a generator of its own
+_MISSED = 1e-6  # the accepted probability that Source.covering_passes lack a certain record
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _RESTARTED = 4  # batches that new workers read again, to notice what depends on their seeds
 _CHUNK_BYTES = 1 << 26
@@ -52,6 +55,7 @@ class Source:
     batches: int | None = None  # of an epoch, if that is known
     records: int | None = None  # of an epoch, if a sampler or a Dataset tells
     indices: Sequence[int] | None = None  # in the dataset, of the records that once returns
+    covering_passes: float = math.inf  # passes after which every record has been drawn, if the sampler tells
     loader: Any = None  # the object that draw reads
     collation: Collation = field(default_factory=Collation)
 
@@ -84,6 +88,9 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
         source.records = min(len(batcher.sampler), source.batches * batcher.batch_size)
     indices, shuffled = _indices(batcher.sampler)
     source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
+    if indices and source.records:
+        dropped = 1 - source.records / len(indices) if shuffled else 0
+        source.covering_passes = math.ceil(math.log(_MISSED, dropped)) if dropped else 1
     by_epoch = any(hasattr(part, "set_epoch") for part in (*parts_of(loader.dataset), *parts_of(loader.collate_fn)))
     if indices and source.collation.repeats and shuffled == source.shuffled and not by_epoch:
         source.drop_last = batcher.drop_last and shuffled
@@ -222,30 +229,38 @@ def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterato
             yield batch
 
 
-def of_records(dataset: Any, what: str) -> Source:
+def of_records(dataset: Any, what: str, *, watched: bool) -> Source:
+    """Return the source of a Dataset. If watched, reading it raises Varies when its records turn out to be random."""
     if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
         raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
     records = None if isinstance(dataset, IterableDataset) else len(dataset)
-    return Source(once=lambda: _chunks(dataset, what), shuffled=True, records=records)
+    return Source(once=lambda: _chunks(dataset, what, watched), shuffled=True, records=records)
 
 
-def _chunks(dataset: Any, what: str) -> Iterator[Any]:
+def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
     if type(dataset) is TensorDataset:
         size = max(_FIRST, _CHUNK_BYTES * len(dataset) // max(sum(x.nbytes for x in dataset.tensors), 1))
         yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
         return
-    stream, before, size, first = isinstance(dataset, IterableDataset), global_state(), _FIRST, list[Tensor]()
+    stream, size = isinstance(dataset, IterableDataset), _FIRST
+    before, start = global_state(), 0
     records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
-    while chunk := list(islice(records, size)):
-        yield (batch := _collated(chunk, what))
-        first = first or _tensors(batch)
+    for number in count():
+        chunk = list(islice(records, size))
+        if watched and before != global_state():
+            raise Varies
+        if not chunk:
+            return
+
+        batch = _collated(chunk, what)
+        if watched and not stream and number < _CHUNKS_AGAIN:
+            again = _collated([dataset[start + i] for i in range(len(chunk))], what)
+            if checksums(again) != checksums(batch):
+                raise Varies
+        yield batch
+
+        before, start = global_state(), start + len(chunk)
         size = max(1, min(1024, _CHUNK_BYTES * len(chunk) // max(sum(x.nbytes for x in _tensors(batch)), 1)))
-    again = first if stream or not first else _tensors(_collated([dataset[i] for i in range(len(first[0]))], what))
-    if before != global_state() or not all(map(same, first, again)):
-        warn(
-            f"{what} has random transforms, but a Dataset is read only once, so all epochs see the same records; "
-            'give a DataLoader, or replace them by the field augment of the job: overrides={"augment": […]}'
-        )
 
 
 def _tensors(batch: Any) -> list[Tensor]:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from torch import Tensor
+from torch.utils.data import DataLoader, IterableDataset
 
 from lockstep._errors import InvalidJob
 from lockstep._progress import bar
@@ -69,7 +70,8 @@ class Splits:
         self.is_permuted = False
         self.partial = False  # the steps end within the first epoch, whose rest is not read
         self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
-        source = self._watching_optimizer(self._source("train"))
+        self._lists_have_batches = self.batched
+        source = self._watching_optimizer(self._source("train", training.splits["train"]))
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
         self.loader = training.splits["train"] if source.loader is None else source.loader  # without its wrappers
@@ -77,14 +79,16 @@ class Splits:
         if training.steps_per_epoch and not self.batched:
             raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
-        self._read_training(source, feeding)
+        if not self._read_if_fixed(source, feeding):
+            source = source if self.batched else self._batch_dataset()
+            self._read_varying(source, feeding)
         self._check_early = None
         self.train, self.shuffled = self.arrays["train"], source.shuffled
         self._seen_padding = source.collation.padding
         if (records := self._epoch_records()) < 2:
             raise InvalidJob(f"data: has {'only one record' if records else 'no whole batch'}; at least two records are needed")
         for split in list(training.splits)[1:]:
-            held = self._source(split)
+            held = self._source(split, training.splits[split])
             self._write(split, held, held.any_epoch(0))
             self._seen_padding = held.collation.padding | self._seen_padding
         self._finish()
@@ -162,10 +166,9 @@ class Splits:
         if self._training.scheduler_step == "epoch":
             warn(f'scheduler_step="epoch" {meaning}; for passes, use "batch" with a LambdaLR of step // {per_pass}')
 
-    def _source(self, split: str) -> Source:
-        data = self._training.splits[split]
-        if not _loader.has_batches(data, in_lists=self.batched):
-            return _loader.of_records(data, _what(split))
+    def _source(self, split: str, data: Any) -> Source:
+        if not _loader.has_batches(data, in_lists=self._lists_have_batches):
+            return _loader.of_records(data, _what(split), watched=split == "train" and self._training.setting("epochs") != 1)
         several = split == "train" and (self._training.setting("epochs") or 1) > 1 and self._training.draws != 1
         return _loader.of_batches(data, _what(split), several=several)
 
@@ -178,16 +181,27 @@ class Splits:
             source.draw = lambda epoch: with_constant_settings(draw(epoch), optimizer)
         return source
 
-    def _read_training(self, source: Source, feeding: Feeding | None) -> None:
+    def _read_if_fixed(self, source: Source, feeding: Feeding | None) -> bool:
+        """Write the training records if they are the same in every epoch, and report whether they are."""
         if source.once and (feeding or not self._training.steps_per_epoch):
             restore = snapshot(source.loader)
             with suppress(_loader.Varies, _Uneven):
                 self._read_fixed(replace(source))
-                return
+                return True
             restore()
             self.arrays, self.narrowest = {}, {}
             self.partial, self.indices = False, None
+        return False
 
+    def _batch_dataset(self) -> Source:
+        """Put a random Dataset into a DataLoader, so that each epoch draws its transforms anew."""
+        shuffle = not isinstance(self.loader, IterableDataset) and self._training.changed().get("shuffle") != "none"
+        self.loader, self.batched = DataLoader(self.loader, self.batch_size, shuffle), True
+        source = self._watching_optimizer(self._source("train", self.loader))
+        self._pass_batches = source.batches or 0
+        return source
+
+    def _read_varying(self, source: Source, feeding: Feeding | None) -> None:
         if feeding and (obstacle := feeding.obstacle(self._training, source)):
             self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
         elif feeding:
