@@ -127,14 +127,6 @@ func (f *Feeder) End(step int64) {
 	f.wake()
 }
 
-// Finish must be called after the job has succeeded. It prints a warning if the job was trained entirely on batches
-// from an earlier run of the client, which could not be compared with this loader's.
-func (f *Feeder) Finish() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.replay.finish(f.warn)
-}
-
 // Fail makes Run return an error.
 func (f *Feeder) Fail(err error) {
 	f.mu.Lock()
@@ -166,7 +158,10 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	case f.repeated == "":
 		f.queue = append(f.queue, batch)
 	default:
-		f.replay.compare(f.warn, step+1, f.repeated == batch.Digest().String())
+		if err := f.replay.compare(f.warn, step+1, f.repeated == batch.Digest().String()); err != nil {
+			f.err = cmp.Or(f.err, err)
+			return nil
+		}
 	}
 
 	f.expected++

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
@@ -8,16 +9,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// startOver is the advice for a user whose job was trained on different data. It uses Python syntax, because only the
-// Python client feeds jobs.
-const startOver = "if the data have changed, start over with fresh=True"
-
 // replay detects whether the data has changed when a restarted client continues a job. It compares the loader's batches
 // with those that the job received from the earlier client.
 //
 // The first batches are known to be equal, because they identify the job. The loader always repeats the job's last
 // batch, which is compared directly. The batches in between can only be compared as a whole, through their hash chain,
-// and only if the loader repeats all of them.
+// and only if the loader repeats all of them. The messages use Python syntax, because only that client feeds jobs.
 type replay struct {
 	// done is true if the restarted client has nothing left to compare. Either the job had received no batches before
 	// the restart, or they have been compared with the loader's as far as possible.
@@ -49,29 +46,22 @@ func (r *replay) add(step int64, batch batchfile.Batch) {
 	}
 }
 
-// compare is called once the loader has repeated the last batch that the job received. It prints a message unless all
-// earlier batches are known to be equal.
+// compare is called once the loader has repeated the last batch that the job received. It returns an error if the
+// loader has repeated all batches, and any of them differs.
 //
-// Do not change the first words of the warnings: release 0.8 of the Python package uses them to decide which lines to
-// show.
-func (r *replay) compare(out io.Writer, steps int64, sameLast bool) {
-	switch {
-	case !sameLast:
-		pipe.Notify(out, "warning: the loader gives other batches than before, at step %d. Training continues with them, "+
-			"so the model will differ from an uninterrupted run; seed the loader, or %s", steps, startOver)
-	case r.done:
-	case r.want == "" || r.steps != steps:
-		pipe.Notify(out, "the first batches and that of step %d are those of the earlier call; the others were not compared, so %s", steps, startOver)
-	case r.want != r.chain.All.String():
-		pipe.Notify(out, "warning: the loader gives other batches than before, within the first %d steps. Training continues, "+
-			"and the model keeps what it has learned from the old ones; %s", steps, startOver)
-	}
+// A loader repeats fewer batches if it has compared its data itself, or if callbacks have changed it. Such a change
+// also explains a different last batch, so that causes only a warning.
+func (r *replay) compare(out io.Writer, steps int64, sameLast bool) error {
+	isComplete := !r.done && r.want != "" && r.steps == steps
 	r.done = true
-}
 
-// finish prints a warning if the job succeeded before the loader's batches could be compared with the earlier ones.
-func (r *replay) finish(out io.Writer) {
-	if !r.done {
-		pipe.Notify(out, "warning: the model was trained on the batches of an earlier call. The first ones are equal; the others were not compared, so %s", startOver)
+	if isComplete && r.want != r.chain.All.String() {
+		return fmt.Errorf("the loader gives other batches than before within the first %d steps, so the interrupted training cannot be continued; "+
+			"add fresh=True to start over with the present data, or restore the old data", steps)
 	}
+	if !sameLast {
+		pipe.Notify(out, "warning: the loader gives other batches than before, at step %d. Training continues with them, "+
+			"so the model will differ from an uninterrupted run; seed the loader, or start over with fresh=True", steps)
+	}
+	return nil
 }

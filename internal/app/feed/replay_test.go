@@ -27,14 +27,16 @@ func TestReplayedBatchesAreCompared(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		replayed, changed int64 // the loader repeats this many steps, and the last
-		chain, want       string
+		chain             string
+		refused, warned   bool
 	}{
-		"equal":            {9, none, chain.All.String(), ""},
-		"corrected":        {9, 4, chain.All.String(), "other batches than before, within the first 10 steps"},
-		"unseeded":         {9, 9, chain.All.String(), "other batches than before, at step 10"},
-		"no replay":        {0, 4, chain.All.String(), "not compared"},
-		"a partial replay": {3, 4, chain.All.String(), "not compared"},
-		"an older cluster": {0, none, "", "not compared"},
+		"equal":                  {9, none, chain.All.String(), false, false},
+		"corrected":              {9, 4, chain.All.String(), true, false},
+		"corrected at the end":   {9, 9, chain.All.String(), true, false},
+		"compared by the loader": {0, none, chain.All.String(), false, false},
+		"changed by a callback":  {0, 9, chain.All.String(), false, true},
+		"a partial replay":       {3, none, chain.All.String(), false, false},
+		"an older cluster":       {0, none, "", false, false},
 	} {
 		var said strings.Builder
 		f := New(nil, &said)
@@ -52,20 +54,17 @@ func TestReplayedBatchesAreCompared(t *testing.T) {
 				f.Put(step, fedjob.Batch(step))
 			}
 		}
-		f.Finish()
+		f.encoder.await(0)
 
-		got := said.String()
-		if !strings.Contains(got, c.want) || strings.Count(got, startOver) != min(len(c.want), 1) || len(f.queue) != 1 || f.err != nil {
-			t.Errorf("%s: said %q, with %d queued: %v", name, got, len(f.queue), f.err)
+		if refused := f.err != nil; refused != c.refused {
+			t.Errorf("%s: got the error %v", name, f.err)
 		}
-	}
-}
-
-func TestCollectedJobIsNotCompared(t *testing.T) {
-	var said strings.Builder
-	New(nil, &said).Finish()
-	if !strings.Contains(said.String(), "not compared") {
-		t.Errorf("said %q", &said)
+		if warned := strings.Contains(said.String(), "other batches than before, at step 10"); warned != c.warned {
+			t.Errorf("%s: printed %q", name, &said)
+		}
+		if continues := len(f.queue) == 1; continues == c.refused {
+			t.Errorf("%s: %d batches are queued for the job", name, len(f.queue))
+		}
 	}
 }
 

@@ -27,9 +27,6 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 		if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor == nil {
 			return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its loader")
 		}
-		if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !j.GetReplaced() {
-			t.Feeder.Finish()
-		}
 		return j, err
 	}
 }

@@ -142,7 +142,7 @@ func writeFedJob(t *testing.T, dir string) string {
 	return filepath.Join(dir, "job.yaml")
 }
 
-const otherBatches, notCompared = "the loader gives other batches", "not compared"
+const otherBatches = "the loader gives other batches"
 
 func TestFedJobHasOneHash(t *testing.T) {
 	tier.From(t, tier.CI)
@@ -150,7 +150,7 @@ func TestFedJobHasOneHash(t *testing.T) {
 	want := startLoader(t, job, "train", "--workers=1").finish()
 	continues := func(t *testing.T, s *loaderScript, from int64) {
 		t.Helper()
-		if got := s.finish(); got != want || got.Batches == "" || s.from < from || strings.Contains(s.stderr.String(), notCompared) || strings.Contains(s.stderr.String(), otherBatches) {
+		if got := s.finish(); got != want || got.Batches == "" || s.from < from || strings.Contains(s.stderr.String(), otherBatches) {
 			t.Errorf("from step %d: %+v, want %+v\n%s", s.from, got, want, &s.stderr)
 		}
 	}
@@ -169,9 +169,10 @@ func TestFedJobHasOneHash(t *testing.T) {
 		startLoader(t, job, "train", "--workers=1").interruptAt(50)
 		s := startLoader(t, job, "train", "--workers=1")
 		s.batch = func(step int64) []byte { return fedjob.Batch(step + 1) }
-		if got := s.finish(); got.Batches == want.Batches || !strings.Contains(s.stderr.String(), otherBatches) {
-			t.Errorf("%+v\n%s", got, &s.stderr)
+		if err := s.wait(); err == nil || !strings.Contains(s.stderr.String(), otherBatches) {
+			t.Errorf("the training continued with other batches: %v\n%s", err, &s.stderr)
 		}
+		continues(t, startLoader(t, job, "train", "--workers=1"), 49)
 	})
 
 	t.Run("cancelled before a checkpoint", func(t *testing.T) {

@@ -21,6 +21,7 @@ from torch.utils import data as D
 
 import lockstep
 from lockstep import _queries, _train
+from lockstep.torch._epochs import Callback
 
 PREVIOUS = os.getenv("LOCKSTEP_PREVIOUS", "")  # the program of the last release, at the root of its source
 previous = pytest.mark.skipif(not PREVIOUS, reason="needs LOCKSTEP_PREVIOUS: .ci/run all upgrade")
@@ -31,20 +32,44 @@ def interrupt(epoch: lockstep.torch.Epoch) -> None:
         raise KeyboardInterrupt
 
 
-@pytest.mark.parametrize("corrected", [False, True])
-@pytest.mark.parametrize("local", [True, False])
-def test_corrected_labels_are_noticed(local: bool, corrected: bool, plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
+class Labeled(D.Dataset[tuple[torch.Tensor, torch.Tensor]]):
+    """Has a random transform, so its job is fed."""
+
+    def __init__(self, x: torch.Tensor, y: torch.Tensor) -> None:
+        self.x, self.y = x.flatten(0, 1), y.flatten()
+
+    def __len__(self) -> int:
+        return len(self.x)
+
+    def __getitem__(self, i: int) -> tuple[torch.Tensor, torch.Tensor]:
+        return self.x[i] + torch.rand(()), self.y[i]
+
+
+@pytest.mark.parametrize(("local", "kind"), [(True, "loader"), (False, "stream")])
+def test_only_the_same_data_are_continued(local: bool, kind: str, plain_cluster: Cluster) -> None:
     x = torch.randn(120, 4, 3, generator=torch.Generator().manual_seed(0))
     y = (x.sum(2) > 0).long()
-    options = {"steps": 120, "steps_per_epoch": 20} | (LOCAL if local else {"cluster": plain_cluster.addresses["c1"]})
-    with pytest.raises(KeyboardInterrupt):
-        fit(zip(x, y, strict=True), on_epoch=interrupt, **options)
+    where = LOCAL if local else {"cluster": plain_cluster.addresses["c1"]}
 
-    y[50, 0] ^= corrected  # after the preview, and before the last batch
-    recwarn.clear()
-    fit(zip(x, y, strict=True), on_epoch=lambda _: None, **options)
-    said = [str(w.message) for w in recwarn if "batches" in str(w.message)]
-    assert ["other batches" in text and "fresh=True" in text for text in said] == [True] * corrected
+    def train(on_epoch: Callback = lambda _: None, **more: bool) -> str:
+        # The interruption comes in the loader's second pass, so a bookmark lets the next call skip the first.
+        data = zip(x, y, strict=True) if kind == "stream" else D.DataLoader(Labeled(x[:60], y[:60]), 4)
+        return fit(data, on_epoch=on_epoch, steps=120, steps_per_epoch=20, **where, **more)[1].weights_sha256
+
+    with pytest.raises(KeyboardInterrupt):
+        train(interrupt)
+
+    y[50, 0] ^= 1  # after the batches that identify the job, and before its last one
+    for _ in range(2):
+        with pytest.raises(lockstep.Error, match="step 51 differs .* add fresh=True"):
+            train()
+
+    y[50, 0] ^= 1
+    seen: list[int] = []
+    continued = train(lambda epoch: seen.append(epoch.number))
+    if local:  # a cluster may have cancelled the job before its first checkpoint
+        assert seen == [5, 6], "the refusal has lost the checkpoint"
+    assert continued == train(fresh=True)
 
 
 @contextmanager

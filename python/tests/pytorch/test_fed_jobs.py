@@ -68,6 +68,12 @@ def test_short_batches_and_a_late_ignored_label_follow_the_loop() -> None:
     torch.testing.assert_close(got, loop(Uneven(), 25, loss), atol=1e-4, rtol=0)
 
 
+def test_a_dataset_keeps_its_random_transforms() -> None:
+    held_out = [(x, 0) for x in X]  # a list still holds records, not batches
+    got, _ = fit(Noisy(), batch_size=4, epochs=3, test=held_out, **LOCAL)
+    assert got.equal(fit(D.DataLoader(Noisy(), 4, shuffle=True), epochs=3, **LOCAL)[0])
+
+
 def test_padded_texts_give_the_tensors_of_written_epochs() -> None:
     loader, options = D.DataLoader(TEXTS, 4, shuffle=True, collate_fn=masked), {"loss": None, "epochs": 12, **LOCAL}
     assert fit(loader, Encoder, **options)[0].equal(fit(loader, Encoder, draws=12, **options)[0])
@@ -170,7 +176,7 @@ def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(
 
     digest = got.fit(on_epoch=interrupt, **where)
     assert seen == [(1, 15), (2, 30), (3, 45), (4, 60), (4, 60)]
-    assert "only its first batches were compared" in capsys.readouterr().err
+    assert "an earlier call has finished its jobs" in capsys.readouterr().err
     torch.testing.assert_close(got.state(), want.state(), atol=1e-4, rtol=0)
     assert not list(Path("home").rglob("*.pt"))
     assert Scheduled(interval).fit(workers=3, threads=1) == digest

@@ -280,9 +280,56 @@ def test_the_next_job_corrects_the_length_of_an_epoch(kind: type, length: dict[s
         assert (preview.job_steps(), preview.steps_per_epoch(), preview.total_steps()) == (300 - end, 300, total)
 
 
-def test_a_replay_ends_at_a_batch_that_no_longer_fits() -> None:
-    with fed((torch.full((2, 9 if step == 40 else 3), step) for step in range(60)), steps=60) as program:
-        assert [batch[0][0] for batch in program.ask(52, 50, replay=True)] == [*range(40), 50, 51]
+def test_a_replay_refuses_a_batch_that_no_longer_fits() -> None:
+    batches = (torch.full((2, 9 if step == 40 else 3), step) for step in range(60))
+    with fed(batches, steps=60) as program, pytest.raises(lockstep.Error, match="step 41 differs"):
+        program.ask(52, 50, replay=True)
+
+
+@pytest.mark.parametrize("draw", [lambda: float(random.random() > 2), lambda: float(torch.rand(()) > 2), random.Random(0).random])
+def test_a_random_dataset_is_read_in_every_epoch(draw: Callable[[], float]) -> None:
+    with fed(Noisy(draw), batch_size=4, epochs=2) as program:
+        assert program.data.order == {"feed": {"steps_per_epoch": 6}}
+    assert Splits(Path(), training(Noisy(draw), batch_size=4, epochs=3)).order["draws"] == 3
+
+
+def test_a_dataset_is_written_once_if_its_epochs_cannot_differ() -> None:
+    assert Splits(Path(), training(Noisy(lambda: 0.0), batch_size=4, epochs=3)).order == {}
+    assert Splits(Path(), training(Noisy(), batch_size=4, epochs=1)).order == {}
+
+
+class Corrected(Noisy):
+    def __init__(self, record: int | None) -> None:
+        super().__init__()
+        self.record = record
+
+    def __len__(self) -> int:
+        return 10 * len(X) + 1
+
+    def __getitem__(self, i: int) -> tuple[Tensor, int]:
+        x, y = super().__getitem__(i % len(X))
+        return x, y ^ (i == self.record)
+
+
+@pytest.mark.parametrize("drop_last", [False, True])
+def test_the_fingerprint_covers_records_that_the_first_pass_drops(drop_last: bool) -> None:
+    def loader(record: int | None) -> D.DataLoader[Any]:
+        return D.DataLoader(Corrected(record), 4, shuffle=True, drop_last=drop_last)
+
+    seed()
+    last = int(list(D.DataLoader(range(len(Corrected(None))), 4, shuffle=True))[-1][-1])
+    with fed(loader(None), epochs=9) as program:
+        assert not program.data.preview.stream.fingerprint.open(Path("sums"))
+        want = program.ask(400, 0)
+
+    with fed(loader(None), epochs=9) as program:
+        assert program.data.preview.stream.fingerprint.open(Path("sums"))
+        program.data.preview.stream.compare(rewind=True)
+        assert program.ask(400, 40) == want[40:]
+
+    with fed(loader(last), epochs=9) as program, pytest.raises(lockstep.Error, match="cannot be continued"):
+        program.data.preview.stream.fingerprint.open(Path("sums"))
+        program.data.preview.stream.compare(rewind=True)
 
 
 def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:

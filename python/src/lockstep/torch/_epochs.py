@@ -140,6 +140,7 @@ class Epochs:
 
         if feeder:
             feeder.on_request = self._relay.renew
+            feeder.may_replay = not self._relay.script.decides_data()
             feeder.next_wait = lambda step: min((((offset + step) // n + 1) * n - offset for n in every if follows), default=math.inf)
             feeder.answered = None if self._relay.answered is None else self._relay.answered - self._start
 
@@ -251,6 +252,8 @@ class Epochs:
         course, relay = self._course, self._relay
         relay.script.note(change.variables, decisive=change.of_network or change.of_data or change.of_loader or bool(change.replaced))
         course.place.is_stale |= change.of_loader
+        if self._preview and (change.of_loader or change.of_data):
+            self._preview.stream.fingerprint.end_at(0)
         if not change.what:
             relay.note(self._start + step, has_news=bool(change.variables))
             return

@@ -30,6 +30,7 @@ from lockstep.torch._changes import Change
 from lockstep.torch._course import Course
 from lockstep.torch._feed import _handover
 from lockstep.torch._feed._loader import parts_of
+from lockstep.torch._feed._stream import Stream
 from lockstep.torch._job import JOB_FILE, PLACEMENT
 from lockstep.torch._recipe._schedule import load_state, plain_optimizer, state_of
 from lockstep.torch._script import Script
@@ -102,7 +103,7 @@ class Relay:
 
     def renew(self) -> None:
         """Keep the saved state from expiring."""
-        for file in (self._file, self._note) if self._has_files else ():
+        for file in (self._file, self._note, self._fingerprint) if self._has_files else ():
             with suppress(OSError):
                 os.utime(file)
 
@@ -154,18 +155,36 @@ class Relay:
 
     def resume(self) -> None:
         """Go to the job that an earlier call has reached, with the variables of its callbacks. The first job must be written."""
+        preview = self.course.job.data.preview
+        if preview:
+            preview.stream.bookmarks.distrusts_earlier = True
         if not self._store:
             return
 
-        if any(self._store.glob(f"{self.course.job.name()}-*.handover.*")):
-            self._has_files = True
-            if self._call.flags.get("fresh"):
-                self._delete()
+        has_earlier = any(self._store.glob(f"{self.course.job.name()}-*.handover.*"))
+        self._has_files = has_earlier or preview is not None
+        if has_earlier and self._call.flags.get("fresh"):
+            self._delete()
+        if preview and not self._call.flags.get("unfinished"):
+            self._compare_data(preview.stream)
+        if has_earlier:
             self._restore(_handover.load_note(self._note))
+        if preview and preview.stream.fingerprint.is_pending and self.script.decides_data():
+            preview.stream.fingerprint.abandon()
+            warn("a callback has changed data that can be read only once, so they cannot be compared with the earlier call's; if you have corrected them, add fresh=True")
         if self.answered is None:
             self.note(self.course.steps)
         self.renew()
         _handover.expire(self._store)
+
+    def _compare_data(self, stream: Stream) -> None:
+        """Refuse data that differ from an earlier call's. A stream that cannot be rewound is compared later, while it is read."""
+        if self._roots:  # callbacks may change the later passes in ways that this call cannot repeat
+            stream.fingerprint.passes = 1
+        stream.bookmarks.distrusts_earlier = not stream.fingerprint.open(self._fingerprint)
+        if stream.bookmarks.usable and stream.fingerprint.is_pending:
+            say("lockstep: reading the data, to compare them with those of the earlier call")
+            stream.compare(rewind=True)
 
     def _restore(self, note: _handover.Note | None) -> None:
         course, names = self.course, list[str]()
@@ -191,8 +210,7 @@ class Relay:
     def _skip(self, saved: Mapping[str, Any]) -> list[str]:
         """Return the names of the variables that were restored."""
         course, names = self.course, list[str]()
-        caveat = "only its first batches were compared, so if the data have" if course.job.data.preview else "if the callbacks have"
-        say(f"lockstep: an earlier call has finished its jobs up to step {sum(saved['lengths'])}; {caveat} changed, start over with fresh=True")
+        say(f"lockstep: an earlier call has finished its jobs up to step {sum(saved['lengths'])}; if the callbacks have changed, start over with fresh=True")
 
         if "script" in saved:
             try:
@@ -234,6 +252,11 @@ class Relay:
     def _delete(self) -> None:
         self._file.unlink(missing_ok=True)
         self._note.unlink(missing_ok=True)
+        self._fingerprint.unlink(missing_ok=True)
+
+    @property
+    def _fingerprint(self) -> Path:
+        return self._file.with_name(self._file.name.removesuffix(_handover.SUFFIX) + _handover.FINGERPRINT_SUFFIX)
 
     @property
     def _note(self) -> Path:

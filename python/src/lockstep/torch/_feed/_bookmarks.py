@@ -38,6 +38,7 @@ class Bookmarks:
 
     def __init__(self, loader: Any) -> None:
         self.usable = _restartable(loader)  # so reading it again changes no later batch
+        self.distrusts_earlier = False  # the marks of earlier calls may be for other data, so open deletes them
         self._folder: Path | None = None
         self._first: Mark | None = None
         self._expected: Mark | None = None
@@ -51,6 +52,8 @@ class Bookmarks:
         parent = Path(os.getenv("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "lockstep", "loaders")
         self._folder = parent / hashlib.sha256(job + repr((steps, self._first.checksums)).encode()).hexdigest()[:32]
         self._spacing = steps // _MAX_MARKS
+        if self.distrusts_earlier:
+            self.remove()
         with suppress(OSError):
             for folder in parent.iterdir():
                 if time.time() - folder.stat().st_mtime > _MAX_AGE:

@@ -12,6 +12,7 @@ from lockstep._errors import Error
 from lockstep._progress import say
 from lockstep._warnings import warn
 from lockstep.torch._feed._arrays import stored
+from lockstep.torch._feed._fingerprint import changed_data
 from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._stream import Pieces
@@ -43,6 +44,7 @@ class Feeder:
         self._end: int | None = None  # the beginning of the job's step that does not fit
         self._parts: list[dict[str, Any]] = []  # of the job's next step, which a plan may join from several
         self._held: list[Pieces] = []  # those of them that the stream has given
+        self.may_replay = True  # false if callbacks have changed the loader, so that its earlier steps would come out differently
         self.on_request: Callable[[], None] = lambda: None
         for steps in preview.passes:
             self._check_pass(steps)
@@ -57,7 +59,7 @@ class Feeder:
             is_waiting = self.answered is not None and self._wait_after(self.answered) == self._position(reached)
             self.passed(message["from"] if is_waiting else reached)
             self._seek(max(self._next, len(self._preview)))
-            if message.get("replay") and self._stream.position == len(self._preview):  # no bookmark has skipped a step
+            if message.get("replay") and self.may_replay and self._stream.position == len(self._preview):  # no bookmark has skipped a step
                 self._next = self._start
 
     def passed(self, step: int) -> None:
@@ -76,6 +78,7 @@ class Feeder:
     def work(self, send: Callable[..., None]) -> None:
         step = self._job_step(self._next)
         if self._next != self._end and (parts := self._take()):
+            self._stream.fingerprint.save()
             file = _safetensors(parts)
             send(f"batch {step} {sum(map(len, file))}", *file)
         elif self._next == self._end:
@@ -96,6 +99,15 @@ class Feeder:
             while self._end is None and not self._take():
                 pass
         return step == self._end and step < self._preview.script_steps()
+
+    def check_data(self, steps: int) -> None:
+        """Make sure that the last job, which has succeeded with some steps, was trained on the present data.
+
+        It may have had all of its batches from an earlier call.
+        """
+        self._stream.compare(rewind=False)
+        if self._stream.bookmarks.distrusts_earlier and self._stream.position < self._position(steps):
+            warn("the model was trained on the batches of an earlier call, which this machine cannot compare; if the data have changed, add fresh=True")
 
     def finish(self, steps: int) -> None:
         """Clean up after the last job, which has succeeded with some steps."""
@@ -150,10 +162,9 @@ class Feeder:
                 raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])
         except Misfit as misfit:
-            if self._next < self._needed:  # it did fit, so the data have changed; the program warns of the incomplete replay
-                self._go_to(self._needed)
-            else:
-                self._end_job(misfit)
+            if self._next < self._needed:  # it did fit in the earlier call
+                raise changed_data(self._shown(self._next)) from misfit
+            self._end_job(misfit)
             return None
 
     def _end_job(self, misfit: Misfit) -> None:

@@ -18,6 +18,7 @@ from lockstep._warnings import warn
 
 SUFFIX = ".handover.pt"
 NOTE_SUFFIX = ".handover.note"
+FINGERPRINT_SUFFIX = ".handover.data"
 
 _MAX_DAYS = 30  # as for the program's checkpoints
 

@@ -11,6 +11,7 @@ from torch.utils.data import DataLoader
 
 from lockstep._errors import Error, InvalidJob
 from lockstep.torch._feed._bookmarks import Bookmarks
+from lockstep.torch._feed._fingerprint import Fingerprint
 from lockstep.torch._feed._loader import Source, parts_of
 from lockstep.torch._feed._seeds import Generators, State, branch_off
 from lockstep.torch._private import swap_persistent_workers
@@ -39,6 +40,8 @@ class Stream:
         self._generators = Generators(parts)
         self.bookmarks = Bookmarks(source.loader)
         self.state = self._generators.get()  # of the loader's generators, which the script gets back in close
+        self._origin: Start = 0, 0, self.state
+        self.fingerprint = Fingerprint(source.covering_passes)
         self._workers = {part: swap_persistent_workers(part, None) for part in parts if isinstance(part, DataLoader)}
         self._starts: deque[Start] = deque(maxlen=_MAX_STARTS)
         self._steps = self._read(0)
@@ -52,6 +55,8 @@ class Stream:
         else:
             with self._turn():
                 step = next(self._steps)
+            if step:
+                self.fingerprint.note(self.position, step)
         self.position += bool(step)
         return step
 
@@ -72,6 +77,15 @@ class Stream:
             raise Error(f"the training has gone back to step {step}, and data cannot be rewound; run the script again")
         while self.position < step:
             self.next()
+
+    def compare(self, *, rewind: bool) -> None:
+        """Read on until the fingerprint has been compared with that of an earlier call. With rewind, return to the present step."""
+        position = self.position
+        while self.fingerprint.is_pending:
+            self.next()
+        if rewind and self.position > position:
+            self.restart(self._origin)
+            self.skip_to(position)
 
     def approach(self, step: int) -> None:
         """Go to the last bookmark up to a step, unless the present position is a better start."""
@@ -130,6 +144,9 @@ class Stream:
         self._starts.append((self.position, first, self._generators.get()))
         for number in count(first):
             start, state = self.position, self._generators.get()
+            if number >= self.fingerprint.passes:
+                self.fingerprint.end_at(start + bool(pending))
+
             batches = 0
             for batches, batch in enumerate(self.source.any_epoch(number), 1):
                 tensors = self._flatten(batch)
