@@ -64,13 +64,13 @@ def fit(
     """Train a module in place, and return the model with its metrics and its hash.
 
     What a job cannot compute as PyTorch does raises InvalidJob before anything is submitted. After an error or Ctrl-C the module
-    is unchanged, and the same call continues from the checkpoint, also on a cluster, if data gives the same batches again.
+    is unchanged, and the same call continues from the checkpoint, also on a cluster, but only if the data are the same.
 
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
             Or a Trainer of transformers or TRL, which brings data and recipe; fit then also takes resume_from_checkpoint.
-        data: a DataLoader or another iterable of batches; or with batch_size, a Dataset. A random or endless loader
-            runs beside the training.
+        data: a DataLoader or another iterable of batches; or with batch_size, a Dataset. Random or endless data
+            are read beside the training.
         optimizer: one of torch.optim. The job continues from its state, and leaves its own there.
         loss: a function of the module's output and the target, which is the last tensor of a batch.
         step: in place of loss, a function from a batch to its loss.
@@ -171,6 +171,8 @@ def _run(relay: Relay, epochs: Epochs, bar: Any, cluster: Client | str | None, o
     if model._replaced and (goes_on or epochs.handed_over):
         raise Error("another call has taken over this training, and continues it in a further job; take the model from that call")
 
+    if feeder and not (goes_on or epochs.handed_over or flags.get("unfinished")):
+        feeder.check_data(steps)
     epochs.finish(model, is_last=not goes_on)
     if goes_on:
         course.end_job(steps, position, Change())
