@@ -255,3 +255,6 @@ short cleaned-chats "data: {train: strays.jsonl, template: '$calls', $held}" 'mo
 # Edition 14: the splits of tables.
 short split-copies "data: {$numbers, target: c1, test: {fraction: 0.25, copies: together}, appended_at: 20}" "$mlp" 'loss: mse' 'optimizer: adam'
 freeze split-groups 'data: {train: flats.csv, target: sold, test: {fraction: 0.25, group: area, stratify: true}}' 'model: auto' 'epochs: 2'
+
+# Version 0.12 stretches images, and edition 14 has masks.
+short whole-images 'version: "0.12"' 'data: {format: images, train: photos, size: [9, 12], masks: ["*mask*.png"]}' "${pixels[@]}"
