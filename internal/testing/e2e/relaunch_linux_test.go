@@ -103,7 +103,7 @@ func TestRelaunchContinuesATrial(t *testing.T) {
 	s := newSite(t)
 	s.write("search.yaml", "search: {trials: 1, method: random, fields: {optimizer.adam.lr: [0.003, 0.01]}}\n")
 	tune := []string{"tune", "job.yaml", "--search", "search.yaml"}
-	s.start(append(tune, "--study", "calm.json", "--out", "want")...).ends(0)
+	s.start(append(tune, "--workers", "1", "--study", "calm.json", "--out", "want")...).ends(0)
 
 	line := slices.Concat([]string{"run", "lockstep"}, tune, []string{"--out", "got"})
 	s.startRank(nil, line...).awaitCheckpoint().signal(syscall.SIGTERM).ends(130, "keeps the state")
