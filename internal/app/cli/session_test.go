@@ -24,7 +24,8 @@ func coordinate(t *testing.T, flags ...string) (address string) {
 		t.Fatal(err)
 	}
 	cmd := daemon.Coordinator(nn.Kinds{})
-	cmd.SetArgs(append([]string{"--id", "c1", "--listen", address, "--data-dir", t.TempDir(), "--log-level", "error"}, flags...))
+	// On macOS and Windows a private node writes its token to LOCKSTEP_HOME, which TestMain has made unusable.
+	cmd.SetArgs(append([]string{"--private=false", "--id", "c1", "--listen", address, "--data-dir", t.TempDir(), "--log-level", "error"}, flags...))
 	done := make(chan error, 1)
 	go func() { done <- cmd.ExecuteContext(t.Context()) }()
 	t.Cleanup(func() {
