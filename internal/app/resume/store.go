@@ -167,7 +167,7 @@ func (s Store) Create(name string, job Job) (_ *Training, err error) {
 func (s Store) Discard(ctx context.Context, dir string) {
 	for _, t := range s.list() {
 		if t.dir == dir && t.claim() == nil {
-			_, _ = t.awaitWorkers(ctx), t.Remove() // Ignore the errors: Tidy eventually removes whatever is left.
+			_, _ = t.awaitWorkers(ctx), t.Remove() // Ignore the errors: Tidy removes whatever is left if space gets short.
 		}
 	}
 }
