@@ -185,6 +185,47 @@ func testRecordsAreForTheirOwner(t *testing.T) {
 	}
 }
 
+func TestSharedPrefixIsForItsOwner(t *testing.T) { synctest.Test(t, testSharedPrefixIsForItsOwner) }
+
+func testSharedPrefixIsForItsOwner(t *testing.T) {
+	g, dir, seesData := newGroupWithPrivateData(t)
+	node := g.leader()
+	g.nodes[node].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		checked, err := fakePrepare(ctx, r)
+		checked.Name = "a"
+		return checked, err
+	}
+	for _, text := range []string{"shared_prefix: {tokens: [secret]}\nlanes: 4\n", "lanes: 2\n"} {
+		made, err := pb.NewJobsClient(g.as(dir, "sue", node)).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte(text)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := pb.NewJobsClient(g.as(dir, "sue", node)).Cancel(g.ctx(), &pb.CancelRequest{JobId: made.JobId}); err != nil {
+			t.Fatal(err)
+		}
+		g.eventually("record", func() bool { return g.nodes[node].c.recorder.Store.Has(made.JobId) })
+	}
+
+	for user, sees := range seesData {
+		conn := g.as(dir, user, node)
+		jobs := pb.NewJobsClient(conn)
+		responses := map[string]string{
+			"Get":             fmt.Sprint(jobs.Get(g.ctx(), &pb.GetRequest{JobId: "a-1"})),
+			"List":            fmt.Sprint(jobs.List(g.ctx(), &pb.ListRequest{})),
+			"Watch":           streamText(jobs.Watch(g.ctx(), &pb.WatchRequest{JobId: "a-1"})),
+			"the run's files": streamText(pb.NewRunFilesClient(conn).Runs(g.ctx(), &pb.RunsRequest{Details: true})),
+			"the run's page":  g.browse(dir, user, node, http.MethodGet, "/api/runs/a-1", ""),
+			"the comparison":  g.browse(dir, user, node, http.MethodGet, "/api/compare?run=a-1&run=a-2", ""),
+		}
+		checkSecret(t, user, sees, responses)
+		for call, text := range responses {
+			if !strings.Contains(text, "shared_prefix") {
+				t.Errorf("%s gets no job file from %s: %s", user, call, text)
+			}
+		}
+	}
+}
+
 func TestFailedJobIsForItsOwner(t *testing.T) { synctest.Test(t, testFailedJobIsForItsOwner) }
 
 func testFailedJobIsForItsOwner(t *testing.T) {

@@ -1,8 +1,10 @@
 package runs
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 )
 
@@ -28,6 +30,35 @@ func (r *Run) Redact() {
 	if r.Job.Error != "" {
 		r.Job.Error = HiddenReason
 	}
+}
+
+// prefixField matches the field shared_prefix of a job file, including its indented lines.
+var prefixField = regexp.MustCompile(`(?m)^shared_prefix:.*(?:\n[ \t].*)*`)
+
+// RedactJobFile removes the tokens of the shared prefix from a job file. They spell out the text with which the training
+// records begin, such as a system prompt. The result is still a valid job, which finds its prefix in the data again.
+func RedactJobFile(text []byte) []byte {
+	if !bytes.Contains(text, []byte("shared_prefix")) { // A job file may have megabytes, for which the pattern is slow.
+		return text
+	}
+	return prefixField.ReplaceAllFunc(text, func(field []byte) []byte {
+		if !bytes.Contains(field, []byte("tokens")) {
+			return field
+		}
+		return []byte("shared_prefix: true")
+	})
+}
+
+// JobFor is like [Store.Job], but redacts the file unless seesData returns true for the run's owner.
+func (s Store) JobFor(id string, seesData func(owner string) bool) ([]byte, error) {
+	text, err := s.Job(id)
+	if err != nil || seesData("") { // Only administrators see the data of runs without an owner, and they see all others too.
+		return text, err
+	}
+	if run, err := s.read(id); err == nil && seesData(run.Job.Owner) {
+		return text, nil
+	}
+	return RedactJobFile(text), nil
 }
 
 // TextFor returns the row's summary as JSON. It hides the explanation of a failure, unless seesData returns true for

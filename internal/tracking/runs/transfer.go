@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,7 +32,10 @@ func (s Store) Send(ids []string, r *pb.RunsRequest, seesData func(owner string)
 		}
 		var names []string
 		if r.GetDetails() {
-			names = append(names, jobFile, epochsFile, stepsFile)
+			if err := s.sendJob(id, seesData, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			names = append(names, epochsFile, stepsFile)
 		}
 		if r.GetTensorboard() {
 			names = append(names, s.eventFiles(id)...)
@@ -60,7 +64,16 @@ func (s Store) sendRun(id string, seesData func(owner string) bool, send func(*p
 	if err != nil {
 		return err
 	}
-	return send(&pb.RunsResponse{RunId: id, Name: runFile, Data: text})
+	return sendPieces(id, runFile, bytes.NewReader(text), send)
+}
+
+// sendJob sends the job file of a run, or a redacted version of that file.
+func (s Store) sendJob(id string, seesData func(owner string) bool, send func(*pb.RunsResponse) error) error {
+	text, err := s.JobFor(id, seesData)
+	if err != nil {
+		return err
+	}
+	return sendPieces(id, jobFile, bytes.NewReader(text), send)
 }
 
 func (s Store) sendFile(id, name string, send func(*pb.RunsResponse) error) error {
@@ -69,9 +82,13 @@ func (s Store) sendFile(id, name string, send func(*pb.RunsResponse) error) erro
 		return err
 	}
 	defer f.Close()
+	return sendPieces(id, name, f, send)
+}
 
+// sendPieces sends the content of a run's file in messages of at most transferPart bytes.
+func sendPieces(id, name string, content io.Reader, send func(*pb.RunsResponse) error) error {
 	for {
-		data, err := io.ReadAll(io.LimitReader(f, transferPart))
+		data, err := io.ReadAll(io.LimitReader(content, transferPart))
 		if err == nil {
 			err = send(&pb.RunsResponse{RunId: id, Name: name, Data: data})
 		}

@@ -65,7 +65,7 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, err)
 		return
 	}
-	file, err := s.conf.Runs.Job(found.ID)
+	file, err := s.conf.Runs.JobFor(found.ID, s.seesData(r))
 	if err != nil {
 		refuse(w, http.StatusNotFound, err)
 		return
@@ -117,7 +117,7 @@ func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 	}
 	var files [][]byte
 	for _, id := range ids {
-		text, err := s.conf.Runs.Job(id)
+		text, err := s.conf.Runs.JobFor(id, s.seesData(r))
 		if err != nil {
 			refuse(w, http.StatusNotFound, fmt.Errorf("run %s: %w", id, err))
 			return

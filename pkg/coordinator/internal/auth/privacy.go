@@ -15,8 +15,9 @@ import (
 )
 
 // Only a job's owner and the administrators may read its data. The same holds for everything that can reveal those
-// data: the model and its checkpoints, the model's evaluation, the summary of the data, the job's log, and the
-// explanation of a failure. Every user may see a job's settings, progress and metrics.
+// data: the model and its checkpoints, the model's evaluation, the summary of the data, the job's log, the
+// explanation of a failure, and the tokens of a shared prefix. Every user may see a job's other settings, its progress
+// and its metrics.
 
 // SeesRecordsOf reports whether the caller may see training records that belong to the named user.
 func (c Caller) SeesRecordsOf(owner string) bool {
@@ -32,7 +33,8 @@ func (c Caller) CheckPrivate(j *cluster.Job, noun string) error {
 	return status.Errorf(codes.PermissionDenied, "the %s of %s can reveal the job's data, so only its owner and the administrators may read it; ask one of them for a copy", noun, j.ID)
 }
 
-// RedactUnary is a gRPC interceptor that hides why the jobs and searches of other users have failed.
+// RedactUnary is a gRPC interceptor that hides why the jobs and searches of other users have failed, and redacts their
+// job files.
 func RedactUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	reply, err := handler(ctx, req)
 	if err != nil {
@@ -66,6 +68,7 @@ func (c Caller) redacted(reply any) any {
 	jobs, searches := contents(reply)
 	for _, j := range jobs {
 		if j != nil && !c.SeesRecordsOf(j.Owner) {
+			j.SpecYaml = runs.RedactJobFile(j.SpecYaml)
 			hide(&j.Error)
 			if j.State == pb.JobState_JOB_STATE_FAILED || j.State == pb.JobState_JOB_STATE_CANCELLED {
 				hide(&j.Reason)
@@ -74,6 +77,9 @@ func (c Caller) redacted(reply any) any {
 	}
 	for _, s := range searches {
 		if s != nil && !c.SeesRecordsOf(s.Owner) {
+			if job := s.GetRequest().GetJob(); job != nil {
+				job.JobYaml = runs.RedactJobFile(job.JobYaml)
+			}
 			if s.State == pb.JobState_JOB_STATE_FAILED {
 				hide(&s.Reason)
 			}
