@@ -39,6 +39,13 @@ func (c *Cluster) Drain(ctx context.Context) {
 	}
 }
 
+// Stopping reports whether Drain or Stop has been called, so that missing workers are no surprise.
+func (c *Cluster) Stopping() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stopping
+}
+
 // checkpointArgs returns the flags that specify where a worker saves its checkpoints, and from which checkpoint it
 // resumes.
 func (c Config) checkpointArgs(worker string) (args []string) {

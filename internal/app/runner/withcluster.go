@@ -33,8 +33,8 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 		cancel()
 		checking.Wait()
 		// The monitor aborts the operation by cancelling its context, so return the monitor's error, which gives the
-		// reason.
-		if err != nil && lack != nil {
+		// reason. The exception is an operation that has stopped the workers itself, because it had failed already.
+		if err != nil && lack != nil && !cluster.Stopping() {
 			return lack
 		}
 		return err
