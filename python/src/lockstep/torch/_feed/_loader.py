@@ -31,7 +31,7 @@ from lockstep.torch._feed._seeds import global_state
 Data: TypeAlias = Dataset[Any] | Iterable[Any]
 
 _FIRST = 8  # records in the first chunk of a Dataset
-_CHUNKS_AGAIN = 2  # chunks of a Dataset that are read twice, to notice a generator of its own
+_RECORDS_AGAIN = 128  # the first records of a Dataset, which are read twice to notice a generator of its own
 _MISSED = 1e-6  # the accepted probability that Source.covering_passes lack a certain record
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _RESTARTED = 4  # batches that new workers read again, to notice what depends on their seeds
@@ -245,7 +245,7 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
     stream, size = isinstance(dataset, IterableDataset), _FIRST
     before, start = global_state(), 0
     records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
-    for number in count():
+    while True:
         chunk = list(islice(records, size))
         if watched and before != global_state():
             raise Varies
@@ -253,9 +253,10 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
             return
 
         batch = _collated(chunk, what)
-        if watched and not stream and number < _CHUNKS_AGAIN:
-            again = _collated([dataset[start + i] for i in range(len(chunk))], what)
-            if checksums(again) != checksums(batch):
+        if watched and not stream and start < _RECORDS_AGAIN:
+            first = chunk[: _RECORDS_AGAIN - start]
+            again = [dataset[start + i] for i in range(len(first))]
+            if checksums(_collated(first, what)) != checksums(_collated(again, what)):
                 raise Varies
         yield batch
 
