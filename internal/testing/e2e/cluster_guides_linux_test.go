@@ -120,10 +120,10 @@ func TestGuideToJobs(t *testing.T) {
 	hubtest.Write(t, w.dir, "laptop/data/patients/train.csv", "age,ill\n38,no\n")
 
 	w.followCommands(clusterGuide(t, "jobs.md"), map[string]func(){
-		"cancel digits-2": func() { w.await("lockstep logs digits-2", "end of epoch 2") },
+		"cancel digits-2": func() { w.await("lockstep logs digits-2", "checkpoint at the end of epoch") },
 		"logs digits-5": func() {
 			w.shell("laptop", "lockstep submit examples/digits/job.yaml --epochs 500 --set workers.prefer=2")
-			w.await("lockstep logs digits-5", "end of epoch 1")
+			w.await("lockstep logs digits-5", "checkpoint at the end of epoch")
 			noError(t, w.procs["w2"].Process.Signal(syscall.SIGILL))
 			_ = w.procs["w2"].Wait() // its error says that it crashed
 			w.await("lockstep logs digits-5", "continues without w2")

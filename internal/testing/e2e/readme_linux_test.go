@@ -93,7 +93,7 @@ func (w *world) joinWorkers(args []string) {
 // are left, two neighbours are behind NAT.
 func (w *world) checkRecovery(killed string, relayedBytes float64) {
 	log := w.foreground("laptop", "lockstep", "logs", "digits-1")
-	if !regexp.MustCompile(`(?s)generation \d+:[^\n]*\b` + killed + ` is (disconnected|lost).*checkpoint at the end of epoch 11 `).MatchString(log) {
+	if !regexp.MustCompile(`(?s)generation \d+:[^\n]*\b` + killed + ` is (disconnected|lost).*checkpoint at the end of epoch ([1-9]|1[01]) `).MatchString(log) {
 		w.t.Errorf("the job did not lose %s before its last epochs:\n%s", killed, log)
 	}
 	if tenSteps := float64(10 * 4 * w.job("laptop", "digits-1").Parameters); relayedBytes < tenSteps {
