@@ -1,6 +1,9 @@
 package tables
 
 import (
+	"context"
+	"slices"
+
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -10,60 +13,86 @@ import (
 // relatedRows keeps the rows of a group, or the copies of a row, in one split. The first of such rows is drawn like any
 // other row, and the others follow it.
 type relatedRows struct {
-	opts    *CSV
-	holdout *core.Holdout
 	// acrossParts restricts the rule to rows whose first relative is in an earlier part of the table (see
 	// CSV.AppendedAt). partStart is the number of the first row in the current part.
 	acrossParts bool
 	partStart   int64
+	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
+	skipsMissing bool
 
-	columns columnSet         // the columns in which related rows agree; nil until the first row has been read
-	first   map[uint64]uint32 // maps the fingerprint of those columns to the first row that has it; nil if no rule applies
+	columns  columnSet // the columns in which related rows agree
+	repeated []uint64  // the fingerprints of those columns that occur more than once, in ascending order
+	first    []uint32  // for each of them, the number of the first row that has it, plus 1; 0 until that row is read
 }
 
-// newRelatedRows returns the rule for related rows in a split that is drawn by the given key.
-func newRelatedRows(o *CSV, h *core.Holdout, key partition.Key) *relatedRows {
-	r := &relatedRows{opts: o, holdout: h}
+// findRelatedRows returns the rule for related rows in a split that is drawn by the given key.
+//
+// If a rule applies, it reads the table once to find the fingerprints that repeat. That takes 8 bytes for each row, no
+// more than the plan of the split. A map from every fingerprint to its row would take up to five times as much.
+func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key partition.Key) (*relatedRows, error) {
 	// A draw by group keeps the groups together by itself, but only within each part of the table.
-	r.acrossParts = key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended
+	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended}
+	r.skipsMissing = h.Group != "" && !r.acrossParts
 
 	related := h.Group != "" || h.Copies == core.CopiesTogether || h.Copies == core.CopiesAppended
-	if related && (!r.acrossParts || len(o.AppendedAt) > 0) {
-		r.first = map[uint64]uint32{}
+	if !related || r.acrossParts && len(s.opts.AppendedAt) == 0 {
+		return r, nil
 	}
-	return r
+
+	var all []uint64
+	err := s.eachCounted(ctx, func(rows *tablefile.Rows) error {
+		if all == nil && h.Group != "" {
+			at, err := rows.FindFor(h.Field("group"), []string{h.Group})
+			if err != nil {
+				return err
+			}
+			r.columns = columnSet{{at[0], core.ColCategory}}
+		} else if all == nil {
+			r.columns, _ = inputsAndTargets(s.opts, rows)
+		}
+
+		all = slices.Grow(all, max(int(rows.Expected())-len(all), 0))
+		all = append(all, r.columns.fingerprint(rows))
+		return nil
+	})
+
+	r.repeated = repeatedValues(all)
+	r.first = make([]uint32, len(r.repeated))
+	return r, err
+}
+
+// repeatedValues returns the values that occur more than once, in ascending order. It overwrites its argument.
+func repeatedValues(all []uint64) []uint64 {
+	slices.Sort(all)
+	repeated := all[:0]
+	for i := 1; i < len(all); i++ {
+		if all[i] == all[i-1] {
+			repeated = append(repeated, all[i])
+		}
+	}
+	return slices.Clone(slices.Compact(repeated))
 }
 
 // follow ties the current row to an earlier row that it is related to, and reports whether there is one.
-func (r *relatedRows) follow(plan *partition.Plan, rows *tablefile.Rows) (bool, error) {
-	if r.first == nil {
-		return false, nil
+func (r *relatedRows) follow(plan *partition.Plan, rows *tablefile.Rows) bool {
+	if len(r.repeated) == 0 || r.skipsMissing && isMissing(rows, r.columns[0].at, core.ColCategory) {
+		return false
 	}
-	if group := r.holdout.Group; r.columns == nil && group != "" {
-		at, err := rows.FindFor(r.holdout.Field("group"), []string{group})
-		if err != nil {
-			return false, err
-		}
-		r.columns = columnSet{{at[0], core.ColCategory}}
-	} else if r.columns == nil {
-		r.columns, _ = inputsAndTargets(r.opts, rows)
+	i, repeats := slices.BinarySearch(r.repeated, r.columns.fingerprint(rows))
+	if !repeats {
+		return false
 	}
-
-	// In a stratified split, a row without a group is related to no other row.
-	if r.holdout.Group != "" && !r.acrossParts && isMissing(rows, r.columns[0].at, core.ColCategory) {
-		return false, nil
+	if r.first[i] == 0 {
+		r.first[i] = uint32(rows.Number) + 1
+		return false
 	}
 
-	fingerprint := r.columns.fingerprint(rows)
-	leader, found := r.first[fingerprint]
-	if !found {
-		r.first[fingerprint] = uint32(rows.Number)
+	leader := int64(r.first[i]) - 1
+	if r.acrossParts && leader >= r.partStart {
+		return false
 	}
-	if !found || r.acrossParts && int64(leader) >= r.partStart {
-		return false, nil
-	}
-	plan.Follow(rows.Number, int64(leader))
-	return true, nil
+	plan.Follow(rows.Number, leader)
+	return true
 }
 
 // columnSet lists columns of a table by their index and type.

@@ -67,9 +67,12 @@ func splitKey(o *CSV, h *core.Holdout) (key partition.Key, column, field string)
 func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
 	key, column, field := splitKey(s.opts, h)
 	plan.Key = key
-	marks, related := marker{Holdout: h}, newRelatedRows(s.opts, h, key)
-	borders := s.opts.AppendedAt
+	related, err := s.findRelatedRows(ctx, h, key)
+	if err != nil {
+		return err
+	}
 
+	marks, borders := marker{Holdout: h}, s.opts.AppendedAt
 	var at []int
 	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
 		if at == nil && column != "" {
@@ -85,8 +88,8 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		if placed, err := marks.place(plan, rows); placed || err != nil {
 			return err
 		}
-		if follows, err := related.follow(plan, rows); follows || err != nil {
-			return err
+		if related.follow(plan, rows) {
+			return nil
 		}
 
 		plan.Expect(rows.Expected())
