@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -33,11 +34,18 @@ func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
 	}
 
 	// A split column that the job has inherited from its start model may not exist in the new table.
+	drawInstead := func(path string, fraction float64) {
+		split := object{"fraction": fraction}
+		if table := d.Data.Options.(*dataset.CSV); table.Columns[table.Target] == profile.Category {
+			split["stratify"] = true
+		}
+		d.Replace(path, split)
+	}
 	if d.Data.Test.Column != "" {
-		d.Replace("data.test", object{"fraction": r.defaults().TestFraction})
+		drawInstead("data.test", r.defaults().TestFraction)
 	}
 	if d.Data.Validation.Column != "" && isOpen("data.validation") {
-		d.Replace("data.validation", object{"fraction": r.defaults().ValidationFraction})
+		drawInstead("data.validation", r.defaults().ValidationFraction)
 	}
 	if _, err := d.Apply(); err != nil {
 		return nil, err
@@ -64,9 +72,11 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 	switch {
 	case err != nil:
 		return nil, r.spec.Explain(err)
-	// The old rows must be drawn by the old rules, so a new rule can only apply to the appended rows.
+	// The old rows must be drawn by the old rules, so a new rule can only apply to the appended rows. It would also move
+	// rows that were appended for an earlier model, so it is too late for it if there are any.
 	case kept:
-		if appended && copiesOpen && dataset.HasCopies(ctx, data, r.root) {
+		isFirstAppend := appended && len(r.start.Training.Data.AppendedAt()) == 0
+		if isFirstAppend && copiesOpen && d.RandomSplit() != "" && dataset.HasCopies(ctx, data, r.root) {
 			d.Set(split+".copies", dataset.CopiesAppended)
 		}
 	case d.GroupEntities(ctx, data, r.root) != "":
@@ -74,7 +84,37 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 		d.Replace(split+".copies", dataset.CopiesTogether)
 		d.Because(split+".copies", "the table repeats more rows than chance explains")
 	}
+	if _, err := d.Apply(); err != nil {
+		return nil, err
+	}
+
+	r.keepNumericInputs(d)
 	return d.Apply()
+}
+
+// keepNumericInputs states the type of a numeric column that the start model reads, and by which the job now splits its
+// table. Without a type, such a column would be ignored, and the inputs would no longer fit the model.
+func (r *resolver) keepNumericInputs(d *draft.Draft) {
+	if r.start.Data == nil || !r.defaults().TestsUnseenRows {
+		return
+	}
+	if keepsInput, _ := r.start.Keeps(&d.Start); !keepsInput {
+		return
+	}
+
+	test, validation := d.Data.Test, d.Data.Validation
+	splitBy := []string{test.Group, test.Column, validation.Group, validation.Column}
+	stated, _ := d.Value("data.columns").(object)
+	missing := object{}
+	for _, c := range r.start.Data.Fit.Columns {
+		isIgnored := d.Data.Options.(*dataset.CSV).Columns[c.Name] == profile.Ignore
+		if c.Type == profile.Number && slices.Contains(splitBy, c.Name) && isIgnored && stated[c.Name] == nil {
+			missing[c.Name] = c.Type
+		}
+	}
+	if len(missing) > 0 {
+		d.Replace("data.columns", draft.Overlay(stated, missing))
+	}
 }
 
 // keepOldSplits handles a job that continues a model and draws its held-out rows at random. kept is true if the job's
@@ -99,7 +139,13 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 	trained := trainedOn(r.start)
 	rebuilt, rows, more := trained.Rebuild(ctx, data, r.root)
 	begins := rebuilt != nil && startmodel.Digest(rebuilt) == r.start.Splits[shard.Train].SHA256
-	if sameTest, _ := data.DrawsLike(&old.Data); begins && sameTest && !old.Data.Refit {
+	if begins {
+		inheritRelatedRows(d, &old.Data)
+		if _, err := d.Apply(); err != nil {
+			return false, false, err
+		}
+	}
+	if sameTest, _ := d.Data.DrawsLike(&old.Data); begins && sameTest && !old.Data.Refit {
 		borders := old.Data.AppendedAt()
 		if more {
 			borders = append(slices.Clone(borders), int(rows))
@@ -111,15 +157,40 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 		return true, more, nil
 	}
 
-	switch {
-	case drawsTest && begins && old.Data.Refit:
-		return false, false, trainedRowsError(d.Spec, "data.refit left none of them out", "Continue from a model without refit")
-	case drawsTest && begins:
-		return false, false, trainedRowsError(d.Spec, "the job splits the table differently", "Keep the split that the model was trained with")
-	case drawsTest && trained.OccursIn(ctx, data, r.root):
-		return false, false, trainedRowsError(d.Spec, "rows have been removed, changed or reordered since", "Append the new rows to the model's unchanged table")
+	if !drawsTest || !begins && !trained.OccursIn(ctx, data, r.root) {
+		return false, false, nil
 	}
-	return false, false, nil
+
+	// The table may have changed without moving a test row, for example because a training row was corrected. An error
+	// in the data is reported later, unless the job is refused here.
+	if now, err := ReadData(ctx, d.Spec, r.root); err == nil && now.Test != nil && r.start.Isolates(shard.Test, now.Test, now.Train) {
+		return true, false, nil
+	}
+
+	cause, advice := "rows have been removed, changed or reordered since", "Append the new rows to the model's unchanged table"
+	switch {
+	case begins && old.Data.Refit:
+		cause, advice = "data.refit left none of them out", "Continue from a model without refit"
+	case begins && InTrainingFile(old.Data.Test):
+		cause, advice = "the job splits the table differently", "Keep the model's split with "+remedy.Set("data.test", old.Value("data.test"))
+	case begins:
+		cause, advice = "none of them were held out for testing", "Leave out data.test"
+	}
+	return false, false, trainedRowsError(d.Spec, cause, advice)
+}
+
+// inheritRelatedRows copies the start model's rules for groups and copies to a job that splits the same table at random
+// and states no such rules. The start model's job usually got them by default, so the user's job file lacks them.
+func inheritRelatedRows(d *draft.Draft, old *dataset.Spec) {
+	split := d.RandomSplit()
+	inherit := func(key, value string) {
+		if split != "" && value != "" && !d.Has("data.test."+key) && !d.Has("data.validation."+key) {
+			d.Replace(split+"."+key, value)
+			d.Because(split+"."+key, "as in the job that trained the start model")
+		}
+	}
+	inherit("group", cmp.Or(old.Test.Group, old.Validation.Group))
+	inherit("copies", cmp.Or(old.Test.Copies, old.Validation.Copies))
 }
 
 // trainedOn describes the table that a model was trained on.

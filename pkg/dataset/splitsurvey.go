@@ -85,7 +85,7 @@ func (s *Spec) AppendedAt() []int {
 }
 
 // DrawsLike reports whether s and old hold out the same test rows from a table, and whether they hold out the same
-// validation rows too. It disregards the settings for rows that are appended to the table.
+// validation rows too. It disregards the settings that affect only rows which are appended to the table of old.
 func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 	rule := func(s *Spec, f Files) Files {
 		if !core.HeldOut(f) {
@@ -93,7 +93,7 @@ func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 		}
 		h := s.holdout()
 		f.Group, f.Time, f.Column, f.Copies = h.Group, h.Time, h.Column, ""
-		if h.Copies == CopiesTogether {
+		if h.Copies == CopiesTogether || h.Copies == CopiesAppended && len(old.AppendedAt()) > 0 {
 			f.Copies = h.Copies
 		}
 		return f
