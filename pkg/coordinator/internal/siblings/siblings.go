@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"syscall"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -105,9 +106,25 @@ func (f *Finder) Plans(digest string) (jobs []*cluster.Job) {
 //
 // If paused is set, the client only wants to know about an unfinished job, and the job stays cancelled.
 func (f *Finder) Adopt(ctx context.Context, op *cluster.Submit, paused bool) error {
-	all, warnings := f.jobs()
-	op.Notes = append(op.Notes, warnings...)
+	// A sibling that is still running deletes its checkpoint when it has a newer one, possibly while we copy it. It has
+	// published the newer one by then, so look again instead of starting from the beginning.
+	const maxAttempts = 5
+	for attempt := 1; ; attempt++ {
+		notes, err := f.tryAdopt(ctx, op, paused, attempt < maxAttempts)
+		if !errors.Is(err, errVanished) {
+			op.Notes = append(op.Notes, notes...)
+			return err
+		}
+	}
+}
 
+// errVanished means that a sibling has deleted a file that it had published. The caller should read the siblings again.
+var errVanished = errors.New("the file has been deleted")
+
+// tryAdopt makes one attempt for Adopt, and returns the messages for the user. If a job's files have vanished, it returns
+// errVanished if mayRetry is set, and otherwise goes on to the next job.
+func (f *Finder) tryAdopt(ctx context.Context, op *cluster.Submit, paused, mayRetry bool) (notes []string, _ error) {
+	all, notes := f.jobs()
 	for _, j := range all {
 		if !f.suits(op, j.Job, paused) {
 			continue
@@ -125,14 +142,15 @@ func (f *Finder) Adopt(ctx context.Context, op *cluster.Submit, paused bool) err
 		case err == nil:
 			// Keep the earlier job file, because the checkpoint records under which one it was saved.
 			op.Spec, op.Adopts = spec, &cluster.Adoption{Job: portable, Paused: paused}
-			op.Notes = append(op.Notes, j.describe())
-			return nil
+			return append(notes, j.describe()), nil
 		case ctx.Err() != nil, errors.Is(err, blobstore.ErrFull):
-			return fmt.Errorf("copy the saved state of %s from %s: %w", j.ID, j.DataDir, err)
+			return notes, fmt.Errorf("copy the saved state of %s from %s: %w", j.ID, j.DataDir, err)
+		case mayRetry && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESTALE)):
+			return nil, errVanished
 		}
-		op.Notes = append(op.Notes, fmt.Sprintf("warning: %s in %s is the same job, but cannot be continued: %v", j.ID, j.DataDir, err))
+		notes = append(notes, fmt.Sprintf("warning: %s in %s is the same job, but cannot be continued: %v", j.ID, j.DataDir, err))
 	}
-	return ctx.Err()
+	return notes, ctx.Err()
 }
 
 // suits reports whether a sibling's job has the same data as op, and can give op's client everything that it expects.

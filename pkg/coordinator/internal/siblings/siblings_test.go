@@ -133,6 +133,35 @@ func TestDamagedSiblingIsReportedAndSkipped(t *testing.T) {
 	}
 }
 
+func TestRunningSiblingReplacesItsCheckpointDuringTheCopy(t *testing.T) {
+	running := published(t, false, jobAt("a", 10))
+	f := finderOf(nil, nil, running)
+	f.Import = func(_ context.Context, _ string, files []cluster.Blob) error {
+		if files[0].SHA256 != "step 10" {
+			return nil
+		}
+		p := Publisher{DataDir: running.DataDir, State: func() *cluster.State { return stateOf(t, jobAt("a", 20)) }}
+		return errors.Join(p.Publish(), os.ErrNotExist)
+	}
+
+	op := &cluster.Submit{Name: "net", Spec: []byte("a")}
+	if err := f.Adopt(t.Context(), op, false); err != nil {
+		t.Fatal(err)
+	}
+	if len(op.Notes) != 1 || !strings.Contains(op.Notes[0], "continues from step 20") {
+		t.Errorf("want only the newer checkpoint, got %q", op.Notes)
+	}
+
+	// A checkpoint that stays missing is given up.
+	op = &cluster.Submit{Name: "net", Spec: []byte("a")}
+	if err := finderOf(map[string]error{"step 20": os.ErrNotExist}, nil, running).Adopt(t.Context(), op, false); err != nil {
+		t.Fatal(err)
+	}
+	if len(op.Notes) != 1 || !strings.Contains(op.Notes[0], "cannot be continued") {
+		t.Errorf("want one warning, got %q", op.Notes)
+	}
+}
+
 func TestWhatASiblingStillHolds(t *testing.T) {
 	type jobs = []*cluster.Job
 	for name, c := range map[string]struct {
