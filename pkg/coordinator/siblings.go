@@ -26,6 +26,9 @@ func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing i
 // resolved. A client must use the same defaults to submit such a job again.
 func (s Sibling) EarlierReleases() []string { return siblings.Sibling(s).EarlierReleases() }
 
+// DeletedJobs returns the number of jobs that have been deleted from the sibling.
+func (s Sibling) DeletedJobs() int { return len(siblings.Deleted(s.DataDir)) }
+
 // newPublisher returns the function that publishes this coordinator's jobs for its siblings. The function does nothing
 // if the coordinator has no siblings.
 func (c *Coordinator) newPublisher() func() error {

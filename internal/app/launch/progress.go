@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
+	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,34 +28,27 @@ func (f *first) recordProgress(ctx context.Context) {
 
 	ctx, cancel := context.WithTimeout(ctx, connect.AnswerTimeout)
 	defer cancel()
-	jobs, _, err := f.client.JobSummaries(ctx, true)
+	jobs, _, err := f.client.JobSummaries(ctx, false)
 	if err == nil {
-		_, err = fmt.Fprintln(file, progressOf(jobs))
+		// `lockstep tune` deletes every trial that it has finished, so a search leaves no other trace of its progress.
+		deleted := coordinator.Sibling{DataDir: filepath.Join(f.state.path, coordinatorDir)}.DeletedJobs()
+		_, err = fmt.Fprintln(file, progressOf(jobs), deleted)
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
 		f.log.Printf("warning: could not record the progress in %s: %v", file.Name(), err)
 	}
 }
 
-// progressOf returns three words, given all jobs in the order of their submission:
-//
-//   - The hash of the model of the latest job that has succeeded, or "none".
-//   - The total number of steps that the other jobs have reached.
-//   - The number of jobs that the command has deleted. `lockstep tune` deletes every trial that it has finished, so a
-//     search leaves no other trace of its progress.
+// progressOf returns two words: the hash of the model of the latest job that has succeeded, or "none", and the total
+// number of steps that the other jobs have reached.
 func progressOf(jobs []*pb.Job) string {
-	model, steps, deleted := "none", int64(0), 0
-	for i, job := range jobs {
-		// An id has the form NAME-NUMBER, and a launch numbers its jobs from 1. A submission that was refused also
-		// leaves a gap, which at worst lets the script requeue a job that it could have stopped.
-		if number, err := strconv.Atoi(job.GetId()[strings.LastIndex(job.GetId(), "-")+1:]); err == nil {
-			deleted = number - (i + 1)
-		}
+	model, steps := "none", int64(0)
+	for _, job := range jobs {
 		if job.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
 			model = job.GetWeightsSha256()
 		} else {
 			steps += int64(job.GetCursor().GetEpoch())*job.GetStepsPerEpoch() + job.GetCursor().GetStep()
 		}
 	}
-	return fmt.Sprintf("%s %d %d", model, steps, deleted)
+	return fmt.Sprint(model, " ", steps)
 }

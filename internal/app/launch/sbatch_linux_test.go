@@ -91,10 +91,9 @@ func TestProgressNamesTheLatestModelAndCountsOtherSteps(t *testing.T) {
 	}
 	running := &pb.Job{State: pb.JobState_JOB_STATE_RUNNING, Cursor: &pb.Cursor{Epoch: 2, Step: 3}, StepsPerEpoch: 10}
 	for want, jobs := range map[string][]*pb.Job{
-		"none 0 0":   nil,
-		"none 46 0":  {running, running, {}},
-		"none 0 3":   {{Id: "my-net-2"}, {Id: "my-net-5"}},
-		"hash2 23 0": {finished(1), finished(2), running},
+		"none 0":   nil,
+		"none 46":  {running, running, {}},
+		"hash2 23": {finished(1), finished(2), running},
 	} {
 		if got := progressOf(jobs); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -46,6 +46,12 @@ func RecordDeletion(dataDir string, j *cluster.Job) error {
 	return errors.Join(err, file.Close())
 }
 
+// Deleted returns the identities of the jobs that have been deleted from the coordinator with the given data directory.
+func Deleted(dataDir string) []string {
+	deleted, _ := os.ReadFile(filepath.Join(dataDir, deletedFile)) // Ignore the error: the file exists only after a deletion.
+	return strings.Fields(string(deleted))
+}
+
 // progress returns how far a stopped coordinator has come with each job, in steps by the job's identity. A job that was
 // deleted, or was handed over to a further job, counts as complete.
 func progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
@@ -59,8 +65,7 @@ func progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
 		}
 	}
 
-	deleted, _ := os.ReadFile(filepath.Join(dataDir, deletedFile)) // Ignore the error: the file exists only after a deletion.
-	for id := range strings.FieldsSeq(string(deleted)) {
+	for _, id := range Deleted(dataDir) {
 		steps[id] = math.MaxInt64
 	}
 	return steps, err
