@@ -28,7 +28,7 @@ func (f *first) prepareRepetition() error {
 	slices.Sort(f.cluster.EarlierReleases)
 	f.cluster.EarlierReleases = slices.Compact(f.cluster.EarlierReleases)
 
-	seedFolders := append([]string{f.state.path}, f.endedStates(f.jobPrefix(), certainlyDead)...)
+	seedFolders := append([]string{f.state.path}, onlyEnded(f.predecessors(), certainlyDead)...)
 	return os.WriteFile(filepath.Join(f.scratch.path, seedFoldersFile), []byte(strings.Join(seedFolders, "\n")), 0o600)
 }
 

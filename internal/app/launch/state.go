@@ -17,11 +17,12 @@ import (
 
 // Every launch creates a state folder in Config.Dir. No other launch ever writes to that folder, except to delete it.
 //
-//	.lockstep-run-COMMAND.JOB-123456/    COMMAND and JOB are digests of the command line and of the scheduler's job
-//	  coordinator/                       the coordinator's data, from which other launches copy checkpoints and models
-//	  lock.lease/                        a heartbeat, for as long as the launch runs
-//	  access/                            the credentials for a second terminal (watch.go)
-//	  seed-…                             the seeds that scripts have drawn, if they set none (repeat.go)
+//	.lockstep-run-COMMAND.123456/    COMMAND is a digest of the command line
+//	  launch                         the id of the scheduler's job (Task.Job)
+//	  coordinator/                   the coordinator's data, from which other launches copy checkpoints and models
+//	  lock.lease/                    a heartbeat, for as long as the launch runs
+//	  access/                        the credentials for a second terminal (watch.go)
+//	  seed-…                         the seeds that scripts have drawn, if they set none (repeat.go)
 //
 // Release 0.11 named its folders .lockstep-run-COMMAND-123456, and held a file lock on the file "lock".
 
@@ -30,9 +31,10 @@ import (
 const filePrefix = ".lockstep-run-"
 
 const (
-	lockFile = "lock"
-	// A launch on another machine that has sent no heartbeat for presumedDead has probably been killed. Its folder is
-	// deleted only after certainlyDead, because the scheduler may just have suspended it.
+	lockFile   = "lock"
+	launchFile = "launch"
+	// A launch on another machine that has sent no heartbeat for presumedDead has probably been killed. But it may just
+	// be suspended, so its folder is deleted only after certainlyDead, unless Slurm confirms that its job has ended.
 	presumedDead  = time.Minute
 	certainlyDead = 24 * time.Hour
 )
@@ -63,9 +65,20 @@ func dirsWithPrefix(parent, prefix string) (paths []string) {
 // commandPrefix returns the prefix of the state folders of all launches with this command line.
 func (c Config) commandPrefix() string { return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) }
 
-// jobPrefix returns the prefix of the state folders of this launch and its predecessors. A predecessor is an earlier
-// start of the same scheduler job or, without a scheduler, a launch of the same command on the same machine.
-func (c Config) jobPrefix() string { return c.commandPrefix() + "." + digestOf(nil, c.Task.Job) + "-" }
+// statePrefix is like commandPrefix, but leaves out the folders of release 0.11.
+func (c Config) statePrefix() string { return c.commandPrefix() + "." }
+
+// jobOf returns the id of the scheduler's job that has created a state folder.
+func jobOf(state string) string {
+	id, _ := os.ReadFile(filepath.Join(state, launchFile)) // Ignore the error: a launch that was killed early has no id.
+	return string(id)
+}
+
+// predecessors returns the state folders of this launch and its predecessors. A predecessor is an earlier start of the
+// same scheduler job or, without a scheduler, a launch of the same command on the same machine.
+func (c Config) predecessors() []string {
+	return slices.DeleteFunc(dirsWithPrefix(c.Dir, c.commandPrefix()), func(path string) bool { return jobOf(path) != c.Task.Job })
+}
 
 // hasEnded reports whether the launch of a state folder has ended, or has been silent for the given time.
 func hasEnded(state string, silence time.Duration) bool {
@@ -83,14 +96,15 @@ func (c Config) awaitPredecessors(ctx context.Context) error {
 	if !c.Task.Restarts && !c.Task.Requeued {
 		return nil
 	}
-	for _, path := range dirsWithPrefix(c.Dir, c.jobPrefix()) {
+	for _, path := range c.predecessors() {
 		err := poll(ctx, func(waited time.Duration) bool {
 			// Taking the lease over also records that a predecessor whose machine has died is gone.
 			lease, err := filelock.TryLease(filepath.Join(path, lockFile))
 			if err == nil {
 				_ = lease.Close() // Ignore the error: at worst, the folder is not deleted.
 			}
-			return !errors.Is(err, filelock.ErrLocked) || waited > c.Wait
+			// Also check the file lock, which a predecessor of release 0.11 holds instead of a lease.
+			return !errors.Is(err, filelock.ErrLocked) && hasEnded(path, presumedDead) || waited > c.Wait
 		}, func() {
 			fmt.Fprintf(c.Log, "lockstep: waiting up to %s for the previous start of this job to save its state in %s\n", c.Wait, path)
 		})
@@ -109,7 +123,10 @@ type stateDir struct {
 
 // newState creates the state folder of this launch. The caller must close its lease.
 func (c Config) newState() (state stateDir, err error) {
-	state.path, err = os.MkdirTemp(c.Dir, c.jobPrefix())
+	state.path, err = os.MkdirTemp(c.Dir, c.statePrefix())
+	if err == nil {
+		err = os.WriteFile(filepath.Join(state.path, launchFile), []byte(c.Task.Job), 0o600)
+	}
 	if err == nil {
 		state.lease, err = filelock.TryLease(filepath.Join(state.path, lockFile))
 	}
@@ -119,18 +136,23 @@ func (c Config) newState() (state stateDir, err error) {
 	return state, nil
 }
 
-// endedStates returns the state folders with a prefix whose launches have ended, or have been silent for the given time.
-func (c Config) endedStates(prefix string, silence time.Duration) []string {
-	return slices.DeleteFunc(dirsWithPrefix(c.Dir, prefix), func(path string) bool { return !hasEnded(path, silence) })
+// onlyEnded keeps the state folders whose launches have ended, or have been silent for the given time.
+func onlyEnded(states []string, silence time.Duration) []string {
+	return slices.DeleteFunc(states, func(path string) bool { return !hasEnded(path, silence) })
 }
 
 // earlierRuns returns the state folders of the launches that this one probably repeats. These are its predecessors or,
-// if it has none, the launches of the same command line that have ended.
+// if it has none, the launches of the same command line that have ended for good. A job that Slurm has requeued is
+// another point of a sweep, and will return to its folder.
 func (c Config) earlierRuns() []string {
-	if predecessors := c.endedStates(c.jobPrefix(), presumedDead); len(predecessors) > 0 {
+	if predecessors := onlyEnded(c.predecessors(), presumedDead); len(predecessors) > 0 {
 		return predecessors
 	}
-	return c.endedStates(c.commandPrefix(), presumedDead)
+	queue := newSlurmQueue()
+	return slices.DeleteFunc(onlyEnded(dirsWithPrefix(c.Dir, c.commandPrefix()), presumedDead), func(path string) bool {
+		queued, _ := queue.has(jobOf(path))
+		return queued
+	})
 }
 
 // siblings returns the coordinators' data of all other launches in Config.Dir, given this launch's state folder.
@@ -159,23 +181,40 @@ func (f *first) closeState(keep, succeeded bool) {
 	}
 }
 
-// removeSuperseded deletes the folders of the launches whose work this one has taken over. Nothing else is ever deleted,
-// however old it is. keep says whether this launch's own folder stays, with its unfinished jobs.
+// isAbandoned reports whether no other launch is using a state folder, or will return to it.
+func (c Config) isAbandoned(state string, queue slurmQueue) bool {
+	if !hasEnded(state, presumedDead) {
+		return false
+	}
+	if job := jobOf(state); job != c.Task.Job {
+		if queued, known := queue.has(job); known {
+			return !queued
+		}
+	}
+	return hasEnded(state, certainlyDead)
+}
+
+// removeSuperseded deletes the folders of the launches whose work this one has taken over, and those in which the same
+// command has saved nothing. Nothing else is ever deleted, however old it is. keep says whether this launch's own folder
+// stays, with its unfinished jobs.
 func (f *first) removeSuperseded(keep, succeeded bool) {
+	predecessors, queue := f.predecessors(), newSlurmQueue()
 	for _, sibling := range f.siblings(f.state.path) {
 		path := filepath.Dir(sibling.DataDir)
-		if !hasEnded(path, certainlyDead) {
+		if !f.isAbandoned(path, queue) {
 			continue
 		}
 
 		repeated, missing, err := sibling.Compare(filepath.Join(f.state.path, coordinatorDir), !keep)
-		followsIt := succeeded && strings.HasPrefix(filepath.Base(path), f.jobPrefix())
+		followsIt := succeeded && slices.Contains(predecessors, path)
+		// A launch that fails before its first checkpoint still leaves a copy of its data, once for every attempt.
+		retriesIt := strings.HasPrefix(filepath.Base(path), f.statePrefix()) && !hasSeeds(path)
 		switch {
 		case err != nil: // The launch has not started its coordinator, or ours has already warned about the folder.
-		case !hasEnded(path, certainlyDead): // The launch was only just starting, and had no lease yet.
+		case !hasEnded(path, presumedDead): // The launch was only just starting, and had no lease yet.
 		case missing > 0 && followsIt:
 			f.log.Printf("%s keeps a training that this launch has not finished; delete that folder if you no longer need it", path)
-		case missing == 0 && (repeated > 0 || followsIt):
+		case missing == 0 && (repeated > 0 || followsIt || retriesIt):
 			removeInvitation(f.Dir, path)
 			if err := os.RemoveAll(path); err != nil {
 				f.log.Printf("warning: could not remove the state of an earlier launch: %v", err)
