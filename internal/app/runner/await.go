@@ -25,6 +25,9 @@ var (
 // Await watches a job until it ends, and returns its last state. If ctx is cancelled first, Await cancels the job. The
 // exception is a job on a running cluster, which keeps running if the context's cause is [ErrDetached].
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
+	if c.Local != nil {
+		observers = []Observer{explainLocalWaits(ctx, c.Nodes, observers)}
+	}
 	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
 	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
 		c.HoldResult(id)
@@ -84,15 +87,20 @@ func Follow(ctx context.Context, c *client.Client, id string, observers ...Obser
 	var last *pb.Job
 	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {
 		last = cmp.Or(r.GetJob(), last)
-		for _, observe := range observers {
-			if observe != nil {
-				observe(last, r.GetPoints())
-			}
-		}
+		notifyAll(observers, last, r.GetPoints())
 		return nil
 	})
 	if err == nil && last == nil {
 		err = fmt.Errorf("job %s: the coordinator sent nothing about it", id)
 	}
 	return last, err
+}
+
+// notifyAll passes an update to each observer that is not nil.
+func notifyAll(observers []Observer, j *pb.Job, points []*pb.StepPoint) {
+	for _, observe := range observers {
+		if observe != nil {
+			observe(j, points)
+		}
+	}
 }

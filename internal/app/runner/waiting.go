@@ -147,3 +147,32 @@ func (w *waitMonitor) check(j *pb.Job) error {
 	}
 	return nil
 }
+
+// silentWorkerReason is shown as the reason of a local job that waits for a worker that has lost its connection.
+const silentWorkerReason = "a worker process is not responding, perhaps because this machine is overloaded; the training continues when it responds"
+
+// explainLocalWaits returns an observer that passes the updates of a local job on to the given observers. While too few
+// workers are connected, it replaces the job's reason. The coordinator advises starting more workers, which the user of
+// a temporary cluster cannot do.
+func explainLocalWaits(ctx context.Context, nodes func(context.Context) (*pb.NodesResponse, error), observers []Observer) Observer {
+	return func(j *pb.Job, points []*pb.StepPoint) {
+		if j.GetState() == pb.JobState_JOB_STATE_QUEUED || j.GetState() == pb.JobState_JOB_STATE_WAITING {
+			// After an error, keep the coordinator's reason. The watch itself reports a coordinator that has failed.
+			if answer, err := nodes(ctx); err == nil && countConnected(answer) < int(j.GetWorkersMin()) {
+				j = proto.CloneOf(j)
+				j.Reason = silentWorkerReason
+			}
+		}
+		notifyAll(observers, j, points)
+	}
+}
+
+// countConnected returns the number of workers that are connected to the leader.
+func countConnected(nodes *pb.NodesResponse) (connected int) {
+	for _, w := range nodes.GetWorkers() {
+		if w.GetAlive() {
+			connected++
+		}
+	}
+	return connected
+}

@@ -62,3 +62,35 @@ func TestWaits(t *testing.T) {
 		})
 	}
 }
+
+// The user of a local training has started no workers, and must not be told to start more of them.
+func TestLocalJobExplainsASilentWorker(t *testing.T) {
+	const original = "the coordinator's reason"
+	for name, c := range map[string]struct {
+		state     pb.JobState
+		connected bool
+		err       error
+		want      string
+	}{
+		"silent during the training": {state: pb.JobState_JOB_STATE_WAITING, want: silentWorkerReason},
+		"silent before the start":    {state: pb.JobState_JOB_STATE_QUEUED, want: silentWorkerReason},
+		"waiting for another cause":  {state: pb.JobState_JOB_STATE_WAITING, connected: true, want: original},
+		"no list of workers":         {state: pb.JobState_JOB_STATE_WAITING, err: io.EOF, want: original},
+		"the job has ended":          {state: pb.JobState_JOB_STATE_FAILED, want: original},
+	} {
+		nodes := func(context.Context) (*pb.NodesResponse, error) {
+			return &pb.NodesResponse{Workers: []*pb.Worker{{Alive: c.connected}}}, c.err
+		}
+		var shown string
+		observe := explainLocalWaits(t.Context(), nodes, []Observer{nil, func(j *pb.Job, _ []*pb.StepPoint) { shown = j.GetReason() }})
+
+		j := &pb.Job{State: c.state, WorkersMin: 1, Reason: original}
+		observe(j, nil)
+		if shown != c.want {
+			t.Errorf("%s: the reason is %q, want %q", name, shown, c.want)
+		}
+		if j.Reason != original {
+			t.Errorf("%s: the caller's job was modified", name)
+		}
+	}
+}
