@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -60,7 +61,13 @@ type sample struct {
 
 // NewProgress returns a progress display that prints to out. Call Close after the last update.
 func NewProgress(r job.Reader, out io.Writer) *progress {
-	return &progress{specs: runner.SpecCache{Reader: r}, out: out, width: func() int { return display.TerminalWidth(out) }, now: time.Now}
+	width := func() int { return display.TerminalWidth(out) }
+	// Open MPI gives its processes a pseudo-terminal even if its own output goes to a file. A bar would fill that file
+	// with escape sequences, and replace the results of the epochs.
+	if launchenv.UnderOpenMPI() {
+		width = func() int { return 0 }
+	}
+	return &progress{specs: runner.SpecCache{Reader: r}, out: out, width: width, now: time.Now}
 }
 
 // Update prints whatever has changed in a job. It takes the job's current state and the step measurements that have

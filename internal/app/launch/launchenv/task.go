@@ -123,6 +123,10 @@ func WithoutRank(environ []string) []string {
 	})
 }
 
+// UnderOpenMPI reports whether Open MPI has started this process or one of its ancestors. It relies on a variable that
+// [WithoutRank] keeps, so it also works inside the command of `lockstep run`.
+func UnderOpenMPI() bool { return os.Getenv("OMPI_UNIVERSE_SIZE") != "" }
+
 // variables reads environment variables, and records an error for the first one that has an invalid value.
 type variables struct {
 	getenv func(string) string
