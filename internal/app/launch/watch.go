@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // access describes how the user reaches the cluster from outside the command, with a browser or from a second terminal.
@@ -46,6 +47,6 @@ func (f *first) grantAccess(address string) error {
 // read the log of a batch job.
 func (a access) advice() string {
 	return fmt.Sprintf("the web UI is at https://%s, and its token is in %s\n"+
-		"  in a second terminal, `lockstep jobs --config %q` lists the jobs; `lockstep watch JOB` takes the same flag",
-		a.address, a.tokenFile(), a.configFile())
+		"  in a second terminal, `lockstep jobs --config %s` lists the jobs; `lockstep watch JOB` takes the same flag",
+		a.address, a.tokenFile(), remedy.ShellWord(a.configFile()))
 }
