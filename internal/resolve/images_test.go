@@ -34,6 +34,16 @@ func flatMask(_ uint8, inside bool) uint8 {
 	return 0
 }
 
+// lossyMask has the slight noise that compression leaves in a mask.
+func lossyMask(noise uint8, inside bool) uint8 {
+	if noise%4 == 0 {
+		return flatMask(0, inside) ^ noise>>5
+	}
+	return flatMask(0, inside)
+}
+
+func darkPhoto(noise uint8, _ bool) uint8 { return noise / 16 }
+
 // paintedImages returns a folder with six oblong images for each name, in each of two classes. In a name, CLASS stands
 // for the class and # for the number of the image.
 func paintedImages(t *testing.T, names map[string]painter) string {
@@ -104,12 +114,15 @@ func TestMasksAreLeftOut(t *testing.T) {
 		"a folder of masks": {map[string]painter{"CLASS/images/#.png": noisyPhoto, "CLASS/masks/#.png": flatMask}, nil, []string{"*masks*.png"}, 12},
 		"numbered masks": {map[string]painter{"CLASS/a (#).png": noisyPhoto, "CLASS/a (#)_mask.png": flatMask, "CLASS/a (#)_mask_1.png": flatMask},
 			nil, []string{"*mask*.png"}, 12},
+		"masks as JPEG files": {map[string]painter{"CLASS/images/#.jpg": noisyPhoto, "CLASS/masks/#.jpg": flatMask}, nil, []string{"*masks*.jpg"}, 12},
+		"masks with noise":    {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": lossyMask}, nil, []string{"*.png"}, 12},
 		"unpaired files stay": {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask, "CLASS/other#.png": noisyPhoto}, nil, []string{"*.png"}, 24},
 
 		"turned off":            {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask}, []string{"data.masks=[]"}, nil, 24},
 		"an older version":      {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask}, []string{"version=0.11"}, nil, 24},
 		"people in face masks":  {map[string]painter{"CLASS/#.png": noisyPhoto, "CLASS/#_mask.png": noisyPhoto}, nil, nil, 24},
 		"drawings in two forms": {map[string]painter{"CLASS/#.jpg": flatMask, "CLASS/#.png": flatMask}, nil, nil, 24},
+		"photos by night":       {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": darkPhoto}, nil, nil, 24},
 		"a class of drawings":   {map[string]painter{"real/#.jpg": noisyPhoto, "drawn/#.png": flatMask}, nil, nil, 24},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -180,10 +180,13 @@ func samplePairs(names []pairedName) map[pair[string]][]pair[int] {
 // look summarizes the pixels of an image. It is zero for an image that cannot be decoded.
 type look struct {
 	flat      float64 // the fraction of the pixels that have the same color as the pixel before them
+	binary    float64 // the fraction of the pixels that are nearly black or nearly white
 	thumbnail [16 * 16]byte
 }
 
 func lookOf(f File) (l look) {
+	const tolerance = 16 // in gray levels
+
 	data, err := f.Read()
 	if err != nil {
 		return l
@@ -198,8 +201,12 @@ func lookOf(f File) (l look) {
 		if r[i] == r[i-1] && g[i] == g[i-1] && b[i] == b[i-1] {
 			l.flat++
 		}
+		if max(r[i], g[i], b[i]) <= tolerance || min(r[i], g[i], b[i]) >= 255-tolerance {
+			l.binary++
+		}
 	}
 	l.flat /= float64(len(r))
+	l.binary /= float64(len(r))
 	imagefile.Resize{Channels: 1, Height: 16, Width: 16, Stretch: true}.Encode(l.thumbnail[:], img)
 	return l
 }
@@ -209,6 +216,7 @@ func lookOf(f File) (l look) {
 func (l look) isMaskOf(photo look) bool {
 	const (
 		minFlat       = 0.85 // Masks of defects reach 0.97, and photos of them at most 0.2.
+		minLossyFlat  = 0.4  // Small masks in JPEG files reach 0.5, and the noise of a dark photo stays far below that.
 		minMargin     = 0.1
 		minDifference = 4 // in gray levels, on average
 	)
@@ -216,5 +224,9 @@ func (l look) isMaskOf(photo look) bool {
 	for i, v := range l.thumbnail {
 		difference += int(max(v, photo.thumbnail[i]) - min(v, photo.thumbnail[i]))
 	}
-	return l.flat >= minFlat && l.flat >= photo.flat+minMargin && difference >= minDifference*len(l.thumbnail)
+
+	isFlat := l.flat >= minFlat && l.flat >= photo.flat+minMargin
+	// JPEG compression and soft edges disturb the flat areas of a black and white mask, but barely change its colors.
+	isBinary := l.flat >= minLossyFlat && l.binary >= minFlat && l.binary >= photo.binary+minMargin
+	return (isFlat || isBinary) && difference >= minDifference*len(l.thumbnail)
 }
