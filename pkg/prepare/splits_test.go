@@ -134,6 +134,8 @@ func TestRowsOfAnEntityStayInOneSplit(t *testing.T) {
 	}{
 		{"id", nil},
 		{"Patient", nil},
+		{"MRN", nil},
+		{"nr", nil},
 		{"id", []string{"data.columns.id=ignore"}},
 		{"id", []string{"data.test={folds: 5, fold: 2, stratify: true}"}},
 	} {
@@ -238,6 +240,37 @@ func TestSplitColumnIsObeyed(t *testing.T) {
 	}
 }
 
+func TestSplitColumnWithAnotherValue(t *testing.T) {
+	rows := measurements(1, 120)
+	markedAs := func(marks ...string) []string {
+		return generate(len(rows), func(i int, _ *rand.Rand) string { return marks[i%len(marks)] + "," + rows[i] })
+	}
+	marked := markedAs("excluded", "train", "train", "test")
+
+	_, err := resolveTable(t, t.TempDir(), automaticTable, "split,a,b,y", marked)
+	const remedy = "data.test={fraction: 0.2}"
+	if err == nil || !strings.Contains(err.Error(), `"excluded", which is not the name of a split`) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+
+	for name, c := range map[string]struct {
+		column    string
+		rows      []string
+		overrides []string
+	}{
+		"the remedy":               {"split", marked, []string{remedy}},
+		"the remedy over a column": {"split", marked, []string{"data.test={column: split}", remedy}},
+		"a column of another name": {"stage", marked, nil},
+		"a stock split":            {"split", markedAs("none", "2:1", "3:1"), nil},
+	} {
+		j, err := resolveTable(t, t.TempDir(), automaticTable, c.column+",a,b,y", c.rows, c.overrides...)
+		noError(t, err)
+		if note := j.SplitNote(); note != "" {
+			t.Errorf("%s: the job has the note %q", name, note)
+		}
+	}
+}
+
 func TestContinuedModelIsTestedOnUnseenRows(t *testing.T) {
 	const continued = "name: job\ndata: {train: t.csv}\nmodel: first.safetensors\n"
 	root, old, added := t.TempDir(), measurements(1, 200), measurements(2, 100)
@@ -258,11 +291,19 @@ func TestContinuedModelIsTestedOnUnseenRows(t *testing.T) {
 		if warned := warningsOf(j, "may have been trained on"); warned != nil {
 			t.Errorf("warnings about %v", warned)
 		}
+		if warned := warningsOf(j, "does not start as that model ended"); warned != nil {
+			t.Errorf("%v are reported as changed settings", warned)
+		}
 		return j
 	}
 	wantUnseen(continued, old)
 	wantUnseen(continued, slices.Concat(old, old[:100], added))
 	wantUnseen(continued, added, "data.appended_at=0")
+	onlyNew, err := resolveTable(t, root, continued, "a,b,y", added)
+	noError(t, err)
+	if warningsOf(onlyNew, "if it has seen none of the table's rows") == nil {
+		t.Errorf("no warning explains how to declare all rows new: %v", onlyNew.Warnings())
+	}
 	wantUnseen(automaticTable, slices.Concat(old, added), fromFirst)
 
 	for name, c := range map[string]struct {

@@ -113,6 +113,7 @@ func (a *AutoJob) applyAndIgnore(name, reason string) error {
 
 	c := a.Table.Column(name)
 	c.Type, c.Reason, c.Finding, c.Leak, c.HighCardinality = profile.Ignore, reason, "", "", false
+	c.Numbers = nil // The range of the values would be shown instead of the reason.
 	a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == name })
 	return nil
 }

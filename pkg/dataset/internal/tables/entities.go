@@ -14,9 +14,10 @@ import (
 // target, a model can recognize the entity by its other columns and recall the target. Ignoring the id does not prevent
 // that, so the rows of an entity must stay in one split.
 
-// entityName matches the names of id columns that idName does not, such as "patient" and "subject_no".
-var entityName = regexp.MustCompile(
-	`(?i)^(patient|subject|participant|person|user|customer|client|member|student|speaker|account)[_ .-]?(id|no|nr|num|number|code|key|#)?$|\.id$`)
+// entityName matches the names of id columns that idName does not, such as "patient", "subject_no" and "MRN" (medical
+// record number).
+var entityName = regexp.MustCompile(`(?i)^(patient|subject|subj|participant|respondent|person|user|customer|client|member|` +
+	`employee|household|student|speaker|account|animal)[_ .-]?(id|no|nr|num|number|code|key|#)?$|^(mrn|nr|no\.?)$|\.id$`)
 
 const (
 	// An id column has at least minEntities values, and on average at most maxEntityRows rows for each.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -97,7 +98,8 @@ func (m *marker) place(plan *partition.Plan, rows *tablefile.Rows) (bool, error)
 	switch role, ok := m.reader.read(rows); {
 	case !ok:
 		return false, &core.Error{Path: m.ColumnField(), File: rows.Source.Name, Line: rows.Line, Msg: fmt.Sprintf(
-			"column %q has the value %q, which is not the name of a split; write train, validation or test", m.Column, rows.Field(m.reader.at))}
+			"column %q has the value %q, which is not the name of a split; write train, validation or test, or remove such rows. "+
+				"To draw the test rows at random instead, use %s", m.Column, rows.Field(m.reader.at), remedy.Set("data.test", map[string]float64{"fraction": 0.2}))}
 	case role == partition.InTest && !byColumn(m.Test):
 		plan.Place(rows.Number, partition.Unused)
 	case role == partition.InTest, role == partition.InValidation && byColumn(m.Validation):
@@ -116,11 +118,15 @@ type SplitColumn struct {
 
 // FindSplitColumn returns the first column in which every value is the name of a split, and which marks both training
 // rows and held-out rows. All values must qualify, because "train" means something else next to "bus".
+//
+// A column that is named like "split" leaves no such doubt, so it may have other values too. The job then fails at the
+// first of them, because only the user knows whether a row that is marked "holdout" or "extra" may be trained on.
 func FindSplitColumn(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (SplitColumn, error) {
 	type candidate struct {
 		markReader
-		name  string
-		sizes partition.Sizes
+		name       string
+		namedSplit bool
+		sizes      partition.Sizes
 	}
 
 	var candidates []*candidate
@@ -128,17 +134,17 @@ func FindSplitColumn(ctx context.Context, o *CSV, e *core.Env, whole core.Split)
 		if candidates == nil {
 			for at, name := range rows.Names {
 				if name != "" && !IsTarget(o, name) {
-					candidates = append(candidates, &candidate{markReader: markReader{at: at}, name: name})
+					candidates = append(candidates, &candidate{markReader: markReader{at: at}, name: name, namedSplit: splitName.MatchString(name)})
 				}
 			}
 		}
 
 		candidates = slices.DeleteFunc(candidates, func(c *candidate) bool {
 			role, ok := c.read(rows)
-			if !isMissing(rows, c.at, core.ColCategory) {
+			if ok && !isMissing(rows, c.at, core.ColCategory) {
 				c.sizes[role]++
 			}
-			return !ok
+			return !ok && !c.namedSplit
 		})
 		if len(candidates) == 0 {
 			return io.EOF
