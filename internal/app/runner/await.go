@@ -25,10 +25,7 @@ var (
 // Await watches a job until it ends, and returns its last state. If ctx is cancelled first, Await cancels the job. The
 // exception is a job on a running cluster, which keeps running if the context's cause is [ErrDetached].
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
-	if c.Local != nil {
-		observers = []Observer{explainLocalWaits(ctx, c.Nodes, observers)}
-	}
-	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
+	j, err := c.Observe(ctx, id, append([]Observer{c.ReportReplaced()}, observers...)...)
 	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
 		c.HoldResult(id)
 	}
@@ -49,6 +46,14 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 		pipe.Notify(c.on.Log, "%s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it", id)
 	}
 	return cmp.Or(stopped, j), err
+}
+
+// Observe is like [Follow]. On a temporary cluster, it also explains a job's waits in terms of this machine.
+func (c *Conn) Observe(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
+	if c.Local != nil {
+		observers = []Observer{explainLocalWaits(ctx, c.Nodes, observers)}
+	}
+	return Follow(ctx, c.Client, id, observers...)
 }
 
 // stop cancels a job after ctx has been cancelled, and tells the user the outcome. It returns the stopped job, or nil

@@ -301,7 +301,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
 		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {
-			j, err = runner.Follow(ctx, c.Client, id, t.Observe, runLog.Update, check)
+			j, err = c.Observe(ctx, id, t.Observe, runLog.Update, check)
 		})
 		return j, err
 	})
