@@ -1,8 +1,11 @@
 package launch
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,7 +20,35 @@ const (
 	// seedFoldersFile, in the scratch folder, tells lockstep.torch where those files are. Its first line is the state
 	// folder of this launch, and the others are those of its predecessors.
 	seedFoldersFile = "seed-folders"
+	// variablesFile, in a state folder, holds the result of Config.digestOfVariables.
+	variablesFile = "variables"
 )
+
+// digestOfVariables returns a hash of the environment variables in which the jobs of a sweep might differ. It leaves out
+// those that launchers, terminals and logins set anew each time. If it misses one of those, a training starts from the
+// beginning, which is better than continuing the wrong one.
+func (c Config) digestOfVariables() string {
+	incidental := regexp.MustCompile(`^(` + strings.Join([]string{
+		`(SLURMD?|SRUN|SBATCH|PMIX?|OMPI|OPAL|ORTE|PRTE|HYDRA|HYDI|MPIR?|I_MPI|PBS|LSB|FLUX|TORCHELASTIC|MASTER|KUBERNETES|LOCKSTEP)_\w*`,
+		`(LOCAL_|GROUP_|ROLE_)?(RANK|WORLD_SIZE)|HOST(NAME)?|TMPDIR|\w+_VISIBLE_DEVICES`,
+		`(SSH|XDG|DBUS|GNOME|KONSOLE|VSCODE|KITTY|ITERM|WEZTERM|ALACRITTY|WT|TERM|TMUX|LC)_\w*`,
+		`TERM|TMUX|STY|WINDOW(ID)?|DISPLAY|GPG_TTY|KRB5CCNAME|COLUMNS|LINES|OLDPWD|SHLVL|PATH|_`,
+	}, "|") + `)=`)
+
+	// Many Slurm sites also give each job a scratch folder that is named after its id.
+	variables := slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return incidental.MatchString(v) || isSlurmJob(c.Task.Job) && strings.HasSuffix(v, "/"+c.Task.Job)
+	})
+	slices.Sort(variables)
+	return digestOf(variables, "")
+}
+
+// hasSameVariables reports whether the launch of a state folder had the same environment variables as this one. Release
+// 0.11 did not record them, so its folders always match.
+func (c Config) hasSameVariables(state string) bool {
+	digest, err := os.ReadFile(filepath.Join(state, variablesFile))
+	return errors.Is(err, fs.ErrNotExist) || string(digest) == c.digestOfVariables()
+}
 
 // prepareRepetition tells the command about the launches that this one repeats. It must be called before the description
 // of the cluster is published.

@@ -34,10 +34,16 @@ func newSlurmQueue() slurmQueue {
 	})
 }
 
+// isSlurmJob reports whether an id (Task.Job) comes from Slurm, whose ids are numbers.
+func isSlurmJob(job string) bool {
+	_, err := strconv.Atoi(job)
+	return err == nil
+}
+
 // has reports whether the job with the given id (Task.Job) is in the queue. The answer is unknown for a job of another
 // launcher, outside Slurm, and if squeue fails, as it does in many containers.
 func (q slurmQueue) has(job string) (queued, known bool) {
-	if _, err := strconv.Atoi(job); err != nil || os.Getenv("SLURM_CLUSTER_NAME") == "" {
+	if !isSlurmJob(job) || os.Getenv("SLURM_CLUSTER_NAME") == "" {
 		return false, false
 	}
 	ids, err := q()

@@ -19,6 +19,7 @@ import (
 //
 //	.lockstep-run-COMMAND.123456/    COMMAND is a digest of the command line
 //	  launch                         the id of the scheduler's job (Task.Job)
+//	  variables                      a digest of the user's environment variables (repeat.go)
 //	  coordinator/                   the coordinator's data, from which other launches copy checkpoints and models
 //	  lock.lease/                    a heartbeat, for as long as the launch runs
 //	  access/                        the credentials for a second terminal (watch.go)
@@ -128,6 +129,9 @@ func (c Config) newState() (state stateDir, err error) {
 		err = os.WriteFile(filepath.Join(state.path, launchFile), []byte(c.Task.Job), 0o600)
 	}
 	if err == nil {
+		err = os.WriteFile(filepath.Join(state.path, variablesFile), []byte(c.digestOfVariables()), 0o600)
+	}
+	if err == nil {
 		state.lease, err = filelock.TryLease(filepath.Join(state.path, lockFile))
 	}
 	if err != nil {
@@ -141,15 +145,22 @@ func onlyEnded(states []string, silence time.Duration) []string {
 	return slices.DeleteFunc(states, func(path string) bool { return !hasEnded(path, silence) })
 }
 
-// earlierRuns returns the state folders of the launches that this one probably repeats. These are its predecessors or,
-// if it has none, the launches of the same command line that have ended for good. A job that Slurm has requeued is
-// another point of a sweep, and will return to its folder.
+// earlierRuns returns the state folders of the ended launches that this one repeats. Only their trainings with callbacks
+// or with batches from a loader may be continued, because a variable can change what those do.
+//
+// If a scheduler has restarted this job, these are its earlier starts. Otherwise they are the launches with the same
+// command line and the same variables, except for Slurm jobs that will return to their folders.
 func (c Config) earlierRuns() []string {
-	if predecessors := onlyEnded(c.predecessors(), presumedDead); len(predecessors) > 0 {
-		return predecessors
+	if c.Task.Restarts || isSlurmJob(c.Task.Job) {
+		if predecessors := onlyEnded(c.predecessors(), presumedDead); len(predecessors) > 0 {
+			return predecessors
+		}
 	}
 	queue := newSlurmQueue()
 	return slices.DeleteFunc(onlyEnded(dirsWithPrefix(c.Dir, c.commandPrefix()), presumedDead), func(path string) bool {
+		if !c.hasSameVariables(path) {
+			return true
+		}
 		queued, _ := queue.has(jobOf(path))
 		return queued
 	})

@@ -63,6 +63,39 @@ func TestWhichLaunchesRanTheSameScript(t *testing.T) {
 	}
 }
 
+// The jobs of a sweep may differ only in a variable that a callback reads.
+func TestOnlyTheSameVariablesRunTheSameScript(t *testing.T) {
+	for _, c := range []struct {
+		before, now string // before and now are the ids of the two launches' jobs.
+		changed     string // changed is the variable that differs between them.
+		same        bool
+	}{
+		{" on laptop", " on laptop", "PATIENCE", false},
+		{" on laptop", " on laptop", "SSH_CONNECTION", true},
+		{"71", "72", "PATIENCE", false},
+		{"71", "72", "CONFIG_PATH", false},
+		{"71", "72", "SLURM_STEP_ID", true},
+		{"71", "71", "SET_BY_THE_SITE", true},
+	} {
+		t.Run(c.changed, func(t *testing.T) {
+			config := Config{Dir: t.TempDir(), Command: []string{"train"}, Task: launchenv.Task{Job: c.before}}
+			t.Setenv("SLURM_CLUSTER_NAME", "") // Without it, nobody asks squeue.
+			t.Setenv("LOCAL_SCRATCH", "/local/"+c.before)
+			t.Setenv(c.changed, "1")
+			if err := mustCreateState(t, config).lease.Close(); err != nil {
+				t.Fatal(err)
+			}
+
+			config.Task.Job = c.now
+			t.Setenv("LOCAL_SCRATCH", "/local/"+c.now)
+			t.Setenv(c.changed, "2")
+			if same := len(config.earlierRuns()) > 0; same != c.same {
+				t.Errorf("job %q repeats job %q: %t, want %t", c.now, c.before, same, c.same)
+			}
+		})
+	}
+}
+
 func TestReplacementWaitsForItsPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pod := Config{Dir: t.TempDir(), Command: []string{"train"}, Wait: 10 * time.Second, Log: io.Discard}

@@ -19,7 +19,7 @@ optimizer = torch.optim.Adam(module.parameters())
 print("start", module.bias.item())
 
 def interrupt(epoch):
-    if os.getenv("INTERRUPT") and epoch.number == 3:
+    if os.path.exists("interrupt") and epoch.number == 3:
         sys.exit(3)
 
 for on_epoch in [None] * int(os.getenv("BEFORE", "0")) + [interrupt]:
@@ -30,8 +30,11 @@ print("end", module.bias.item())
 
 def launch(folder: Path, code: int, **variables: str) -> str:
     (folder / "script.py").write_text(SCRIPT)
+    if code:
+        (folder / "interrupt").touch()  # A variable would make it another script.
     command = [os.getenv("LOCKSTEP_PROGRAM", "lockstep"), "run", "--threads", "1", "--", sys.executable, "script.py"]
     done = subprocess.run(command, cwd=folder, env=os.environ | variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    (folder / "interrupt").unlink(missing_ok=True)
     assert done.returncode == code, done.stdout
     return done.stdout
 
@@ -43,7 +46,7 @@ def bias(output: str, when: str) -> str:
 
 def test_a_script_keeps_its_finished_model_and_its_optimizer(tmp_path: Path) -> None:
     calm = launch(tmp_path, 0, SEED="1", BEFORE="1")
-    launch(tmp_path, 3, SEED="1", BEFORE="1", INTERRUPT="1")
+    launch(tmp_path, 3, SEED="1", BEFORE="1")
     again = launch(tmp_path, 0, SEED="1", BEFORE="1")
 
     assert "the finished job of the same call" in again
@@ -53,7 +56,7 @@ def test_a_script_keeps_its_finished_model_and_its_optimizer(tmp_path: Path) -> 
 
 
 def test_only_the_same_scheduler_job_continues_a_script_without_a_seed(tmp_path: Path) -> None:
-    first = launch(tmp_path, 3, SLURM_JOB_ID="1", INTERRUPT="1")
+    first = launch(tmp_path, 3, SLURM_JOB_ID="1")
     member = launch(tmp_path, 0, SLURM_JOB_ID="2")
     requeued = launch(tmp_path, 0, SLURM_JOB_ID="1", SLURM_RESTART_COUNT="1")
 
@@ -65,7 +68,7 @@ def test_only_the_same_scheduler_job_continues_a_script_without_a_seed(tmp_path:
 
 
 def test_a_seed_that_has_produced_a_model_is_not_used_again(tmp_path: Path) -> None:
-    first = launch(tmp_path, 3, BEFORE="1", INTERRUPT="1")
+    first = launch(tmp_path, 3, BEFORE="1")
     again = launch(tmp_path, 0, BEFORE="1")
 
     assert "cannot be resumed" in first
