@@ -87,13 +87,7 @@ func Ready(ctx context.Context, cluster *localcluster.Cluster, workers int) erro
 		if err != nil {
 			return err
 		}
-		live := 0
-		for _, w := range nodes.GetWorkers() {
-			if w.GetAlive() {
-				live++
-			}
-		}
-		if live < workers {
+		if live := countConnected(nodes); live < workers {
 			return fmt.Errorf("only %d of %d workers are connected", live, workers)
 		}
 		return nil
