@@ -172,14 +172,23 @@ func (s Store) Discard(ctx context.Context, dir string) {
 	}
 }
 
-// Tidy deletes abandoned trainings, which were interrupted and have not been resumed, if disk space is short. That is
-// the case if they use more than a quarter of the space that is free or used by them. The oldest are deleted first, and
-// the newest may have any size.
+// Tidy deletes abandoned trainings, which were interrupted and have not been resumed, if disk space is short. The oldest
+// are deleted first, and the newest may have any size.
 func (s Store) Tidy() {
 	free, total := machine.Faults{}.DiskSpace(s.Dir)
 	if total > 0 {
-		s.tidy(func(used int64) int64 { return (free + used) / 4 })
+		s.tidy(func(used int64) int64 { return allowance(used, free, total) })
 	}
+}
+
+// allowance returns how many bytes abandoned trainings may use. They all stay while a tenth of the disk is free. After
+// that, they may still use a quarter of the space that other files leave, because deleting a few small checkpoints
+// would not help a disk that something else has filled.
+func allowance(used, free, total int64) int64 {
+	if free >= total/10 {
+		return used
+	}
+	return (free + used) / 4
 }
 
 // tidy implements Tidy. The limit function receives the number of bytes that abandoned trainings use now, and returns

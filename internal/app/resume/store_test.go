@@ -95,6 +95,22 @@ func TestFindWaitsForWorkersThatStillSave(t *testing.T) {
 	})
 }
 
+func TestTrainingsGoOnlyIfSpaceIsShort(t *testing.T) {
+	const total = 1000
+	for name, c := range map[string]struct {
+		used, free int64
+		allStay    bool
+	}{
+		"large checkpoints on a disk with space": {120, 300, true},
+		"small checkpoints on a full disk":       {1, 20, true},
+		"large checkpoints on a full disk":       {120, 20, false},
+	} {
+		if got := allowance(c.used, c.free, total); (got >= c.used) != c.allStay {
+			t.Errorf("%s: they may use %d of their %d bytes", name, got, c.used)
+		}
+	}
+}
+
 func TestTidy(t *testing.T) {
 	s, said := newStore(t)
 	must(t, os.Mkdir(filepath.Join(s.Dir, "photos"), 0o755))
