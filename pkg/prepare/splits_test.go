@@ -169,6 +169,10 @@ func TestOrdinaryTablesKeepTheRandomSplit(t *testing.T) {
 			city := r.IntN(40)
 			return fmt.Sprintf("c%d,s%d,z%d,c%d", city, city/2, city/3, r.IntN(2))
 		}},
+		{"the id of a product", "product_id,a,y", "determines the target", func(_ int, r *rand.Rand) string {
+			product := r.IntN(60)
+			return fmt.Sprintf("p%d,%.5f,c%d", product, r.Float64(), product%2)
+		}},
 		{"a product that determines the target", "product,a,y", "determines the target", func(_ int, r *rand.Rand) string {
 			product := r.IntN(60)
 			return fmt.Sprintf("p%d,%.5f,c%d", product, r.Float64(), product%2)

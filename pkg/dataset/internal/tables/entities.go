@@ -19,6 +19,10 @@ import (
 var entityName = regexp.MustCompile(`(?i)^(patient|subject|subj|participant|respondent|person|user|customer|client|member|` +
 	`employee|household|student|speaker|account|animal)[_ .-]?(id|no|nr|num|number|code|key|#)?$|^(mrn|nr|no\.?)$|\.id$`)
 
+// featureName matches the names of ids that are ordinary features, such as "product_id" and "RegionID". New rows have the
+// same products and regions as the training rows, so the model should learn them.
+var featureName = regexp.MustCompile(`(?i)^(product|item|article|sku|brand|category|region|country|state|city|store|shop)[_ .-]?id$`)
+
 const (
 	// An id column has at least minEntities values, and on average at most maxEntityRows rows for each.
 	minEntities   = 20
@@ -74,7 +78,8 @@ func FindEntityColumn(ctx context.Context, o *CSV, e *core.Env, whole core.Split
 		if rows++; rows == 1 {
 			target = typedColumn{r.Index()[ClassTarget(o)], ColumnType(o, ClassTarget(o))}
 			for at, name := range r.Names {
-				if (idName.MatchString(name) || entityName.MatchString(name)) && !IsTarget(o, name) {
+				isID := idName.MatchString(name) || entityName.MatchString(name)
+				if isID && !featureName.MatchString(name) && !IsTarget(o, name) {
 					candidates = append(candidates, &entityColumn{at: at, name: name, targets: map[uint64]uint64{}})
 				}
 			}
