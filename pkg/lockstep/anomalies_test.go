@@ -178,6 +178,7 @@ func TestAnomalyScoresDoNotDependOnOtherRows(t *testing.T) {
 		"a mistyped year":           {true, func(row map[string]any) { row["year"] = 2052 }},
 		"a mistyped date":           {true, func(row map[string]any) { row["day"] = "2052-03-12" }},
 	} {
+		r = rand.New(rand.NewPCG(3, 4)) // Every case changes the same rows, whatever the order of the map.
 		file, rows := invoices(30, c.change)
 		together, err := m.Predict(rows...)
 		if err != nil {
