@@ -93,6 +93,10 @@ func TestResolvingTwiceChangesNothing(t *testing.T) {
 	root, jobs := newRoot(t), allJobs(t)
 	for _, c := range tier.Sample(t, tier.CI, 25, recordedCases(t, defaults.Release07)) {
 		t.Run(c.name, func(t *testing.T) {
+			// A continued job is refused if another test fraction would draw rows that its model was trained on.
+			if slices.Contains([]string{"continued", "restarted", "retuned"}, c.job) && slices.Contains(c.overrides, "data.test.fraction=0.3") {
+				c.overrides = append(c.overrides, "data.appended_at=0")
+			}
 			once := resolved(t, root, jobs[c.job], c.overrides...).Spec
 			half, _, err := resolve.Complete(t.Context(), decode(t, jobs[c.job], c.overrides...), root)
 			noError(t, err)

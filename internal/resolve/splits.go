@@ -179,8 +179,9 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 	return false, false, trainedRowsError(d.Spec, cause, advice)
 }
 
-// inheritRelatedRows copies the start model's rules for groups and copies to a job that splits the same table at random
-// and states no such rules. The start model's job usually got them by default, so the user's job file lacks them.
+// inheritRelatedRows copies the start model's rules for groups, copies and stratification to a job that splits the same
+// table at random and states no such rules. The start model's job usually got them by default, so the user's job file
+// lacks them.
 func inheritRelatedRows(d *draft.Draft, old *dataset.Spec) {
 	split := d.RandomSplit()
 	inherit := func(key, value string) {
@@ -191,6 +192,11 @@ func inheritRelatedRows(d *draft.Draft, old *dataset.Spec) {
 	}
 	inherit("group", cmp.Or(old.Test.Group, old.Validation.Group))
 	inherit("copies", cmp.Or(old.Test.Copies, old.Validation.Copies))
+
+	if old.Test.Stratify && d.Data.Test.Fraction == old.Test.Fraction && old.Test.Fraction > 0 && !d.Has("data.test.stratify") {
+		d.Replace("data.test.stratify", true)
+		d.Because("data.test.stratify", "as in the job that trained the start model")
+	}
 }
 
 // trainedOn describes the table that a model was trained on.
