@@ -20,9 +20,12 @@ import (
 func checkAnswersOfFiles(t *testing.T) {
 	write(t, "new.jsonl", `{"prompt": "b", "id": 7}`+"\n{\n"+conversation("a", "other"))
 	out, err := typed(t, "predict", "tuned.safetensors", "--records", "new.jsonl", "--keep", "id", "--format", "csv")
+	if err == nil || !strings.Contains(err.Error(), "1 of 3 records") {
+		t.Errorf("predict must fail because of the broken record: %v", err)
+	}
 	for _, want := range []string{"0,7,no way,stop,\n", "is not valid JSON", "2,,yes,stop,\n"} {
-		if err != nil || !strings.Contains(out, want) {
-			t.Errorf("predict lacks %q: %s, %v", want, out, err)
+		if !strings.Contains(out, want) {
+			t.Errorf("predict lacks %q: %s", want, out)
 		}
 	}
 	if out, err := typed(t, "predict", "tuned.safetensors", "--records", "new.jsonl", "--limit", "1"); err != nil || strings.Count(out, "\n") != 1 {

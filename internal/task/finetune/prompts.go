@@ -19,7 +19,7 @@ import (
 // KnownPrompts returns the prompts of well-known embedding models whose model card requires them, but whose files do
 // not declare them. The model is recognized by the last part of its name.
 //
-// e5 has never seen a text without a prompt, and uses that of queries for every task other than retrieval.
+// e5 has never seen a text without a prompt, and uses the query prompt for every task other than retrieval.
 func KnownPrompts(model string) map[string]string {
 	name, _, _ := strings.Cut(filepath.ToSlash(model), "@")
 	for pattern, prompts := range map[string]map[string]string{
