@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from itertools import chain, islice
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -22,6 +23,7 @@ from torch.utils import data as D
 import lockstep
 import lockstep.torch
 from lockstep._metadata import read_metadata
+from lockstep.torch._feed import _handover
 from lockstep.torch._feed._collation import examine
 
 LOCAL = {"workers": 1, "threads": 1}
@@ -227,7 +229,10 @@ def test_a_refused_later_job_keeps_out_and_names_the_weights(earlier: bytes, cap
     torch.testing.assert_close(weights, loop(islice(surprising("shape"), 40), 1, loss), atol=1e-4, rtol=0)
 
 
-def test_only_abandoned_handovers_expire() -> None:
+@pytest.mark.parametrize("free", [0, 500])
+def test_only_abandoned_handovers_expire_on_a_full_disk(free: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_handover, "shutil", SimpleNamespace(disk_usage=lambda _: SimpleNamespace(total=1000, free=free)))
+
     def age(epoch: lockstep.torch.Epoch) -> None:
         if epoch.number == 3:
             os.utime(next(store.glob("linear-*.pt")), (0, 0))
@@ -237,13 +242,14 @@ def test_only_abandoned_handovers_expire() -> None:
     store = Path("store")
     store.mkdir()
     for name in ("old.handover.pt", "own.pt"):
-        (store / name).touch()
+        (store / name).write_bytes(b"weights")
         os.utime(store / name, (0, 0))
     (store / "new.handover.pt").touch()
 
     batches = chain(surprising("shape"), surprising("none"))
     fit(batches, loss=first_position, epochs=6, steps_per_epoch=20, on_epoch=age, checkpoint_dir=store, **LOCAL)
-    assert {file.name for file in store.glob("*.pt")} == {"new.handover.pt", "own.pt"}
+    old = {"old.handover.pt"} if free else set()
+    assert {file.name for file in store.glob("*.pt")} == {"new.handover.pt", "own.pt"} | old
 
 
 def test_a_failed_job_names_the_arguments_of_python() -> None:

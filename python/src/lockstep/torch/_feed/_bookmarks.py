@@ -21,7 +21,7 @@ from lockstep.torch._feed._layout import checksums
 from lockstep.torch._feed._seeds import State
 
 _MAX_MARKS = 1000  # of a training; each takes about 40 kB
-_MAX_AGE = 30 * 24 * 3600  # seconds, as for checkpoints
+_MAX_AGE = 30 * 24 * 3600  # seconds; without its marks, a call only reads the loader again
 
 
 class Mark(NamedTuple):

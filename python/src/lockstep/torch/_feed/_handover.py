@@ -2,6 +2,7 @@
 
 import os
 import pickle
+import shutil
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -20,7 +21,7 @@ SUFFIX = ".handover.pt"
 NOTE_SUFFIX = ".handover.note"
 FINGERPRINT_SUFFIX = ".handover.data"
 
-_MAX_DAYS = 30  # as for the program's checkpoints
+_ABANDONED_AFTER = 30 * 24 * 3600  # seconds
 
 
 class Handover(TypedDict):
@@ -103,9 +104,18 @@ def load(path: Path) -> Any:
 
 
 def expire(store: Path) -> None:
-    """Delete the files of abandoned trainings. A running one renews the modification time of its file."""
-    for path in list(store.glob("*.handover.*")):
-        with suppress(OSError):
-            if time.time() - path.stat().st_mtime > _MAX_DAYS * 24 * 3600:
+    """Delete the files of abandoned trainings, but only if disk space is short.
+
+    The rule is the same as for the program's checkpoints: less than a tenth of the disk is free, and these files take
+    more than a quarter of the space that other files leave. A running training renews the modification time of its file.
+    """
+    with suppress(OSError):
+        files = {path: path.stat() for path in store.glob("*.handover.*")}
+        used, disk = sum(file.st_size for file in files.values()), shutil.disk_usage(store)
+        if disk.free >= disk.total / 10 or used <= (disk.free + used) / 4:
+            return
+
+        for path, file in files.items():
+            if time.time() - file.st_mtime > _ABANDONED_AFTER:
                 path.unlink()
-                say(f"lockstep: deleted the checkpoint {path} of an interrupted training: it was not continued for {_MAX_DAYS} days")
+                say(f"lockstep: deleted the checkpoint {path} of an interrupted training, because disk space is short")
