@@ -171,6 +171,8 @@ def test_fresh_gives_up_a_result_that_waits(tmp_path: Path) -> None:
 
 
 def noisy(**options: Any) -> lockstep.Model:
+    # The whole training takes less than a second, so it would end before a checkpoint is due by time.
+    options["overrides"] = {"checkpoint.every": 6} | options.get("overrides", {})
     return fit(D.DataLoader(Noisy(), 4, shuffle=True), epochs=6, precision="mixed", **options)[1]
 
 
