@@ -27,7 +27,7 @@ type stage struct {
 // stages returns all stages of resolving, in the order in which they run. Each stage appends its fields to the job's
 // text. Up to version 0.8 that text goes into the model file as it is, so reordering the stages would change model
 // hashes.
-func stages() (completing, pinning, reading, training []stage) {
+func stages() (completing, pinning, reading, splitting, training []stage) {
 	labels := stage{(*resolver).labels, defaults.Default, "the classes of the images need it"}
 	masks := stage{(*resolver).masks, defaults.Default, "these files are masks of the photos beside them"}
 	wholeImages := stage{(*resolver).wholeImages, defaults.Default, "the model should see the whole image"}
@@ -54,6 +54,8 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).chats, defaults.Default, "the conversations need it"},
 		labels,
 		masks,
+	}
+	splitting = []stage{
 		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 	}
@@ -76,7 +78,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		edition, // Check the version of the numerics again: a larger batch for the cluster may let more layers be quantized.
 		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
 	}
-	return completing, pinning, reading, training
+	return completing, pinning, reading, splitting, training
 }
 
 // resolver holds the job that is being resolved, and the results that earlier stages pass on to later ones.
@@ -152,7 +154,7 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
-	completing, _, _, _ := stages()
+	completing, _, _, _, _ := stages()
 	r := newResolver(spec, root)
 	if err := r.runEarly(ctx, completing); err != nil {
 		return nil, nil, err
@@ -163,7 +165,7 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 // Pin downloads the job's pretrained models. It returns the job with the settings that follow from those models, and
 // with the settings that it inherits from the model in start.weights.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
-	_, pinning, _, _ := stages()
+	_, pinning, _, _, _ := stages()
 	r := newResolver(spec, root)
 	r.downloads = downloads
 	if err := r.runEarly(ctx, pinning); err != nil {
@@ -194,7 +196,7 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, er
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
-	completing, pinning, reading, training := stages()
+	completing, pinning, reading, splitting, training := stages()
 	r := newResolver(spec, root)
 	r.fit = fit
 	if err := r.respell(); err != nil {
@@ -215,6 +217,10 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, er
 
 	return resolveGrowing(r.spec, r.start, func(spec *job.Spec) (*Result, error) {
 		r.spec = spec
+		// These stages encode the data, so they fail too if the data have more classes than the start model.
+		if err := r.run(ctx, splitting); err != nil {
+			return nil, err
+		}
 		return r.finish(ctx, training)
 	})
 }

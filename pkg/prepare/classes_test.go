@@ -15,12 +15,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// writeClasses writes a table and tagged sentences with some classes.
+// writeClasses writes a table and tagged sentences with some classes. Tables with different numbers of classes share
+// no rows, so that a model of one can be tested on the other.
 func writeClasses(t *testing.T, root, name string, classes ...string) {
 	table, sentences := "text,x,town,kind,size,tags\n", ""
 	for i := range 48 {
 		k := i % len(classes)
-		table += fmt.Sprintf("w%d w%d w%d,%.2f,%s,%s,%s,%[6]s|all\n", 4+k, 10+i%7, 20+i%11, math.Sin(float64(i)), []string{"Ulm", "Bonn", "Kiel", "Jena"}[i/5%len(classes)],
+		table += fmt.Sprintf("w%d w%d w%d,%.2f,%s,%s,%s,%[6]s|all\n", 4+k, 10+i%7, 20+i%11, math.Sin(float64(i+100*len(classes))), []string{"Ulm", "Bonn", "Kiel", "Jena"}[i/5%len(classes)],
 			classes[k], []string{"S", "L"}[i/3%2])
 		sentences += fmt.Sprintf("w%d %s\nw%d %s\nw%d %[4]s\n\n", 4+k, classes[k], 10+i%7, classes[0], 20+i%11)
 	}

@@ -2,6 +2,7 @@ package prepare_test
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"image"
 	"image/png"
@@ -108,7 +109,8 @@ func trainTo(t *testing.T, j *prepare.Job, steps int, name string) float64 {
 		}
 	})
 	trainer.ResetEval()
-	each(j.Test, j.Test.Dealer.StepsPerEpoch(), func(b *nn.Batch) { noError(t, trainer.Evaluate(b)) })
+	heldOut := cmp.Or(j.Test, j.Validation) // With early stopping, a tiny table has only a validation set.
+	each(heldOut, heldOut.Dealer.StepsPerEpoch(), func(b *nn.Batch) { noError(t, trainer.Evaluate(b)) })
 	trainer.EvalStats()
 	loss, _, err := trainer.EvalResult()
 	noError(t, err)
