@@ -139,8 +139,10 @@ func TestCallNoticesCorrectedBatches(t *testing.T) {
 			}
 			return fedjob.Batch(step)
 		}
-		second.finish()
-		second.expectSaid(otherBatches + " than before, within the first")
+		if err := second.wait(); err == nil {
+			t.Errorf("%s continued the training on corrected batches", call[0])
+		}
+		second.expectSaid(otherBatches + " than before within the first")
 	}
 }
 

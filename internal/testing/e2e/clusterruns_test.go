@@ -34,7 +34,7 @@ func TestJobsOfAClusterAreRuns(t *testing.T) {
 			}
 		}
 	}
-	for pattern, want := range map[string]int{"mlruns/*/*/metrics": 2, "curves/*/*": 1, "curves/tiny-1/events.out.tfevents.*": 1} {
+	for pattern, want := range map[string]int{"mlruns/*/*/metrics": 2, "curves/*/events.*": 1, "curves/tiny-1/events.out.tfevents.*": 1} {
 		if found, _ := filepath.Glob(d.path(pattern)); len(found) != want {
 			t.Errorf("%s: got %v, want %d", pattern, found, want)
 		}

@@ -131,7 +131,7 @@ func TestLaunchCanBeWatchedAsItSays(t *testing.T) {
 	tier.From(t, tier.CI)
 	s := newSite(t)
 	launch := s.sweepPoint(1, 1).prints("running")
-	advice := regexp.MustCompile(`web UI is at (\S+), and its token is in (\S+)\n.*--config "(\S+)"`).FindStringSubmatch(readFile(t, launch.log))
+	advice := regexp.MustCompile(`web UI is at (\S+), and its token is in (\S+)\n.*--config (\S+config\.yaml)`).FindStringSubmatch(readFile(t, launch.log))
 	if advice == nil {
 		t.Fatalf("no advice in\n%s", readFile(t, launch.log))
 	}
