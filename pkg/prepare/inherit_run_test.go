@@ -2,7 +2,6 @@ package prepare_test
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"image"
 	"image/png"
@@ -109,7 +108,10 @@ func trainTo(t *testing.T, j *prepare.Job, steps int, name string) float64 {
 		}
 	})
 	trainer.ResetEval()
-	heldOut := cmp.Or(j.Test, j.Validation) // With early stopping, a tiny table has only a validation set.
+	heldOut := j.Test
+	if heldOut == nil { // With early stopping, a tiny table has only a validation set.
+		heldOut = j.Validation
+	}
 	each(heldOut, heldOut.Dealer.StepsPerEpoch(), func(b *nn.Batch) { noError(t, trainer.Evaluate(b)) })
 	trainer.EvalStats()
 	loss, _, err := trainer.EvalResult()
