@@ -10,8 +10,8 @@ CHROMIUM ?= chromium
 # turns names of files into their packages
 PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
 # the packages that start goroutines, and some that their callers use concurrently
-RACE = ./internal/perf/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
-	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./pkg/tokenizer \
+RACE = ./internal/perf/timeline ./internal/connection/home ./internal/history/resume ./internal/history/runlog ./internal/web \
+	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./internal/tokenizer \
 	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' ':!internal/testing/browser' | $(PACKAGES))
 # the files and the names of the tests that mention tier.CI; all others do the same as in the quick tier
 CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch'
@@ -55,7 +55,7 @@ test: ## run the quick tier of the tests
 	go test ./...
 
 test-hub: # compare real models from the Hugging Face Hub with transformers and timm; downloads about 800 MB once
-	$(TEST_ALL) -count=1 -timeout 20m -run '^TestHub' ./pkg/tokenizer ./pkg/pretrained ./pkg/model
+	$(TEST_ALL) -count=1 -timeout 20m -run '^TestHub' ./internal/tokenizer ./internal/models/pretrained ./pkg/model
 
 race: ## test the concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -gcflags=all=-dwarf=false -timeout 3h $(RACEFLAGS) $(RACE)
@@ -80,7 +80,7 @@ simulate: # run clusters through the faults of SEEDS=2000 schedules and the acti
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
 		dist/sim.test -test.run 'Simulated|Operator$$|TestClients|TestCalls|TestDrawnSubmissions' -test.timeout 0 -clients $(or $(CLIENTS),100) -operators $(or $(OPERATORS),100) -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
 	LOCKSTEP_TIER=all GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy
-	$(TEST_ALL) -count=1 -run Year ./pkg/cluster -jobs 20000
+	$(TEST_ALL) -count=1 -run Year ./internal/cluster -jobs 20000
 
 .PHONY: year
 year: # simulate a year of JOBS=1500 jobs on real coordinators and workers, under fake time
@@ -99,7 +99,7 @@ fuzz: # run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or
 
 browser: # test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -tags browser -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -tags browser -count=1 -run Browser ./internal/web ./internal/workflow/serve
 
 .PHONY: test-ollama
 test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be in PATH; trains it unless MODEL names its file
@@ -110,7 +110,7 @@ test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be i
 .PHONY: test-serve bench-serve
 test-serve: # test lockstep serve with tritonclient and openai, which it installs in VENV=dist/serve-venv
 	go build -o dist/lockstep ./cmd/lockstep
-	v=$(or $(VENV),dist/serve-venv) d=internal/app/serve/testdata/clients && { [ -x $$v/bin/pip ] || python3 -m venv $$v; } && \
+	v=$(or $(VENV),dist/serve-venv) d=internal/workflow/serve/testdata/clients && { [ -x $$v/bin/pip ] || python3 -m venv $$v; } && \
 		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
 		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
 
@@ -127,7 +127,7 @@ record: build # record what later releases must keep: Go and Python API, message
 	internal/testing/e2e/testdata/frozen/record.sh bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
 	python3 python/tests/api.py >python/tests/released/$$(git rev-parse --short=7 HEAD).txt
-	LOCKSTEP_TIER=ci go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
+	LOCKSTEP_TIER=ci go test ./proto/lockstep/v1 ./pkg/job ./internal/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
 
 lint: ## run gofmt, go vet and staticcheck
 	.ci/run format lint
@@ -248,7 +248,7 @@ test-arm64: # check in an emulator that arm64 computes the same bits (Debian: qe
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
 	$(TEST_ARM64) ./pkg/tensor ./internal/numerics/bitpack
 	$(TEST_ARM64) ./pkg/nn -run BitsAre
-	$(TEST_ARM64) ./pkg/dataset -run 'Bits|Elementary|Pictures'
+	$(TEST_ARM64) ./internal/data/dataset -run 'Bits|Elementary|Pictures'
 	$(TEST_ARM64) ./internal/format/imagefile
 
 test-avx512: # check in an emulator that AVX-512 computes the same bits (Debian: bochs)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench/tokenizers"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 const (

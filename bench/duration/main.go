@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
-	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
 )
 
 // job is one benchmark case, with the arguments for `lockstep validate` and `lockstep train`.

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/tokenizers"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // characterSource generates a character-level dataset from lockstep's documentation, for sequences of the given length.

@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )

@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/tokenizers"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // This file holds the job whose chats share a long system prompt. lockstep computes that prompt once per step, and

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // task is a benchmark job, with settings for training on a single machine.

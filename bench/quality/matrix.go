@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // planned is the cluster size for which jobs are planned. The same plan is then timed on all numbers of workers.

@@ -5,7 +5,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // missed is appended to the reported quality of a job that was adapted to a cluster, if it is clearly worse than the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // The test bed runs in slow motion, and its links are slowed to match. Only the training steps use all cores of a real

@@ -5,10 +5,10 @@ package main
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // minSteps and maxSteps bound the length of a job that is shortened for timing.

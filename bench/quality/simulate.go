@@ -14,8 +14,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/passes"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/passes"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // memoryPerCore is the memory of a simulated machine, in bytes for each of its cores.

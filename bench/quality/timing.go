@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // These are the kinds of measurements, as stored in cell.Program.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // result holds the test metrics of one training run.

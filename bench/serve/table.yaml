@@ -1,4 +1,4 @@
-# The table model of this benchmark, and of BenchmarkPredictTable in internal/app/serve.
+# The table model of this benchmark, and of BenchmarkPredictTable in internal/workflow/serve.
 name: table
 data:
   format: csv

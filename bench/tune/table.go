@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
 //go:embed jobs

@@ -1,12 +1,12 @@
 // Coordinator manages the jobs of a cluster and assigns them to workers.
-// `coordinator --help` lists its flags; internal/app/daemon turns them into a
+// `coordinator --help` lists its flags; internal/node/daemon turns them into a
 // coordinator.Config.
 package main
 
 import (
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/node/daemon"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // public root certificates for systems without any, such as the image
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli"
+	"github.com/lockstep-ml/lockstep/internal/cli"
 )
 
 func main() { os.Exit(cli.Program{}.Main()) }

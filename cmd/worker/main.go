@@ -1,11 +1,11 @@
 // Worker trains the jobs that the coordinators assign to it. `worker --help`
-// lists its flags; internal/app/daemon turns them into a worker.Config.
+// lists its flags; internal/node/daemon turns them into a worker.Config.
 package main
 
 import (
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/node/daemon"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

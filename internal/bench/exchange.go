@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

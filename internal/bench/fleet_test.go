@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session/sessiontest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

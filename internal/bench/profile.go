@@ -9,14 +9,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/balance"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )

@@ -13,10 +13,10 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // On a link so slow that computing does not matter, a step takes as long as its bytes. With Muon, workers that

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 )
 
 // steps detects completed training steps by following the audit logs of a cluster's workers.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )

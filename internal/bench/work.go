@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/resolve"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

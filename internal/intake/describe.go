@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/internal/input/autojob"
-	"github.com/lockstep-ml/lockstep/internal/input/inventory"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/inventory"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -4,11 +4,11 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
 // modelSize estimates the disk space, in bytes, that the coordinators need for a job's trained model. It also returns

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/input/inventory"
-	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/data/inventory"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

@@ -5,9 +5,9 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

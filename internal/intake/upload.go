@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"

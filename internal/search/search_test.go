@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 )
 
 func TestSearchRefusesAnOptimizerThatThePlanMayReplace(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
+	backups "github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 func (g *group) backupClient() *client.Client {

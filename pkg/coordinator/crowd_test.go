@@ -14,11 +14,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

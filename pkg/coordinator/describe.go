@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

@@ -1,4 +1,4 @@
-// Package coordinator implements the control plane of a cluster. It replicates the state machine of pkg/cluster with
+// Package coordinator implements the control plane of a cluster. It replicates the state machine of internal/cluster with
 // Raft, keeps a session with every worker, carries out the scheduling decisions of cluster.Plan, and serves the users'
 // RPCs.
 //
@@ -118,7 +118,7 @@
 //  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only
 //     machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that
 //     changes a job must also call jobs.checkOwner, or any user could change any job.
-//  5. If the RPC changes the replicated state, add an operation to pkg/cluster (for example in ops_user.go), list it in
+//  5. If the RPC changes the replicated state, add an operation to internal/cluster (for example in ops_user.go), list it in
 //     command.go there, and commit it with propose (propose.go).
 //  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file
 //     and the role agree. For an RPC that users call, add a method to pkg/client.

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // jobLogger returns a function that logs every job that was queued or has ended since the function's previous call.

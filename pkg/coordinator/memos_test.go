@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
+	backups "github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

@@ -1,7 +1,7 @@
 package coordinator
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/siblings"
 )
 

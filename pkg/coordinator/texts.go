@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	backups "github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

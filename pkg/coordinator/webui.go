@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"path/filepath"
 
-	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/localuser"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/web"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"

@@ -3,7 +3,7 @@ package job
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 )
 
 // FindsAnomalies reports whether the job is for anomaly detection, which means that it trains an autoencoder on a table

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/app/crossval"
-	"github.com/lockstep-ml/lockstep/internal/app/provenance"
-	"github.com/lockstep-ml/lockstep/internal/app/runlog"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
-	"github.com/lockstep-ml/lockstep/internal/app/tuning"
-	"github.com/lockstep-ml/lockstep/internal/app/verify"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/internal/history/provenance"
+	"github.com/lockstep-ml/lockstep/internal/history/runlog"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/workflow/crossval"
+	"github.com/lockstep-ml/lockstep/internal/workflow/tuning"
+	"github.com/lockstep-ml/lockstep/internal/workflow/verify"
 )
 
 // CrossValidation holds the test results of each fold. Mean and Std hold their mean and sample standard deviation,

@@ -23,11 +23,11 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli"
-	"github.com/lockstep-ml/lockstep/internal/app/display"
-	"github.com/lockstep-ml/lockstep/internal/app/runlog"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
-	"github.com/lockstep-ml/lockstep/internal/app/training"
+	"github.com/lockstep-ml/lockstep/internal/cli"
+	"github.com/lockstep-ml/lockstep/internal/history/runlog"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/userio/display"
+	"github.com/lockstep-ml/lockstep/internal/workflow/training"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )

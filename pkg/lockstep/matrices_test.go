@@ -12,7 +12,7 @@ import (
 
 	"gonum.org/v1/gonum/mat"
 
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 )

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/app/connect"
-	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/connection/connect"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )

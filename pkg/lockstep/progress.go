@@ -5,7 +5,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

@@ -20,7 +20,7 @@ import (
 func TestFewerWorkersThanTheJobAsksFor(t *testing.T) {
 	tier.From(t, tier.CI)
 	dir := table(t)
-	resnet, err := filepath.Abs("../pretrained/testdata/resnet")
+	resnet, err := filepath.Abs("../../internal/models/pretrained/testdata/resnet")
 	if err != nil {
 		t.Fatal(err)
 	}

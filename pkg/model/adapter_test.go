@@ -9,11 +9,11 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 func textOf(t *testing.T, name string, overrides ...string) string {
@@ -23,7 +23,7 @@ func textOf(t *testing.T, name string, overrides ...string) string {
 
 // An adapter finds its base model on the hub, and a job continues it with its own options.
 func TestAdapterFolderIsAModel(t *testing.T) {
-	const adapter = "../pretrained/testdata/adapters/attention"
+	const adapter = "../../internal/models/pretrained/testdata/adapters/attention"
 	base, root := letterModel(t, "llama"), t.TempDir()
 	hubtest.Serve(t, map[string]string{"tiny/llama": base, "tiny/adapter": adapter})
 	want := textOf(t, "hf://tiny/adapter")
@@ -67,7 +67,7 @@ func TestAdapterFolderIsAModel(t *testing.T) {
 
 // Axolotl, among others, saves a config.json beside the adapter.
 func TestAdapterWithAConfigurationUsesItsBase(t *testing.T) {
-	const plain = "../pretrained/testdata/adapters/attention"
+	const plain = "../../internal/models/pretrained/testdata/adapters/attention"
 	adapter := t.TempDir()
 	if err := os.CopyFS(adapter, os.DirFS(plain)); err != nil {
 		t.Fatal(err)

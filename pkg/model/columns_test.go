@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // trainOnColumns trains on a table whose labels tell weekends, light photos and the tag "sale". It

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 func TestOlderModelsWarnOfDurations(t *testing.T) {
@@ -19,7 +19,7 @@ func TestOlderModelsWarnOfDurations(t *testing.T) {
 		noError(t, os.WriteFile(path, []byte("\x93NUMPY\x01\x00"+string(rune(len(header)))+"\x00"+header+strings.Repeat("\x00", 32)), 0o644))
 		return path
 	}
-	const parquet, sheet = "../dataset/testdata/random/1-pandas.parquet", "../dataset/testdata/tables/times.xlsx"
+	const parquet, sheet = "../../internal/data/dataset/testdata/random/1-pandas.parquet", "../../internal/data/dataset/testdata/tables/times.xlsx"
 	for _, c := range []struct {
 		file, input, target string
 		edition, want       int

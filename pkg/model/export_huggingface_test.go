@@ -17,13 +17,13 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 var exportsDir = flag.String("exports", "", "a new folder in which TestExportedFolders leaves its exports, for testdata/load_exports.py")
@@ -84,12 +84,12 @@ func exportTasks() map[string]string {
 // For embeddings, the model is not trained, and entry is an override.
 func fineTuned(t *testing.T, root, family, task, entry, more string) *Model {
 	t.Helper()
-	photo, err := os.ReadFile("../pretrained/testdata/photo.png")
+	photo, err := os.ReadFile("../../internal/models/pretrained/testdata/photo.png")
 	noError(t, err)
 	noError(t, os.CopyFS(root, fstest.MapFS{"t.csv": {Data: []byte(exportTable)}, "t.txt": {Data: []byte("the cat sat on the mat\n")},
 		"i.csv": {Data: []byte("file,tags,width,height\nimages/hat/a.png,y|x,3,1\nimages/hat/a.png,z,5,2\n")}, "one.csv": {Data: []byte("file\nimages/hat/a.png\n")},
 		"images/shirt/a.png": {Data: photo}, "images/hat/a.png": {Data: photo}, "images/dress/a.png": {Data: photo}, "images/coat/a.png": {Data: photo}}))
-	noError(t, os.CopyFS(filepath.Join(root, "base"), os.DirFS("../pretrained/testdata/"+family)))
+	noError(t, os.CopyFS(filepath.Join(root, "base"), os.DirFS("../../internal/models/pretrained/testdata/"+family)))
 	noError(t, os.CopyFS(filepath.Join(root, "base"), letterTokenizer(t)))
 	task, prompted := strings.CutPrefix(task, "prompted ")
 	if prompted {

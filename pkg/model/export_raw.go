@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
 // WriteRawONNX exports a tabular model as an ONNX graph that includes the preprocessing. The graph takes the raw

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 )
 
 // SeriesError holds the forecast errors for one target column of one time series, in the units of the data.

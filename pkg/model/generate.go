@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

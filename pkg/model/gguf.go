@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/gguf"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/llamacpp"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/ollama"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // GGUFOptions holds the options for converting a model to GGUF.

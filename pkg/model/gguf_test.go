@@ -17,12 +17,12 @@ import (
 	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // ggufCase is a tiny random model. config has the fields that differ from those of tinyDecoder.
@@ -56,13 +56,13 @@ func ggufCases() map[string]ggufCase {
 	}
 }
 
-// tinyTokenizer returns one of those of pkg/tokenizer, without the added tokens that test its options.
+// tinyTokenizer returns one of those of internal/tokenizer, without the added tokens that test its options.
 func tinyTokenizer(t *testing.T, name string) fstest.MapFS {
 	file := map[string]string{"gemma": "llama2", "gemma4": "llama2", "o200k": "tekken", "qwen3.5": "qwen2"}[name]
 	if file == "" {
 		file = name
 	}
-	packed := valueOf(os.ReadFile("../tokenizer/testdata/tiny/" + file + ".json.gz"))(t)
+	packed := valueOf(os.ReadFile("../../internal/tokenizer/testdata/tiny/" + file + ".json.gz"))(t)
 	text := string(valueOf(io.ReadAll(valueOf(gzip.NewReader(bytes.NewReader(packed)))(t)))(t))
 	if name == "o200k" { // its words end with contractions, and its numbers have three digits
 		const contraction = `(?i:'s|'t|'re|'ve|'m|'ll|'d)?|`

@@ -8,9 +8,9 @@ import (
 	"os"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // testdata/encoders.py wrote the golden file.
@@ -28,7 +28,7 @@ func TestHubEncodersFollowTransformers(t *testing.T) {
 		t.Run(golden.Model, func(t *testing.T) {
 			records, tolerance := golden.Texts, 1e-5
 			if records == nil {
-				photo := checked(os.ReadFile("../pretrained/testdata/photo.png"))(t)
+				photo := checked(os.ReadFile("../../internal/models/pretrained/testdata/photo.png"))(t)
 				records = []any{checked(png.Decode(bytes.NewReader(photo)))(t)}
 			}
 			m := checked(model.OpenPretrained(t.Context(), prepare.Use{Model: golden.Model}, model.Options{}))(t)

@@ -6,7 +6,7 @@ import (
 
 	"gonum.org/v1/gonum/mat"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 )
 
 // PredictMatrix applies a model whose data format is "arrays" to the rows of matrices. The inputs argument maps the

@@ -9,7 +9,7 @@ import (
 	"weak"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

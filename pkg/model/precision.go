@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )

@@ -6,9 +6,9 @@ import (
 	"io"
 	"iter"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/task"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
 // RecordError is an error in a single record. The records after it can still be predicted.

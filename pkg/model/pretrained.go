@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // OpenPretrained opens a model from the Hugging Face Hub or from a local folder, as it was published. A classifier

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 const sentenceConfig = "config_sentence_transformers.json"
@@ -33,7 +33,7 @@ func sentenceModel(t *testing.T) string {
 // letterModel returns a language model with a token per letter, whose end token is $.
 func letterModel(t *testing.T, family string) string {
 	dir := t.TempDir()
-	for _, from := range []string{"../pretrained/testdata/" + family, "../dataset/testdata/letters"} {
+	for _, from := range []string{"../../internal/models/pretrained/testdata/" + family, "../../internal/data/dataset/testdata/letters"} {
 		if err := os.CopyFS(dir, os.DirFS(from)); err != nil {
 			t.Fatal(err)
 		}

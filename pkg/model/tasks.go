@@ -5,14 +5,14 @@ import (
 	"context"
 	"errors"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/forecast"
 	"github.com/lockstep-ml/lockstep/internal/task/language"
 	"github.com/lockstep-ml/lockstep/internal/task/recommend"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 //go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,ToolCall,UnusualColumn

@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
 // refuseUndefined replaces a prediction whose probabilities are NaN with an error. Otherwise it would silently predict

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // The white space around a text has tokens, except under the rules of release 0.4.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // Tokenizer describes a pretrained model's tokenizer, which encodes the texts of one named network input.

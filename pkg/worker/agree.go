@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 

@@ -5,12 +5,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/data/offload"
 	"github.com/lockstep-ml/lockstep/internal/format/selftest"
-	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

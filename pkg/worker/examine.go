@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/delta"
-	"github.com/lockstep-ml/lockstep/internal/examination"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/trainer/examination"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
-	"github.com/lockstep-ml/lockstep/pkg/weights"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 //	leader --Await--> rank 0 --all-gather--> the other ranks
 //
 // All ranks therefore wait between the same two steps, where they can save a checkpoint or leave the ring.
-// pkg/cluster/feed.go decides which batches the coordinators keep, and feed_loader.go reads them.
+// internal/cluster/feed.go decides which batches the coordinators keep, and feed_loader.go reads them.
 
 // feedRetry is the delay before a failed request to the leader is retried.
 const feedRetry = 200 * time.Millisecond

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"

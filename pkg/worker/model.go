@@ -1,11 +1,11 @@
 package worker
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/weights"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
+	"github.com/lockstep-ml/lockstep/internal/trainer/unfinished"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
-	"github.com/lockstep-ml/lockstep/internal/unfinished"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

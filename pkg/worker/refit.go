@@ -3,7 +3,7 @@ package worker
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

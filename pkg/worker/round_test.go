@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 )
 
 // A job with local steps gives the same result on any number of workers, even if one is

@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

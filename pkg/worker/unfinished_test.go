@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/unfinished"
+	"github.com/lockstep-ml/lockstep/internal/trainer/unfinished"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
-	"github.com/lockstep-ml/lockstep/internal/trainloop/verify"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop/verify"
 )
 
 // verifier selects the steps and evaluations that a second rank recomputes in order to detect faulty hardware. Package

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

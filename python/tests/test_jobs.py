@@ -249,7 +249,7 @@ def test_no_cluster() -> None:
 
 def test_model_from_the_hub(client: lockstep.Client, monkeypatch: pytest.MonkeyPatch) -> None:
     commit, cache = "0123456789" * 4, Path("hub/models--acme--tiny").absolute()
-    shutil.copytree(REPOSITORY / "pkg/pretrained/testdata/bert", cache / "snapshots" / commit)
+    shutil.copytree(REPOSITORY / "internal/models/pretrained/testdata/bert", cache / "snapshots" / commit)
     vocabulary = {word: n for n, word in enumerate(["[PAD]", "[UNK]", "[CLS]", "[SEP]", "good", "bad"])}
     tokenizer = {
         "pre_tokenizer": {"type": "BertPreTokenizer"},

@@ -1,4 +1,4 @@
-"""The splits of a folder are those that the command finds: internal/app/cli/inventory_test.go reads the same table."""
+"""The splits of a folder are those that the command finds: internal/cli/inventory_test.go reads the same table."""
 
 import io
 import itertools
@@ -16,7 +16,7 @@ import pytest
 import lockstep
 
 ROOT = Path(__file__).parents[2]
-TABLE = json.loads((ROOT / "internal/app/cli/testdata/splits.json").read_text())
+TABLE = json.loads((ROOT / "internal/cli/testdata/splits.json").read_text())
 
 
 def write(path: Path, text: str | None) -> None:

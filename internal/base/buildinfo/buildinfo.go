@@ -23,7 +23,7 @@ const Protocol = 9
 
 // LogVersion is the newest version of the Raft log that this program can read. Raise it, at most once per release, when
 // log operations or their effects change. A cluster starts to write a new version only when all of its coordinators can
-// read it; see pkg/cluster/logversion.go.
+// read it; see internal/cluster/logversion.go.
 const LogVersion = 8
 
 // BaseLogVersion is the Raft log version of release 0.7. A cluster writes this version until it has switched to a newer

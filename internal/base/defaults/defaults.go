@@ -9,7 +9,7 @@
 //
 // Change the default's field of [Table] in the newest version, or add a version if the newest is already released. If
 // the default is still a constant, first make it a field, with the old value in the first version.
-// TestJobsResolveAsInTheirRelease in internal/resolve fails if a default changes without a new version.
+// TestJobsResolveAsInTheirRelease in internal/jobs/resolve fails if a default changes without a new version.
 package defaults
 
 import (

@@ -24,7 +24,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // MaxCores is the largest number of cores that can be simulated.

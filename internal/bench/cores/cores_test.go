@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 func TestSimulateNamesTheCause(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

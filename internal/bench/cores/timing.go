@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // Load returns the tokenizer of a model on the Hugging Face Hub, named OWNER/NAME.

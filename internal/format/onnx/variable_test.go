@@ -11,10 +11,10 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -173,7 +173,7 @@ func namedNetworks(t *testing.T) []namedNetwork {
 	add("recurrent", l("lstm", "units", 3, "bidirectional", true, "output", "all"), l("gru", "units", 3, "bidirectional", true, "output", "last"))
 	for _, name := range []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "dinov2", "gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "smollm3", "gemma3",
 		"gemma4", "gemma4-e", "phi4-mini", "embeddinggemma", "vit", "resnet", "timm-resnext"} {
-		folder, err := pretrained.Open(os.DirFS("../../../pkg/pretrained/testdata/" + name))
+		folder, err := pretrained.Open(os.DirFS("../../models/pretrained/testdata/" + name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,7 @@ func TestFeatures(t *testing.T) {
 }
 
 func TestFeaturesOfTheDatasetsLibrary(t *testing.T) {
-	file, err := os.ReadFile("../../../pkg/dataset/testdata/tables/huggingface/nested-00000-of-00001.parquet")
+	file, err := os.ReadFile("../../data/dataset/testdata/tables/huggingface/nested-00000-of-00001.parquet")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func main() {
 	write := func(name, text string) error {
 		return os.WriteFile(filepath.Join(os.Args[1], name), []byte(text), 0o644)
 	}
-	if err := errors.Join(write("python/src/lockstep/_kinds.py", python), write("internal/tracking/web/static/kinds.js", script)); err != nil {
+	if err := errors.Join(write("python/src/lockstep/_kinds.py", python), write("internal/web/static/kinds.js", script)); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -8,7 +8,7 @@
 //   - A list id has the form "sha256:HASH:LENGTH". It serves as the data root of a job whose data were
 //     uploaded. The shards of a prepared dataset also have a list, whose id is "shards:HASH:LENGTH".
 //   - A named dataset is a list whose root is derived from the dataset's name. The coordinators
-//     register the ids of these lists (see pkg/cluster).
+//     register the ids of these lists (see internal/cluster).
 //   - A store keeps files in a directory, up to a size limit.
 //   - A part is a file that has only partly arrived.
 //

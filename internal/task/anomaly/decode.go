@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 

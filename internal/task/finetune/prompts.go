@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // KnownPrompts returns the prompts of well-known embedding models whose model card requires them, but whose files do

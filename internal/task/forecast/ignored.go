@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 )
 
 // maxAdvisedCategories is the largest number of distinct values for which a warning suggests the type category. Each

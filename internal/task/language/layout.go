@@ -1,11 +1,11 @@
 package language
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // layout returns the output fields for generated answers, with the same names as in `lockstep generate`. Records from

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/domain/reasoning"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // reply is a parsed answer. Its text excludes the model's reasoning and any surrounding white space.

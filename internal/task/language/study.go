@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )

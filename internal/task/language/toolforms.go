@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // callForm describes one syntax in which language models write tool calls.

@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // These tags enclose a tool call in the Hermes format, which Qwen, SmolLM3 and the chatml template use.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
 // setFeatures turns on data.hf_features for a Hugging Face dataset, so that the dataset's declared class names and

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

@@ -4,10 +4,10 @@
 package table
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
@@ -20,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/retrieval"
 	"github.com/lockstep-ml/lockstep/internal/task/table"
 	"github.com/lockstep-ml/lockstep/internal/task/tagging"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"

@@ -15,7 +15,7 @@ import (
 // namesOtherFiles lists what uses such extensions for files that are not data: outputs, caches and vocabularies.
 var namesOtherFiles = []string{
 	"bench", "examples", "internal/bench", "internal/gen", "internal/testing", "internal/base/filekind",
-	"internal/app/cli/modelcmd/predict.go", "internal/app/cli/modelcmd/sample.go", "internal/storage/hub/cache.go", "pkg/weights/vocabulary.go",
+	"internal/cli/modelcmd/predict.go", "internal/cli/modelcmd/sample.go", "internal/storage/hub/cache.go", "internal/jobinput/weights/vocabulary.go",
 }
 
 // A second list of extensions drifts from the first. Messages and the names of particular files may have one.

@@ -57,7 +57,7 @@ func resolve(rows []rule, name string) string {
 
 // libraries says which packages a library may appear in.
 var libraries = map[string][]string{
-	"google.golang.org/grpc": {"proto", "internal/app/backup", "internal/app/cli", "internal/app/connect", "internal/transport/secure", "internal/app/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "internal/transport/tunnel", "internal/transport/join", "pkg/allreduce",
+	"google.golang.org/grpc": {"proto", "internal/workflow/backup", "internal/cli", "internal/connection/connect", "internal/transport/secure", "internal/node/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "internal/transport/tunnel", "internal/transport/join", "pkg/allreduce",
 		"pkg/coordinator", "pkg/worker", "pkg/client", "examples/data-parallel"},
 	"github.com/klauspost/cpuid":    {"pkg/tensor"},
 	"github.com/hashicorp/raft":     {"pkg/coordinator"},
@@ -69,7 +69,7 @@ var libraries = map[string][]string{
 	"github.com/klauspost/compress": {"internal/format/parquetfile", "internal/base/filekind"},
 	"github.com/gofrs/flock":        {"internal/storage/filelock"},
 	"github.com/minio":              {"internal/storage/remote"},
-	"github.com/spf13/cobra":        {"cmd", "internal/app/cli", "internal/app/daemon", "internal/app/config", "internal/app/wrap"},
+	"github.com/spf13/cobra":        {"cmd", "internal/cli", "internal/node/daemon", "internal/userio/config", "internal/userio/wrap"},
 	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/tier", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
 }
 

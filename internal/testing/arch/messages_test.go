@@ -14,7 +14,7 @@ import (
 )
 
 // readsOldTexts lists the frozen files that read the messages of earlier releases.
-var readsOldTexts = []string{"internal/transport/oldtext/oldtext.go", "pkg/cluster/cause_old.go"}
+var readsOldTexts = []string{"internal/transport/oldtext/oldtext.go", "internal/cluster/cause_old.go"}
 
 var (
 	searchFunc  = regexp.MustCompile(`^(Contains|Count|(Has|Cut|Trim)(Prefix|Suffix)|Cut|(Last)?Index|EqualFold|Split\w*|MatchString|Find\w*String\w*)$`)

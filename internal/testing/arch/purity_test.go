@@ -8,7 +8,7 @@ import (
 
 // pure packages are functions of their arguments: they read no clock, start no
 // goroutine, do no I/O and draw no chance.
-var pure = []string{"internal/numerics/philox", "internal/perf/placement", "pkg/cluster", "pkg/job", "pkg/shard"}
+var pure = []string{"internal/numerics/philox", "internal/perf/placement", "internal/cluster", "pkg/job", "pkg/shard"}
 
 // impure are the packages that would make them otherwise.
 var impure = []string{"os", "net", "net/http", "os/exec", "syscall", "math/rand", "math/rand/v2", "crypto/rand", "log"}

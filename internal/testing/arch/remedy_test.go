@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -39,9 +39,9 @@ func ownSpelling() *regexp.Regexp {
 func TestOnlyPackageRemedySpellsSettings(t *testing.T) {
 	exempt := []string{
 		"internal/base/remedy", "internal/testing", "internal/gen",
-		"internal/app/verify", "internal/app/provenance", // the --set of verify names files, and is only a flag
+		"internal/workflow/verify", "internal/history/provenance", // the --set of verify names files, and is only a flag
 		"pkg/job/problem.go", "pkg/job/parse.go", "pkg/lockstep/job.go", "pkg/lockstep/errors.go", // they quote an override as the place of an error
-		"internal/tracking/tune/space.go",        // overrides do not reach the section search
+		"internal/search/tune/space.go",          // overrides do not reach the section search
 		"pkg/model/internal/huggingface/card.go", // exported files do not change
 	}
 	own := ownSpelling()

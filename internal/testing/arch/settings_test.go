@@ -15,13 +15,13 @@ const trainingSetting = `(optimizer|schedule|groups|global_batch|lanes|epochs|st
 func TestOnlyTheResolverChoosesTrainingSettings(t *testing.T) {
 	free := regexp.MustCompile(`^(internal/(resolve|task|bench|gen|testing)|bench|examples)/`)
 	unused := map[string]string{
-		"internal/app/cli/modelcmd/precision.go":  "the precision of predictions",
-		"internal/app/tuning/tuning.go":           "the user's flag --lr",
-		"internal/app/cli/modelcmd/import_use.go": "placeholders in a job that only predicts",
-		"pkg/model/precision.go":                  "reads the precision of a stored model",
-		"pkg/model/file.go":                       "placeholders in a job that only predicts",
-		"pkg/model/pretrained.go":                 "the precision of predictions",
-		"pkg/prepare/published.go":                "a placeholder in a job that only predicts",
+		"internal/cli/modelcmd/precision.go":  "the precision of predictions",
+		"internal/workflow/tuning/tuning.go":  "the user's flag --lr",
+		"internal/cli/modelcmd/import_use.go": "placeholders in a job that only predicts",
+		"pkg/model/precision.go":              "reads the precision of a stored model",
+		"pkg/model/file.go":                   "placeholders in a job that only predicts",
+		"pkg/model/pretrained.go":             "the precision of predictions",
+		"internal/jobs/prepare/published.go":  "a placeholder in a job that only predicts",
 	}
 	exceptions := maps.Clone(unused)
 
@@ -33,7 +33,7 @@ func TestOnlyTheResolverChoosesTrainingSettings(t *testing.T) {
 			if writesSetting(n) {
 				delete(unused, s.name)
 				if exceptions[s.name] == "" {
-					t.Errorf("%s: choose settings in a stage of internal/resolve, or in a hook of a task", s.set.Position(n.Pos()))
+					t.Errorf("%s: choose settings in a stage of internal/jobs/resolve, or in a hook of a task", s.set.Position(n.Pos()))
 				}
 			}
 			return true

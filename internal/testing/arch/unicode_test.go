@@ -12,7 +12,7 @@ import (
 // reaches no record, fit, token, resolved job or prediction.
 var anyUnicode = []string{
 	"bench", "examples", "internal/bench", "internal/gen", "internal/testing",
-	"internal/app/cli", "internal/app/config", "internal/app/provenance", "internal/app/tuning", "internal/base/remedy", "internal/base/suggest",
+	"internal/cli", "internal/userio/config", "internal/history/provenance", "internal/workflow/tuning", "internal/base/remedy", "internal/base/suggest",
 	"internal/storage", "internal/tracking", "internal/transport", "pkg/coordinator",
 	"internal/base/unicode15", "internal/format/selftest", // these pin and check the tables
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/connect"
-	"github.com/lockstep-ml/lockstep/internal/app/jobbench"
-	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/connection/connect"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/workflow/jobbench"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

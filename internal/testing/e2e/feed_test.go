@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/submission/feed"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )

@@ -19,7 +19,7 @@ func imageFineTuningJob(t *testing.T, model, mode string) string {
 		t.Fatal(err)
 	}
 	dir := newStandIn(t, spec)
-	if err := os.CopyFS(filepath.Join(dir, "model"), os.DirFS("../../../pkg/pretrained/testdata/"+model)); err != nil {
+	if err := os.CopyFS(filepath.Join(dir, "model"), os.DirFS("../../models/pretrained/testdata/"+model)); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "job.yaml")

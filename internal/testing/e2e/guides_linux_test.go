@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/exampledata"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/workflow/exampledata"
 )
 
 // TestGuides follows the guides whose data are in the repository.

@@ -188,8 +188,8 @@ func newHelpUser(t *testing.T) *helpUser {
 // tokenizer for an export as GGUF.
 func tinyChatModel(t *testing.T) string {
 	dir := t.TempDir()
-	noError(t, os.CopyFS(dir, os.DirFS("../../../pkg/pretrained/testdata/qwen2")))
-	noError(t, os.CopyFS(dir, os.DirFS("../../../pkg/dataset/testdata/letters")))
+	noError(t, os.CopyFS(dir, os.DirFS("../../models/pretrained/testdata/qwen2")))
+	noError(t, os.CopyFS(dir, os.DirFS("../../data/dataset/testdata/letters")))
 
 	letters := readFile(t, filepath.Join(dir, "tokenizer.json"))
 	hubtest.Write(t, dir, "tokenizer.json", strings.NewReplacer(`"\n":`, `"Ċ":`, `" ":`, `"Ġ":`).Replace(letters))

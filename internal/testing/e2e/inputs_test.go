@@ -13,8 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pytorchJobs is the folder of the jobs that pkg/prepare compares with PyTorch.
-const pytorchJobs = "../../../pkg/prepare/testdata/pytorch"
+// pytorchJobs is the folder of the jobs that internal/jobs/prepare compares with PyTorch.
+const pytorchJobs = "../../jobs/prepare/testdata/pytorch"
 
 // TestOneHashWithNamedInputs covers several inputs and targets, variable lengths and tied weights.
 func TestOneHashWithNamedInputs(t *testing.T) {

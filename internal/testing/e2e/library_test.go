@@ -56,7 +56,7 @@ func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
 	}
 	hubtest.Serve(t, map[string]string{
 		"sentence-transformers/all-MiniLM-L6-v2": hubtest.Folder(t, "bert"),
-		"timm/resnet18.a1_in1k":                  "../../../pkg/pretrained/testdata/timm-resnet",
+		"timm/resnet18.a1_in1k":                  "../../models/pretrained/testdata/timm-resnet",
 		"HuggingFaceTB/SmolLM2-135M-Instruct":    llama,
 	})
 	files, err := filepath.Glob(jobOf("*"))

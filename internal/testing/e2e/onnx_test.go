@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"

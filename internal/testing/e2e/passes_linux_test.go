@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockstep-ml/lockstep/internal/app/runlog"
+	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/web"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )

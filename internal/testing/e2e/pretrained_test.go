@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -30,7 +30,7 @@ const (
 	scoredChats   = "{format: language, train: chat.jsonl, test: chat.jsonl}"
 )
 
-// fineTuning is a job with a tiny model of pkg/pretrained/testdata.
+// fineTuning is a job with a tiny model of internal/models/pretrained/testdata.
 type fineTuning struct {
 	model, mode, data string
 	// bfloat16 converts the model's weights first.
@@ -131,7 +131,7 @@ func (f fineTuning) run(c mixedCluster) {
 	file, out := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "out.safetensors")
 	text := fmt.Sprintf("name: tiny\ndata: %s\nmodel: {pretrained: ./model, mode: %s}\n", f.data, f.mode)
 	if f.adapter != "" {
-		noError(t, os.CopyFS(filepath.Join(dir, "adapter"), os.DirFS("../../../pkg/pretrained/testdata/adapters/"+f.adapter)))
+		noError(t, os.CopyFS(filepath.Join(dir, "adapter"), os.DirFS("../../models/pretrained/testdata/adapters/"+f.adapter)))
 		text = strings.Replace(text, "./model", "./adapter, base: ./model", 1)
 	}
 	if f.data == scoredChats {
@@ -198,9 +198,9 @@ func (c mixedCluster) checkCheckpointSize(job *pb.Job, trained int) {
 
 // writeModel copies the tiny model to a folder, adds a tokenizer of letters, and turns on all dropout.
 func (f fineTuning) writeModel(t *testing.T, dir string) {
-	noError(t, os.CopyFS(dir, os.DirFS("../../../pkg/pretrained/testdata/"+f.model)))
+	noError(t, os.CopyFS(dir, os.DirFS("../../models/pretrained/testdata/"+f.model)))
 	if f.data != labeledImages {
-		noError(t, os.CopyFS(dir, os.DirFS("../../../pkg/dataset/testdata/letters")))
+		noError(t, os.CopyFS(dir, os.DirFS("../../data/dataset/testdata/letters")))
 	}
 	config := filepath.Join(dir, "config.json")
 	noDropout := regexp.MustCompile(`(dropout(_prob)?"): 0\.0\b`)

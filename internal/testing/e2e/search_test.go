@@ -15,10 +15,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

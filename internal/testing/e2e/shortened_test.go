@@ -11,9 +11,9 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/exampledata"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/workflow/exampledata"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
 // writeRecommender writes a job with 3,000 ratings, and returns the path of its file.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/feed"
+	"github.com/lockstep-ml/lockstep/internal/submission/feed"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
 const search = "search: {metric: accuracy, trials: 3, fields: {optimizer.adam.lr: {from: 0.03, to: 0.5, scale: log}, 'model[0].dense': [8, 16]}}\n"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/jobbench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/workflow/jobbench"
 )
 
 // TestUnequalMachinesAreFound checks that --machines all and bench job find a slow link and a slow machine. Labels

@@ -20,12 +20,12 @@ import (
 // Commit is the commit hash that the mock Hub reports for every model.
 const Commit = "0123456789abcdef0123456789abcdef01234567"
 
-// Folder copies a tiny model from pkg/pretrained/testdata into a temporary folder, adds a BERT-style tokenizer, and
+// Folder copies a tiny model from internal/models/pretrained/testdata into a temporary folder, adds a BERT-style tokenizer, and
 // returns the folder. The vocabulary is [PAD], [UNK], [CLS], [SEP], and the words w4 to w39, where word wN has the id
 // N. Call Folder before changing the working directory.
 func Folder(t testing.TB, family string) string {
 	t.Helper()
-	dir, models := t.TempDir(), "pkg/pretrained/testdata"
+	dir, models := t.TempDir(), "internal/models/pretrained/testdata"
 	for range 8 { // Search the parent directories up to the root of the module.
 		if _, err := os.Stat(models); err != nil {
 			models = filepath.Join("..", models)

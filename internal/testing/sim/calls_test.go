@@ -18,9 +18,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -104,7 +104,7 @@ func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, s site, repla
 // makes it a job of instruction tuning, and the layers behind it take the time and the bytes of the real one, each divided by its scale.
 func chatJob(t *testing.T, chats int, bytesScale, timeScale float64) (*pb.SubmitRequest, *prepare.Job) {
 	dir := folder(t)
-	for _, from := range []string{"pkg/pretrained/testdata/llama3", "pkg/dataset/testdata/letters"} {
+	for _, from := range []string{"internal/models/pretrained/testdata/llama3", "internal/data/dataset/testdata/letters"} {
 		if err := os.CopyFS(filepath.Join(dir, "llama"), os.DirFS("../../../"+from)); err != nil {
 			t.Fatal(err)
 		}

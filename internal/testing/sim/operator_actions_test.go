@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/internal/testing/disktest"
+	"github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/connection/home"
 	"github.com/lockstep-ml/lockstep/internal/testing/disktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"

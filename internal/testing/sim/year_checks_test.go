@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	rules "github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	rules "github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes retrieval.json: what sentence-transformers computes with the tiny BERT of pkg/pretrained for
+"""Writes retrieval.json: what sentence-transformers computes with the tiny BERT of internal/models/pretrained for
 prompts, lists of hard negatives and its retrieval evaluators. retrieval_test.go reads it.
 
 Run: python3 testdata/retrieval.py

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// EncodeRequest is one preprocessing task. The Go package internal/input/offload defines the format of its bytes.
+// EncodeRequest is one preprocessing task. The Go package internal/data/offload defines the format of its bytes.
 type EncodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the task, which must be positive and unique within the call.

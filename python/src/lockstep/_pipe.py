@@ -1,4 +1,4 @@
-"""Runs the program as a child, and reads its events. The Go package internal/app/pipe defines them.
+"""Runs the program as a child, and reads its events. The Go package internal/userio/pipe defines them.
 
 Texts are only shown. What happens depends on the names of events and the kinds of errors.
 """

@@ -15,7 +15,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// This file expresses the column encoders of pkg/dataset/internal/encoder as ONNX operators. All values have the shape
+// This file expresses the column encoders of internal/data/dataset/internal/encoder as ONNX operators. All values have the shape
 // (batch, features).
 
 // Encodable reports whether WriteRaw can express a column's encoding in ONNX. Text and image columns cannot be encoded,

@@ -2,7 +2,7 @@
 
     python golden.py    needs torch and safetensors
 
-It also writes the weights of tiny models of pkg/pretrained as pytorch_model.bin.
+It also writes the weights of tiny models of internal/models/pretrained as pytorch_model.bin.
 """
 
 import json
@@ -12,7 +12,7 @@ import torch
 from safetensors.torch import load_file, save_file
 
 HERE = Path(__file__).parent
-MODELS = HERE.parents[3] / "pkg/pretrained/testdata"
+MODELS = HERE.parents[3] / "internal/models/pretrained/testdata"
 
 
 def write_formats() -> None:

@@ -15,7 +15,7 @@ NAMES += ["gemma3", "gemma4_v5", "gemma4_v10", "phi3_5", "phi4", "phi4_mini"]
 def main() -> None:
     trl = distribution("trl")
     templates = {name: trl.locate_file(f"trl/chat_templates/{name}.jinja").read_text() for name in NAMES}
-    chats = json.loads(gzip.decompress(Path("../../../../pkg/dataset/testdata/chats/golden.json.gz").read_bytes()))
+    chats = json.loads(gzip.decompress(Path("../../../data/dataset/testdata/chats/golden.json.gz").read_bytes()))
     templates["smollm3"] = chats["templates"]["smollm3"]["config"]["chat_template"]
     Path("templates.json.gz").write_bytes(gzip.compress(json.dumps(templates).encode(), mtime=0))
 

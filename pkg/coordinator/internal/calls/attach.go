@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // A call is a user's request to train a job. When the user repeats a call, the new client takes over ("attaches to")

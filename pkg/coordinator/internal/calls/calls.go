@@ -12,7 +12,7 @@
 //   - A repeated call continues its newest job that has no client, unless a later job supersedes that one. For example,
 //     a job whose result was collected supersedes all earlier jobs of the call (attach.go).
 //   - Each client gets a lease, which is a fencing token stored in Raft. The client with the highest lease owns the job,
-//     and the others can only watch it (owner.go, pkg/cluster/call.go).
+//     and the others can only watch it (owner.go, internal/cluster/call.go).
 //   - The owner's requests renew its lease. Only the leader tracks that, in memory. Once the lease has lapsed, a repeated
 //     call may attach (leases.go).
 //   - A call ends when its owner has collected the result: the model and, if requested, the optimizer's state.
@@ -23,7 +23,7 @@
 // whether to continue. The leader relays the client's polls to the job's first worker, rank 0 (supervision.go).
 //
 // A fed job gets its batches from the client during training. The client uploads them in files called shards, and the
-// coordinators buffer them until a durable checkpoint covers them (feed.go, pkg/cluster/feed.go).
+// coordinators buffer them until a durable checkpoint covers them (feed.go, internal/cluster/feed.go).
 //
 // The leader tracks whether such a job is waiting for its client, so that the scheduler can suspend it (waits.go). What
 // the job waits for is recorded as a typed cluster.Cause. The job's Reason is only text for people.
@@ -37,9 +37,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -31,7 +31,7 @@ const turnTimeout = time.Minute
 const packedLogVersion = 6
 
 // feed implements the Feed service, through which a client streams training batches to the workers of its job. It runs
-// on the leader. The flow control rules are in pkg/cluster/feed.go.
+// on the leader. The flow control rules are in internal/cluster/feed.go.
 type feed struct {
 	pb.UnimplementedFeedServer
 	gate Gate

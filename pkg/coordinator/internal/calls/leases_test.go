@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 func TestLeaseOutlastsItsStreamByTheGrace(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -3,7 +3,7 @@ package calls
 import (
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -17,7 +17,7 @@ const (
 )
 
 // wait records whether a job is waiting for its client, either for a callback's decision or for a batch.
-// pkg/cluster/clients.go decides what happens to a job that waits.
+// internal/cluster/clients.go decides what happens to a job that waits.
 //
 // A wait begins when the job's first worker pauses for a callback or runs out of batches. It continues even if the job
 // changes workers or is suspended. It ends when the client does something that needs workers, or when the first worker

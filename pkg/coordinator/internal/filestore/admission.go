@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // To admit an upload means to reserve disk space for its files before they arrive. Every node admits the uploads of the

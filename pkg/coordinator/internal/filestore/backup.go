@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // Backup encodes a backup of the given state. The backup includes the large job files and manifests that the state

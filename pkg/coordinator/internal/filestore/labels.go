@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // CopiedLabels keeps copies of restricted data from reaching the wrong workers. A named dataset can be restricted to

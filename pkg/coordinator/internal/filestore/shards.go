@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // Shards are the files of prepared training records that workers read. Validating a job leaves its shards in the

@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // ErrTextLost means that every coordinator has responded, and none of them has an intact copy of a job file or

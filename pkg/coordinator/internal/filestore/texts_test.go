@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 func largeJob() *cluster.Submit {

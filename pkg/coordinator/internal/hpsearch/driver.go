@@ -37,9 +37,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

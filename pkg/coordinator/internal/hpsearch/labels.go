@@ -3,9 +3,9 @@ package hpsearch
 import (
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // Labeler annotates this node's recorded training runs with the results of their search trials, so that the web UI can

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

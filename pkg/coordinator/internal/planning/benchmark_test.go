@@ -3,8 +3,8 @@ package planning
 import (
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 // A trial on workers that the scheduler refuses would never start.

@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // ErrNotLeading means that this node is not the leader, or lost the leadership during the call. The caller should retry
@@ -25,7 +25,7 @@ import (
 var ErrNotLeading = errors.New("this coordinator does not lead")
 
 // FSM wraps a cluster.State as a Raft state machine, and makes it safe for concurrent reads. The rules for changing the
-// state are all in pkg/cluster.
+// state are all in internal/cluster.
 type FSM struct {
 	changed *signal // notifies waiters after every change of the state
 	// Logged is the highest version of the log format to which any stored log entry upgrades the cluster. It covers the

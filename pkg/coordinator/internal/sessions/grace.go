@@ -3,7 +3,7 @@ package sessions
 import (
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // maxGraceFactor bounds the grace period for reconnecting workers. The leader stops waiting once no missing worker has

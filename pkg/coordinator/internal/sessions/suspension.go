@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // This file sends the orders that suspend a job, which means that its workers save a checkpoint and become free for
-// other jobs. pkg/cluster/suspend.go describes the whole sequence. The workers of a cancelled job save a checkpoint in
+// other jobs. internal/cluster/suspend.go describes the whole sequence. The workers of a cancelled job save a checkpoint in
 // the same way.
 
 // handOverAgain is how long the leader waits for a requested checkpoint upload before it asks the worker again.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // This file answers the questions that `lockstep run` has about a sibling before and after its own coordinator runs.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 type change func(*cluster.Job)

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
@@ -24,7 +24,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The leader prepares the submissions in the replicated state (pkg/cluster/submissions.go), whether or not a Submit RPC
+// The leader prepares the submissions in the replicated state (internal/cluster/submissions.go), whether or not a Submit RPC
 // is waiting for them. When the client disconnects, the outcome depends on the submission:
 //
 //	uploading                 It is dropped after SilentAfter. If the client returns, it announces the job again.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

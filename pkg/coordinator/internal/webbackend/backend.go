@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/tracking/web"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/web"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // UnnamedBase is the placeholder that a model file stores as the name of a base model from a local folder. Model files

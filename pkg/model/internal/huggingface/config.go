@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 )
 
 const identityClass = "torch.nn.modules.linear.Identity"

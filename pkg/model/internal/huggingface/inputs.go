@@ -7,10 +7,10 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/preamble"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // These are the tokenizer files that an export modifies.

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/ollama"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // addModelfile adds an Ollama Modelfile, so that `ollama create` can import the folder. It does nothing unless the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // genericTokenizer is the only tokenizer class of transformers that follows tokenizer.json exactly, as training does. A

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 var tokenizersDir = flag.String("tokenizers", "", "the folder of testdata/check_tokenizers.py")

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // These are the name suffixes of a dense layer's tensors.

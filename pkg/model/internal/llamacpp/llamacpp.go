@@ -11,10 +11,10 @@ import (
 	"io"
 
 	"github.com/lockstep-ml/lockstep/internal/format/gguf"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/ollama"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // Model holds everything that is needed to write a GGUF file.

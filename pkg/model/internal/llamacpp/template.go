@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/preamble"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // noTemplate is the chat template for a model that has none. It makes an answer follow its prompt directly. Without any

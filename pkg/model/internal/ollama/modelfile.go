@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // Model holds the properties of a language model that go into its Modelfile.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 func must[T any](v T, err error) T {
@@ -18,7 +18,7 @@ func must[T any](v T, err error) T {
 
 // modelOf returns a model whose tokenizer puts ^ before every text, and whose end token is $.
 func modelOf(template, system string) Model {
-	t := must(tokenizer.Load(os.DirFS("../../../dataset/testdata/letters")))
+	t := must(tokenizer.Load(os.DirFS("../../../../internal/data/dataset/testdata/letters")))
 	return Model{Tokenizer: t, Chat: must(t.NewChat(template)), System: system, EndTokens: t.EndTokens()}
 }
 
@@ -49,7 +49,7 @@ func TestPromptsAreThoseOfTheJinjaTemplate(t *testing.T) {
 		"start token":    {"{{ bos_token }}" + turns, "", plain},
 		"folded system": {"{% set s = messages[0].role == 'system' %}{% for m in (messages[1:] if s else messages) %}<{{ m.role }}>\n" +
 			"{{ messages[0].content + '\n\n' if s and loop.first }}{{ m.content }}${% endfor %}" + prompt, "", plain},
-		"chatml": {string(must(os.ReadFile("../../../dataset/internal/language/chatml.jinja"))), weather, calls},
+		"chatml": {string(must(os.ReadFile("../../../../internal/data/dataset/internal/language/chatml.jinja"))), weather, calls},
 	} {
 		m := modelOf(c.template, "")
 		modelfile, note := Modelfile(m, ".")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
 // values mirrors the data that Ollama passes to a template. It has only the fields that our generated templates read.

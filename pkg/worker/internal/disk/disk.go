@@ -16,7 +16,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/internal/data/offload"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
@@ -24,7 +25,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

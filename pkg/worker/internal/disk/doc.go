@@ -1,7 +1,7 @@
 // Package disk manages a worker's data directory. It also transfers files between that directory and the coordinators,
 // other workers and S3. It contains no training logic.
 //
-//	checkpoints/JOB/…        checkpoints, see pkg/checkpoint
+//	checkpoints/JOB/…        checkpoints, see internal/models/checkpoint
 //	models/JOB.safetensors   the model of a job that this worker finished; see also copySuffix
 //	models/JOB.receipt       the leader's record of that job, in case the cluster loses it
 //	memos                    other records that the cluster may lose, see memos.go

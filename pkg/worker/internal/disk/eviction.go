@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
 // All caches of a worker share one size budget. Each cache evicts files before it grows. Other programs may fill the

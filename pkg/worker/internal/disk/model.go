@@ -18,15 +18,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

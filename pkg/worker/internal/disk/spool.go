@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 )
 
 // Spool buffers an incoming checkpoint in a temporary file, verifies it, and then passes the file's contents to the

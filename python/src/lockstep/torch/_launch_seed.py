@@ -18,7 +18,7 @@ import torch
 
 from lockstep.torch._feed._seeds import is_seeded
 
-_FOLDERS_FILE = "seed-folders"  # written by internal/app/launch/repeat.go
+_FOLDERS_FILE = "seed-folders"  # written by internal/workflow/launch/repeat.go
 
 
 @dataclass

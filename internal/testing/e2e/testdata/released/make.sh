@@ -100,7 +100,7 @@ if third; then
 	awk 'BEGIN { print "day,shop,sales"; for (i = 0; i < 168; i++) { d = int(i/2)
 		printf "2025-%02d-%02d,%s,%d\n", 1 + (d >= 31) + (d >= 59), 1 + d - 31*(d >= 31) - 28*(d >= 59), i%2 ? "north" : "south", 50 + 20*(i%2) + 5*(d%7) + i*7%5 } }' >data/sales.csv
 	alone sales 168 data/sales.csv --target sales --time day --by shop --horizon 3
-	released pkg/pretrained/testdata/bert/{config.json,model.safetensors} | tar -x -C data/bert --strip-components 4
+	released internal/models/pretrained/testdata/bert/{config.json,model.safetensors} | tar -x -C data/bert --strip-components 4
 	jq -n '{normalizer: {type: "Lowercase"}, pre_tokenizer: {type: "BertPreTokenizer"}, added_tokens: [{id: 0, content: "[PAD]", special: true}],
 		post_processor: {type: "BertProcessing", cls: ["[CLS]", 2], sep: ["[SEP]", 3]},
 		model: {type: "WordPiece", unk_token: "[UNK]", continuing_subword_prefix: "##", max_input_chars_per_word: 100,

@@ -32,7 +32,7 @@ SOURCE = Path(sys.argv[1]).resolve()
 ARCHIVE = Path(__file__).resolve().with_suffix(".zip")
 WORDS = ["the", "Café", "isn’t", "open", "naïve", "12", "rooms,", "view!", "日本", "🙂", "ﬁne", "small", "old", "Street"]
 
-# The tokenizer of each model, from pkg/tokenizer/testdata/tiny. None is the one that has a token for each letter.
+# The tokenizer of each model, from internal/tokenizer/testdata/tiny. None is the one that has a token for each letter.
 TOKENIZERS = {
     "bert": "bert", "distilbert": "bert", "roberta": "roberta", "xlm-roberta": "xlmr", "mpnet": "bert", "modernbert": "roberta",
     "embeddinggemma": "unigram-bytes", "gpt2": "gpt2", "llama": None, "llama3": "llama3", "mistral": "llama2", "qwen2-yarn": None,
@@ -100,7 +100,7 @@ def tables() -> None:
     write_csv("texts.csv", [{"text": sentence(), "reply": sentence(), "kind": "abc"[i % 3], "score": random.randrange(100) / 10} for i in range(48)])
     write_csv("ratings.csv", [{"user": f"u{i % 12}", "item": f"i{random.randrange(30)}", "stars": random.randint(1, 5), "day": day(i)} for i in range(200)])
     write_csv("sales.csv", [{"day": day(i // 2), "shop": "ab"[i % 2], "sale": int(i % 9 == 0), "units": i + i // 2 % 7 * 5 + random.randrange(9)} for i in range(180)])
-    shutil.copy(SOURCE / "pkg/dataset/testdata/nested/t.jsonl", "nested.jsonl")
+    shutil.copy(SOURCE / "internal/data/dataset/testdata/nested/t.jsonl", "nested.jsonl")
 
 
 def texts() -> None:
@@ -109,7 +109,7 @@ def texts() -> None:
     write_lines("chats.jsonl", ({"messages": [{"role": role, "content": sentence()} for role in ("user", "assistant")]} for _ in range(24)))
     write_lines("ranked.jsonl", ({"query": sentence(), "pos": [sentence()], "neg": [sentence(), sentence()]} for _ in range(24)))
 
-    chats = SOURCE / "pkg/dataset/testdata/chats"
+    chats = SOURCE / "internal/data/dataset/testdata/chats"
     Path("tools.jsonl").write_text("".join((chats / f"{name}.jsonl").read_text() for name in ("tools", "parallel-calls", "reasoning", "messages")))
 
     with open("entities.conll", "w") as file:
@@ -151,10 +151,10 @@ def images(rng: np.random.Generator) -> None:
 def add_tokenizer(folder: Path, name: str | None) -> None:
     """Give a model a tokenizer, and as many embeddings as that has tokens."""
     if name is None:
-        shutil.copytree(SOURCE / "pkg/dataset/testdata/letters", folder, dirs_exist_ok=True)
+        shutil.copytree(SOURCE / "internal/data/dataset/testdata/letters", folder, dirs_exist_ok=True)
         return
 
-    tokenizer = gzip.decompress((SOURCE / f"pkg/tokenizer/testdata/tiny/{name}.json.gz").read_bytes())
+    tokenizer = gzip.decompress((SOURCE / f"internal/tokenizer/testdata/tiny/{name}.json.gz").read_bytes())
     (folder / "tokenizer.json").write_bytes(tokenizer)
 
     config = json.loads((folder / "config.json").read_text())
@@ -177,7 +177,7 @@ def add_tokenizer(folder: Path, name: str | None) -> None:
 def models() -> None:
     results = shutil.ignore_patterns("golden.json", "pytorch.safetensors")
     for name in [*TOKENIZERS, "vit", "dinov2", "resnet", "timm-resnext", "adapters/rslora"]:
-        shutil.copytree(SOURCE / "pkg/pretrained/testdata" / name, name, ignore=results)
+        shutil.copytree(SOURCE / "internal/models/pretrained/testdata" / name, name, ignore=results)
     for name, tokenizer in TOKENIZERS.items():
         add_tokenizer(Path(name), tokenizer)
     for name in ("encoder", "unet"):

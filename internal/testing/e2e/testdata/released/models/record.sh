@@ -148,9 +148,9 @@ later_data() {
 	workbook
 	for model in bert gpt2 vit; do
 		mkdir $model
-		cp "$root"/pkg/pretrained/testdata/$model/{*config.json,model.safetensors} $model
+		cp "$root"/internal/models/pretrained/testdata/$model/{*config.json,model.safetensors} $model
 	done
-	cp "$root"/pkg/dataset/testdata/letters/* gpt2
+	cp "$root"/internal/data/dataset/testdata/letters/* gpt2
 	jq -n '{normalizer: {type: "Lowercase"}, pre_tokenizer: {type: "BertPreTokenizer"}, added_tokens: [{id: 0, content: "[PAD]", special: true}],
 		post_processor: {type: "BertProcessing", cls: ["[CLS]", 2], sep: ["[SEP]", 3]},
 		model: {type: "WordPiece", unk_token: "[UNK]", continuing_subword_prefix: "##", max_input_chars_per_word: 100,
@@ -314,7 +314,7 @@ if ((release > 6)); then
 	use padded padded
 
 	mkdir roberta
-	cp "$root"/pkg/pretrained/testdata/roberta/{config.json,model.safetensors} bert/tokenizer.json roberta # unknown words get the id of its padding
+	cp "$root"/internal/models/pretrained/testdata/roberta/{config.json,model.safetensors} bert/tokenizer.json roberta # unknown words get the id of its padding
 	train roberta "data: {format: csv, train: words.csv, $held, target: kind, columns: {text: text, kind: category}}" \
 		'model: {pretrained: roberta, mode: lora, rank: 2}' 'precision: mixed' "${short[@]}"
 	use roberta words.csv

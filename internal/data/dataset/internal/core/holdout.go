@@ -1,0 +1,132 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// These are the versions of the algorithm that holds out records at random. FirstSplitter draws each record
+// independently, so the size of a split is only approximate, and in a split by group the fraction counts groups instead
+// of records. ExactSplitter makes splits of an exact size.
+const (
+	FirstSplitter = 1
+	ExactSplitter = 2
+)
+
+// SplitterField returns the schema of the job field that selects the version of the random split.
+func SplitterField() nn.Field {
+	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ExactSplitter),
+		Summary: "the version of the algorithm that splits records at random. Version 1 decides for each record independently, so the held-out fraction is only approximate"}
+}
+
+// Holdout assigns the records of the training file to the training, validation and test splits, with exact sizes. All
+// splits of that file share one Holdout, so that the assignment is computed only once.
+type Holdout struct {
+	Test, Validation Files
+	Group, Time      string               // the column to split by, if any
+	Column, Copies   string               // the values of Files.Column and Files.Copies, from whichever split sets them
+	roles            partition.Assignment // the split of each record; nil until Split.Assigned has computed it
+	sizes            partition.Sizes
+}
+
+// Size returns the number of records in the test or the validation set. It is valid after Split.Assigned has assigned
+// the records.
+func (h *Holdout) Size(set shard.Split) int64 {
+	if set == shard.Test {
+		return int64(h.sizes[partition.InTest])
+	}
+	return int64(h.sizes[partition.InValidation])
+}
+
+// Field returns the path of a job field such as data.test.group or data.validation.time, which selects the column to
+// split by. key is the last element of the path, either "group" or "time".
+func (h *Holdout) Field(key string) string {
+	if h.Test.Group+h.Test.Time != "" {
+		return "data.test." + key
+	}
+	return "data.validation." + key
+}
+
+// ColumnField returns the path of the job field that sets h.Column.
+func (h *Holdout) ColumnField() string {
+	if h.Test.Column != "" {
+		return "data.test.column"
+	}
+	return "data.validation.column"
+}
+
+func holdoutOf(f Files) partition.Holdout {
+	return partition.Holdout{Fraction: f.Fraction, Folds: f.Folds, Fold: f.Fold, Seed: f.Seed, Stratify: f.Stratify}
+}
+
+// Assigned returns a copy of s that records which split each record belongs to. If s has no Holdout, it returns s
+// unchanged.
+//
+// The first call computes the assignment. To do so it calls the function add with the whole training file, from which
+// nothing is held out. That function must add every record of the file to the plan.
+func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split, error) {
+	h := s.Holdout
+	if h == nil {
+		return s, nil
+	}
+	if h.roles == nil {
+		plan := partition.Plan{Test: holdoutOf(h.Test), Validation: holdoutOf(h.Validation)}
+		if err := add(&plan, s.Whole()); err != nil {
+			return s, err
+		}
+		roles, sizes := plan.Assign()
+		if err := h.check(sizes, s.Files.Path); err != nil {
+			return s, err
+		}
+		h.roles, h.sizes = roles, sizes
+	}
+	s.Part.Roles, s.Part.Group = h.roles, ""
+	return s, nil
+}
+
+// Whole returns a split with all records of the same file as s, except those that the settings "skip" and "take" leave
+// out. No fraction, fold or group is held out of it.
+func (s Split) Whole() Split {
+	s.Part, s.Holdout, s.Seen = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}, nil, nil
+	return s
+}
+
+// check returns an error if a split by group, by time or into folds leaves one of the sets empty. Package dataset
+// reports empty sets that have other causes.
+func (h *Holdout) check(sizes partition.Sizes, file string) error {
+	empty := ""
+	switch {
+	case sizes == partition.Sizes{} && h.Time == "":
+		return nil
+	case sizes[partition.InTraining] == 0:
+		empty = "training"
+	case sizes[partition.InTest] == 0 && HeldOut(h.Test):
+		empty = "the test set"
+	case sizes[partition.InValidation] == 0 && HeldOut(h.Validation):
+		empty = "the validation set"
+	default:
+		return nil
+	}
+	if h.Column != "" && h.Test.Folds == 0 {
+		return &Error{Path: h.ColumnField(), File: file, Msg: fmt.Sprintf(
+			"column %q leaves no rows for %s; mark some rows that have a target for it, or hold out a fraction instead", h.Column, empty)}
+	}
+	remedy, key := "lower the fraction", "group"
+	if h.Test.Folds > 0 {
+		remedy = "use fewer folds"
+	}
+	if h.Time != "" {
+		key = "time"
+	}
+	if column := h.Group + h.Time; column != "" {
+		return &Error{Path: h.Field(key), File: file, Msg: fmt.Sprintf(
+			"column %q has too few values, which leaves none for %s; name a column with more values, or %s", column, empty, remedy)}
+	}
+	if h.Test.Folds > 0 {
+		return &Error{Path: "data.test.folds", File: file, Msg: fmt.Sprintf("fold %d of %d leaves no records for %s; %s", h.Test.Fold, h.Test.Folds, empty, remedy)}
+	}
+	return nil
+}

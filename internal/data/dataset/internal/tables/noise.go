@@ -1,0 +1,329 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+)
+
+const (
+	// These constants define which inputs a network can memorize. A category is at risk if it has at least
+	// minRareValues values that average fewer than maxRareRows rows each. A text is at risk through its words that
+	// occur in fewer than maxRareWord rows.
+	minRareValues = 20
+	maxRareRows   = 100
+	maxRareWord   = 20
+	// minProseWords is the average number of words at which a text column counts as prose rather than as names or
+	// titles.
+	minProseWords = 12
+	// maxHeldCells limits how many fields and words are kept in memory to test whether columns are useful.
+	maxHeldCells = 8 << 20
+	// maxInteractions limits the total number of tests for interactions between a memorizable column and other columns.
+	// Without a limit, a wide table would need too many.
+	maxInteractions = 8192
+)
+
+// spareCells returns how many words of text can still be kept in memory, under the limit maxHeldCells, in addition to
+// all of the table's fields. It is negative if the fields alone exceed the limit.
+func spareCells(t *profile.Table) int64 { return maxHeldCells - t.Rows*int64(len(t.Columns)) }
+
+// suspect is an input column with so many rare values or words that a network could use it to memorize the training
+// rows.
+type suspect struct {
+	profile.Column
+	at    int
+	words [][]int32 // token ids in each row; a category column has exactly one per row
+	index map[string]int32
+}
+
+// suspectsOf returns the inferred columns that a network could memorize. These are categories with many rare values,
+// and also texts unless the last argument is true. It returns nil if the table cannot be tested.
+func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
+	spare := spareCells(t)
+	for at, c := range t.Columns {
+		words := int64(c.Words * float64(t.Rows-c.Missing))
+		switch {
+		case spare < 0, c.Task == profile.Multilabel:
+			return nil
+		case c.Task != "" && len(given.Targets) > 1 && 2*c.Missing > t.Rows/int64(len(given.Targets)):
+			return nil // The test needs rows that have every target, and there may be too few of them.
+		case !isInferredInput(given, c.Name):
+		// Rows without a value in this column are dropped. Ignoring the column would bring them back, and so change the
+		// split.
+		case given.Missing == "drop" && c.Missing > 0:
+		case c.Type == core.ColText && !keepTexts && words <= spare:
+			spare -= words
+			all = append(all, &suspect{Column: c, at: at, index: map[string]int32{}})
+		case c.Type != core.ColCategory && c.Type != core.ColID:
+		case c.Distinct >= minRareValues && t.Rows-c.Missing < maxRareRows*c.Distinct:
+			all = append(all, &suspect{Column: c, at: at})
+		}
+	}
+	return all
+}
+
+// addText appends a row that holds the distinct tokens of text. An empty text gets a special token, so that its absence
+// can predict the target too.
+func (s *suspect) addText(text string, o *CSV) {
+	var row []int32
+	add := func(word string) bool {
+		id, known := s.index[word]
+		if !known {
+			id = int32(len(s.index))
+			s.index[strings.Clone(word)] = id
+		}
+		row = append(row, id)
+		return true
+	}
+	core.TokenSplitter(o.Text).Each(text, add)
+	if len(row) == 0 {
+		add("")
+	}
+
+	slices.Sort(row)
+	s.words = append(s.words, slices.Compact(row))
+}
+
+// setValues prepares a category column for the test by treating each row's value as its only word.
+func (s *suspect) setValues(c *heldColumn) {
+	s.words, s.index = slices.Collect(slices.Chunk(c.groups.Of, 1)), c.index
+}
+
+// noiseTest finds the input columns that carry too little information about the targets to outweigh the risk that a
+// network memorizes them.
+type noiseTest struct {
+	*heldTable
+	suspects []*suspect
+}
+
+func newNoiseTest(o *CSV, t *profile.Table, suspects []*suspect) *noiseTest {
+	return &noiseTest{newHeldTable(o, namesOf(t)), suspects}
+}
+
+func (n *noiseTest) add(rows *tablefile.Rows) {
+	if len(n.suspects) == 0 || !n.hold(rows) {
+		return
+	}
+	for _, s := range n.suspects {
+		if s.Type == core.ColText {
+			s.addText(rows.Field(s.at), n.opts)
+		}
+	}
+}
+
+// report marks the useless columns as ignored in the table's profile t, unless that would leave no input at all. If
+// keepsPhrases is set, it spares the category columns whose values are phrases. It returns those columns as a map from
+// the column's name to its new type, "text".
+func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases bool) (texts map[string]string) {
+	// Spare the columns that the identifier test has meanwhile turned into text, because their words predict the
+	// target.
+	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type })
+	texts = map[string]string{}
+	for _, s := range useless {
+		if keepsPhrases && s.Type != core.ColText && s.hasPhrases(t) {
+			texts[s.Name] = core.ColText
+		}
+	}
+	useless = slices.DeleteFunc(useless, func(s *suspect) bool { return texts[s.Name] != "" })
+
+	inputs := 0
+	for _, c := range t.Columns {
+		if c.Type != core.ColIgnore && c.Task == "" && c.Name != n.opts.Weight && !n.opts.isMask(c.Name) {
+			inputs++
+		}
+	}
+	if len(useless) == inputs {
+		return texts
+	}
+
+	var warnings []profile.Warning
+	for _, s := range useless {
+		warning := s.ignore(t)
+		earlier := slices.IndexFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name })
+		if earlier < 0 {
+			warnings = append(warnings, warning)
+		} else {
+			// Extend the earlier warning instead of replacing it. Its advice still applies, since the values may help
+			// if they are read as numbers or dates.
+			t.Warnings[earlier].Message += ". For now, the column " + warning.Message
+			t.Warnings[earlier].Kind = "" // Clear the kind, because no other warning covers both parts of this message.
+		}
+	}
+	t.Warnings = append(t.Warnings, grouped(warnings)...)
+	return texts
+}
+
+// hasPhrases reports whether the distinct values of a category column are phrases that have words in common.
+func (s *suspect) hasPhrases(t *profile.Table) bool {
+	c := &candidate{Column: s.Column, at: s.at, rows: t.Rows, values: core.SortedKeys(s.index)}
+	return c.mayBeText() && c.sharesWords()
+}
+
+// ignore marks the column as ignored in t, and returns a warning that explains why. It removes earlier warnings about a
+// text column, because advice on how to read the text no longer applies.
+func (s *suspect) ignore(t *profile.Table) profile.Warning {
+	t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name && s.Type == core.ColText })
+
+	rare, kind := "values", s.Type
+	if s.Type == core.ColText {
+		rare = "words"
+	} else if s.HighCardinality && s.Distinct <= maxIDs {
+		kind = core.ColID
+	}
+
+	c := &t.Columns[s.at]
+	c.Type, c.HighCardinality = core.ColIgnore, false
+	c.Reason = "rare " + rare + " that tell too little"
+	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("is ignored: a model would memorize its rare %s, "+
+		"which tell too little about the target beyond the other columns; use %s to use it", rare, remedy.Column(s.Name, kind))}
+}
+
+// grouped merges more than three similar warnings into a single warning that lists all of their columns.
+func grouped(warnings []profile.Warning) []profile.Warning {
+	if len(warnings) <= 3 {
+		return warnings
+	}
+
+	var others []string
+	for _, w := range warnings[1:] {
+		others = append(others, w.Column)
+	}
+	warnings[0].Message += wording.SameFor(others)
+	return warnings[:1]
+}
+
+// useless examines the columns that a network could memorize. It returns those that do not help to predict any target,
+// either alone or in interaction with another column.
+func (n *noiseTest) useless(ctx context.Context) []*suspect {
+	if n.rows == 0 {
+		return nil
+	}
+	var names []string
+	for _, s := range n.suspects {
+		names = append(names, s.Name)
+		if s.Type != core.ColText {
+			s.setValues(n.column(s.Name))
+		}
+	}
+
+	// First test each column alone, against the part of the targets that the remaining inputs cannot explain.
+	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedText)
+	pairs := stats.NewInteractions(n.rows, reviewRows)
+	responses := 0
+	for residuals, byOthers := range n.residuals(names) {
+		left = slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsAlone(s, residuals, byOthers) })
+		if len(left) == 0 {
+			return nil
+		}
+		pairs.Add(residuals)
+		responses++
+	}
+
+	// Then test whether the columns that do not help alone interact with other columns.
+	budget := maxInteractions / max(len(left)*responses, 1)
+	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
+}
+
+// isRelatedText reports whether a text column should be kept even if it adds nothing beyond the other columns. A
+// network benefits from prose that predicts a target by itself, such as a review next to its rating.
+//
+// The test is more lenient if data are scarce. With very few rows, every text is kept. If the target's classes are
+// small, prose is always kept, and a shorter text only has to pass a weak test against all classes together.
+func (n *noiseTest) isRelatedText(s *suspect) bool {
+	if s.Type != core.ColText {
+		return false
+	}
+
+	prose := s.Words >= minProseWords
+	return n.rows < minTestedRows || slices.ContainsFunc(n.targets, func(target *heldColumn) bool {
+		small := target.hasSmallClasses()
+		if !small && !prose {
+			return false
+		}
+
+		var centered [][]float64
+		for _, y := range target.responses() {
+			centered = append(centered, stats.Residuals(y, nil))
+		}
+		if small {
+			return prose || stats.MayExplain(centered, s.words, len(s.index))
+		}
+		return slices.ContainsFunc(centered, func(y []float64) bool { return s.explained(y) >= s.requiredFraction() })
+	})
+}
+
+// explained returns the fraction of the variance of residuals that the column's words predict.
+func (s *suspect) explained(residuals []float64) float64 {
+	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
+	return fraction
+}
+
+// requiredFraction returns the fraction of the residual variance that the column must explain to be worth keeping. The
+// threshold grows with the harm that memorization can do. For a text, the harm depends on how many of its words are
+// rare. For a category, it depends on the fraction of rows whose value occurs only once, because about the same
+// fraction of future rows will have an unknown value.
+func (s *suspect) requiredFraction() float64 {
+	var rare, all float64
+	for _, count := range stats.CountTokens(s.words, len(s.index)) {
+		all += float64(count)
+		if count == 1 || count < maxRareWord && s.Type == core.ColText {
+			rare += float64(count)
+		}
+	}
+	return minUsed * rare / max(all, 1)
+}
+
+// helpsAlone reports whether the column s by itself explains enough of the residuals to be kept.
+//
+// The last argument is the fraction of the target's variance that the other columns explain. A model cannot lose more
+// than that by memorizing this column, so the column is always kept if it explains a larger fraction.
+func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
+	fraction := s.explained(residuals)
+	if s.Type != core.ColText {
+		if !n.column(s.Name).groups.Explains(residuals) {
+			return false
+		}
+		// groups.Explains has found an effect, and is the more sensitive test. If the effect was too small for
+		// s.explained to detect, assume the smallest fraction that s.explained can detect.
+		fraction = max(fraction, stats.MinExplained(n.rows))
+	}
+	return fraction >= s.requiredFraction() || fraction > max(byOthers, 0)
+}
+
+// helpsTogether reports whether column s interacts with another column, so that the other column's effect on a target
+// depends on s. It works on a sample of the rows. budget is the approximate number of tests to run for each numeric
+// vector that represents a target.
+func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget int) bool {
+	own, requiredFraction := pairs.Tokens(s.words, len(s.index)), s.requiredFraction()
+
+	var partners [][]float64
+	for _, other := range n.suspects {
+		if other != s && other.Type == core.ColText && len(partners) <= budget {
+			partners = append(partners, pairs.Tokens(other.words, len(other.index)).Indicators()...)
+		}
+	}
+	for _, c := range n.inputs {
+		switch {
+		case c.name == s.Name || len(partners) > budget:
+		case c.index == nil:
+			partners = append(partners, pairs.Ranks(c.numbers))
+		default:
+			groups := pairs.Groups(c.groups)
+			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, requiredFraction) {
+				return true
+			}
+			budget-- // Count this column against the budget, even if its values are too rare to yield any 0/1 indicators.
+			partners = append(partners, groups.Indicators()...)
+		}
+	}
+
+	return slices.ContainsFunc(partners, func(z []float64) bool { return pairs.Explained(own, z) > requiredFraction })
+}

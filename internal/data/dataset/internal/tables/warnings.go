@@ -1,0 +1,397 @@
+package tables
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/internal/data/inventory"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// These are the thresholds at which a column gets a warning.
+const (
+	manyMissing = 0.2 // fraction of the rows in which the value is missing
+	// rowsPerWord is the minimum average number of rows per distinct value that a category column needs to be
+	// learnable.
+	rowsPerWord = 2
+)
+
+// warner collects the warnings about one split of a table, based on the statistics that a RowEncoder has gathered.
+type warner struct {
+	*RowEncoder
+	part      *core.Part
+	out       []core.Warning
+	constant  []string // columns that have the same value in every row
+	dominated int      // number of inputs that warnDominant has warned about
+}
+
+func (w *warner) warn(field, format string, args ...any) { w.warnOf("", field, format, args...) }
+
+func (w *warner) warnOf(kind finding.Kind, field, format string, args ...any) {
+	w.out = append(w.out, core.Warning{Field: "data." + field, File: w.Rows.Source.Name, Message: fmt.Sprintf(format, args...), Kind: kind})
+}
+
+// warnAbout adds a warning whose exact text may differ between splits. The topic identifies warnings from different
+// splits that are about the same problem.
+func (w *warner) warnAbout(topic core.Topic, field, format string, args ...any) {
+	w.warn(field, format, args...)
+	core.About(w.part, topic, w.out[len(w.out)-1])
+}
+
+// MaxWarnedColumns limits how many of the columns covered by data.other_columns get individual warnings, so that a wide
+// table does not flood the output.
+const MaxWarnedColumns = 3
+
+// warnings returns all warnings about the split that c has encoded.
+func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning {
+	w := &warner{RowEncoder: c, part: p}
+	if c.Opts.Encoding == "" && c.Rows.Encoding() == textfile.Windows1252 {
+		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
+	}
+	masks := slices.ContainsFunc(TargetNames(c.Opts), func(name string) bool { return c.Opts.output(name).Target != "" })
+	for _, n := range c.Rows.Notes {
+		// Omit the note about unlabeled rows, because the warning about dropped rows already counts them. With masked
+		// targets those rows are not dropped, so the note stays.
+		if masks || finding.Kind(n.Kind()) != finding.Unlabeled {
+			w.out = append(w.out, core.NoteWarning(p, c.Rows, n))
+		}
+	}
+	leaking := w.warnLeaks()
+	var warned []string
+	for i := range columns {
+		col, before := &columns[i], len(w.out)
+		w.warnColumn(col, leaking)
+		// A warning about a missing unit is always shown, so it does not count toward the limit.
+		if len(w.out) == before || !c.Opts.isOther(col.Name) || c.Rows.Columns[col.At].Bare != "" {
+			continue
+		}
+		warned = append(warned, col.Name)
+		if len(warned) > MaxWarnedColumns {
+			w.out = w.out[:before]
+		}
+	}
+	if len(warned) > MaxWarnedColumns {
+		rest := warned[MaxWarnedColumns:]
+		w.warn("other_columns", "%d more columns have warnings about their values: %s", len(rest), wording.ClipList(rest))
+	}
+	w.warnSplitTime()
+	w.warnLists()
+	w.warnCollisions()
+	w.warnConstant()
+	if core.NotesOf(p).Trained {
+		w.warnUnlisted()
+	}
+	return w.out
+}
+
+// warnColumn adds the warnings about one column's values. The second argument lists the columns that already have a
+// warning about target leakage.
+func (w *warner) warnColumn(col *csvColumn, leaking []string) {
+	written := &w.Rows.Columns[col.At]
+	if written.Assumed != "" && w.Rows.Reader.Format().Separator != ',' {
+		w.warnAbout(core.Topic{Kind: "decimals of " + col.Name}, "decimal", `column %q: %q was read with decimals; use %s if the point separates thousands`,
+			col.Name, written.Assumed, remedy.Set("data.decimal", ","))
+	}
+	w.warnDominant(col, core.NotesOf(w.part).Trained)
+	if !core.NotesOf(w.part).Trained {
+		return // The remaining warnings concern what the model learns, so they apply only to training data.
+	}
+	if col.otherZone != "" {
+		w.warn("zones."+col.Name, "%s", col.otherZone)
+	}
+	if written.Bare != "" {
+		w.warn("columns."+col.Name, "%s", withoutUnit(written))
+	}
+	if message := col.lookalike.Warning(); message != "" {
+		w.warnOf(finding.Lookalike, "columns."+col.Name, "%s", message)
+	}
+	w.warnWords(col)
+	w.warnValues(col)
+	w.warnClassNumbers(col)
+	if !IsTarget(w.Opts, col.Name) && col.Name != w.Opts.Weight && col.Present+col.Missing >= core.MinRows && !slices.Contains(leaking, col.Name) {
+		w.warnInput(col)
+	}
+}
+
+// warnConstant warns about columns that have the same value in every training row. If there are many, as in tables of
+// pixels, it combines them into a single warning.
+func (w *warner) warnConstant() {
+	if n := len(w.constant); n > 3 {
+		// Stay silent if only a minority of a wide table's columns are constant. That is normal in gene expression
+		// data, and there would be too many to list.
+		if 2*n < w.others {
+			return
+		}
+		w.warnOf(finding.Constant, "columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
+		return
+	}
+	for _, name := range w.constant {
+		if w.Opts.isSeries {
+			w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
+				"and the errors do not show it; otherwise use %s", remedy.Column(name, "ignore"))
+			continue
+		}
+		w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows, which tells nothing; use %s", remedy.Column(name, "ignore"))
+	}
+}
+
+// cellError matches the error text that a spreadsheet shows for a failed formula, such as #DIV/0!.
+var cellError = unicode15.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
+
+// warnWords warns about categories that are probably unintended: markers for missing values, spreadsheet errors, values
+// with control characters, and different spellings of one category.
+func (w *warner) warnWords(col *csvColumn) {
+	kind := "a " + col.Type
+	if col.Type == core.ColID {
+		kind = "an id"
+	}
+
+	folded := map[string]string{}
+	for _, word := range col.Categories {
+		// Do not warn about the default markers. If one of them is a category, the job deliberately removed it from
+		// missing_words.
+		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) {
+			w.warn("missing_words", "column %q: %q is %s of its own; add it to missing_words if it means that there is no value", col.Name, word, kind)
+		}
+		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
+			w.warn("columns."+col.Name, "%q is %s of its own; correct it in the file", wording.Clip(word), kind)
+		}
+		fold := strings.TrimRight(unicode15.ToLower(strings.Join(strings.Fields(word), " ")), ".")
+		if other, again := folded[fold]; again && col.Type == core.ColCategory {
+			w.warnOf(finding.Spellings, "columns."+col.Name, "%q and %q are two categories; write them alike if they are one", other, word)
+		}
+		folded[fold] = word
+	}
+}
+
+// nines matches sentinel numbers that often stand for a missing value, such as -99, 999 and -9999.
+var nines = regexp.MustCompile(`^(-99+|999+)$`)
+
+// warnValues warns if a numeric column contains an extreme value such as -999 that probably stands for a missing value.
+func (w *warner) warnValues(col *csvColumn) {
+	if col.Type != core.ColNumber || col.Present < core.MinRows {
+		return
+	}
+	code := ""
+	switch low, high := fmt.Sprint(col.Min), fmt.Sprint(col.Max); {
+	case nines.MatchString(low) && col.Min < 0 && col.MinCount > 1 && col.SecondMin >= 0 && !math.IsInf(col.SecondMin, 0):
+		code = low
+	case nines.MatchString(high) && col.Max > 0 && col.MaxCount > 1 && col.SecondMax < col.Max/5 && !math.IsInf(col.SecondMax, 0):
+		code = high
+	}
+	if code != "" {
+		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, use %s, and set data.missing",
+			col.Name, code, remedy.Set("data.missing_words", []string{"", code}))
+	}
+}
+
+// warnClassNumbers warns if a target has no declared type and its values look like class numbers. A job with a
+// pretrained model does not have to specify a loss, so it would silently train a regression. An unnormalized target
+// gets no warning, because its loss or the model's published head already determines the task.
+func (w *warner) warnClassNumbers(col *csvColumn) {
+	untyped := len(w.Opts.Tokenizers) > 0 && col.Name == w.Opts.Target && w.Opts.Columns[col.Name] == "" && w.Opts.NormaliseTarget != "none"
+	if !untyped || col.Type != core.ColNumber || col.Fraction || col.Min < -1 || col.Min > 1 || col.Max <= col.Min {
+		return
+	}
+	advice := fmt.Sprintf("use %s if they are classes, else %s", remedy.Column(col.Name, "category"), remedy.Column(col.Name, "number"))
+	if len(w.Opts.Targets) > 1 && len(w.Opts.Outputs) == 0 {
+		advice = fmt.Sprintf("use %s if the targets are labels, else %s", remedy.Set("loss", "binary_cross_entropy"), remedy.Column(col.Name, "number"))
+	}
+	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, advice)
+}
+
+// warnUnlisted warns about columns that a job without a target does not mention. Such a job treats every row as a
+// matching pair, but an unmentioned label or score column may indicate that some rows do not match.
+func (w *warner) warnUnlisted() {
+	for _, name := range w.Rows.Names {
+		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
+			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and use %s, or name it in target",
+				name, remedy.Column(name, "ignore"))
+		}
+	}
+}
+
+// idName matches the names of identifier columns, such as "id", "user_id" and "orderID".
+var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
+
+// warnInput warns if an input column is unlikely to help the model, for example because it is constant, mostly missing,
+// or an identifier.
+func (w *warner) warnInput(col *csvColumn) {
+	rows := col.Present + col.Missing
+	field := "columns." + col.Name
+	words := 0
+	for _, n := range col.Counts {
+		if n > 0 {
+			words++
+		}
+	}
+	number := col.Type == core.ColNumber
+	switch {
+	case w.Opts.isSeries && col.Name == w.Opts.Target:
+	case isSplitColumn(col):
+		w.warn(field, "may name the split of each row, but it is an input, and the rows of all splits are trained on; "+
+			"to hold rows out, give them the value test and use %s; otherwise use %s",
+			remedy.Set("data.test", map[string]string{"column": col.Name}), remedy.Column(col.Name, "ignore"))
+	case col.Present == 0 && (number || col.Type == core.ColDate):
+		w.warnOf(finding.Empty, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
+			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
+		return
+	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
+		w.constant = append(w.constant, col.Name)
+	case len(w.targets) == 0:
+	case number && !col.Uneven && col.Present >= core.MinRows:
+		w.warnOf(finding.Useless, field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
+	case number && !col.Fraction && idName.MatchString(col.Name):
+		w.warnOf(finding.Useless, field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
+	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
+		w.warnOf(finding.Useless, field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
+	}
+	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator && (isDense(col.Type) || !col.Optional) {
+		w.warnOf(finding.Useless, field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
+	}
+}
+
+var (
+	// splitFlagName matches the name of a column that flags training rows or test rows, such as "is_train". It does not
+	// match "is_valid", which usually means something else.
+	splitFlagName = regexp.MustCompile(`(?i)^(is[_ .-]?(train|training|test)|train)$`)
+	splitName     = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
+)
+
+// isSplitColumn reports whether a column appears to record which split each row belongs to, judging by the column's name
+// or its categories. A new job obeys such a column, unless its values are ambiguous or the job chooses other test rows.
+func isSplitColumn(col *csvColumn) bool {
+	values := len(col.Categories)
+	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
+		values = int(col.Max-col.Min) + 1
+	} else if col.Type != core.ColCategory {
+		return false
+	}
+	if values == 2 && splitFlagName.MatchString(col.Name) || values >= 2 && values <= 4 && splitName.MatchString(col.Name) {
+		return true
+	}
+
+	// Require every category to be the name of a split, because "train" and "test" mean something else next to "bus" or
+	// "sales". The prefix "rest" is removed because COCO has a split called "restval".
+	counts := map[string]int{}
+	for _, category := range col.Categories {
+		counts[inventory.SplitOf(strings.TrimPrefix(category, "rest"))]++
+	}
+	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && counts[""] == 0
+}
+
+// warnRow adds a warning about one column of the current row. It does nothing for training rows, because these warnings
+// describe deviations from the training set.
+func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
+	if c.training {
+		return
+	}
+	w := core.Warning{Field: "data.columns." + col.Name, File: c.Rows.Source.Name, Line: c.Rows.Line}
+	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
+	c.RowWarnings = append(c.RowWarnings, w)
+}
+
+// warnOfEmptyRow warns if a new record has more than two input columns and all of them are missing. Such a row is
+// probably a remark or a line of units.
+func (c *RowEncoder) warnOfEmptyRow() {
+	for i := range c.Inputs {
+		if !isMissing(c.Rows, c.Inputs[i].At, c.Inputs[i].Type) {
+			return
+		}
+	}
+	if len(c.Inputs) > 2 {
+		c.RowWarnings = append(c.RowWarnings, core.Warning{Field: "data.columns", File: c.Rows.Source.Name, Line: c.Rows.Line,
+			Message: "all inputs are missing, so the prediction says nothing about this record"})
+	}
+}
+
+// checkNumber warns if a number is far outside the training range, or if its decimal separator or unit had to be
+// assumed. A model that does not store the training range has 0 for both bounds, which disables the range check.
+func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
+	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == datafile.NewRecords && assumed == c.Rows.Field(col.At) {
+		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
+	}
+	if written := &c.Rows.Columns[col.At]; written.Bare != "" && written.Bare == c.Rows.Field(col.At) {
+		c.warnRow(col, "%s", withoutUnit(written))
+	}
+	if text, ok := c.given[col.Name].(string); ok {
+		c.warnAmbiguous(col, text, v)
+	}
+	c.checkRange(col, v)
+}
+
+// farRanges is how far outside the training range a single value of a wide table must be to get its own warning, in
+// multiples of the width of that range.
+const farRanges = 10
+
+// checkRange warns if v, which is a number or an element of a vector, lies well outside the column's range in the
+// training set.
+func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
+	if c.Opts.scoresAnomalies() || col.Low == 0 && col.High == 0 || !col.isOutside(v) {
+		return
+	}
+
+	others := ""
+	// With thousands of columns, as in gene expression data, every row has a few values slightly out of range. Warn
+	// only about extreme values, or when more than a tenth of the columns are out of range.
+	if c.Opts.isOther(col.Name) {
+		usual, far := c.others/10, float64(farRanges*(col.High-col.Low))
+		isFar := far > 0 && (v < col.Low-far || v > col.High+far) && len(c.RowWarnings)-c.gapWarnings < MaxWarnedColumns
+		c.outside++
+		if c.outside != usual+1 && !isFar {
+			return
+		}
+		if usual > 0 && c.outside > usual {
+			others = fmt.Sprintf(", like the numbers of at least %d other columns", usual)
+		}
+	}
+	c.warnRow(col, "%s is outside the training range, %s to %s%s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High), others)
+}
+
+// withoutUnit returns the warning for a number without a unit in a column whose other values have one.
+func withoutUnit(c *tablefile.Column) string {
+	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, cell.UnitName(c.Unit))
+}
+
+// plainNumber formats v without an exponent, unless v is very large or very small.
+func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
+
+// RangeMargin is how far a number may lie outside the training range without a warning, as a fraction of the width of
+// that range. The margin exists because new data normally exceed the extremes of a sample a little.
+const RangeMargin = 0.25
+
+func (col *csvColumn) isOutside(v float64) bool {
+	margin := float64(RangeMargin * (col.High - col.Low))
+	return v < col.Low-margin || v > col.High+margin
+}
+
+// WarnOfDurations warns, once per column, if durations are read in the file's own unit instead of seconds. This only
+// happens under the parsing rules of release 0.3 and earlier. The warning is attached to the current row.
+func (c *RowEncoder) WarnOfDurations() {
+	if c.Opts.rules().DurationsInSeconds() {
+		return
+	}
+	for _, name := range c.Rows.Durations() {
+		if slices.Contains(c.durations, name) {
+			continue
+		}
+		c.durations = append(c.durations, name)
+		columns := slices.Concat(c.Inputs, c.targets)
+		if i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.Name == name }); i >= 0 {
+			c.warnRow(&columns[i], "its durations are read in the unit of the file, such as nanoseconds or days, as release 0.3 did; "+
+				"that must be the unit of the training data. A model that is trained anew converts them to seconds")
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package dataset
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// The functions in this file examine a table to find out how it must be split. They find nothing in other formats, in a
+// table without a target, or in a table that cannot be read. Inspect reports the errors of such a table.
+
+// These are the values of Files.Copies.
+const (
+	CopiesTogether = core.CopiesTogether
+	CopiesAppended = core.CopiesAppended
+	CopiesApart    = core.CopiesApart
+)
+
+// SplitColumn describes a column that names the split of each row. Name is empty if there is no such column. Test and
+// Validation are the numbers of rows that it marks for these splits.
+type SplitColumn = tables.SplitColumn
+
+// WithTypes returns a copy of s that reads a table with the column types and the dialect in t, a result of Profile.
+func (s Spec) WithTypes(t *profile.Table) Spec {
+	if o, ok := s.Options.(*CSV); ok {
+		s.Options = tables.Typed(*o, t)
+	}
+	return s
+}
+
+// FindSplitColumn returns the column of the training table whose values name splits, such as train and test.
+func FindSplitColumn(ctx context.Context, spec Spec, root string) SplitColumn {
+	return survey(ctx, spec, root, "split column", tables.FindSplitColumn)
+}
+
+// FindEntityColumn returns the column of the training table that looks like an id, has many small groups and determines
+// the target, such as the id of a patient. It returns "" if there is none.
+func FindEntityColumn(ctx context.Context, spec Spec, root string) string {
+	return survey(ctx, spec, root, "entity column", tables.FindEntityColumn)
+}
+
+// HasCopies reports whether the training table has more rows with equal inputs than chance explains.
+func HasCopies(ctx context.Context, spec Spec, root string) bool {
+	return survey(ctx, spec, root, "copies", tables.HasCopies)
+}
+
+// survey applies a function to all rows of the training table, and caches the result under the name kind.
+func survey[T any](ctx context.Context, spec Spec, root, kind string, find func(context.Context, *CSV, *core.Env, core.Split) (T, error)) (none T) {
+	o, whole, ok := spec.wholeTable()
+	if !ok {
+		return none
+	}
+
+	spec.Test, spec.Validation = Files{}, Files{} // All folds of a cross-validation then share one cache entry.
+	found, err := remember(ctx, spec, root, kind, func() (*T, error) {
+		found, err := find(ctx, o, spec.env(root), whole)
+		return &found, err
+	})
+	if err != nil {
+		return none
+	}
+	return *found
+}
+
+// wholeTable returns the options and all rows of the training table. ok is false unless the spec describes a table on
+// this machine in which each row is one record with a target.
+func (s *Spec) wholeTable() (o *CSV, whole core.Split, ok bool) {
+	o, ok = s.Options.(*CSV)
+	if !ok || o.Target == "" || len(o.Negatives) > 0 || s.Local() != nil {
+		return nil, whole, false
+	}
+	train, _, _ := s.splits()
+	return o, train.Whole(), true
+}
+
+// AppendedAt returns CSV.AppendedAt, or nil if the data are not a table.
+func (s *Spec) AppendedAt() []int {
+	if o, ok := s.Options.(*CSV); ok {
+		return o.AppendedAt
+	}
+	return nil
+}
+
+// DrawsLike reports whether s and old hold out the same test rows from a table, and whether they hold out the same
+// validation rows too. It disregards the settings that affect only rows which are appended to the table of old.
+func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
+	rule := func(s *Spec, f Files) Files {
+		if !core.HeldOut(f) {
+			return Files{}
+		}
+		h := s.holdout()
+		f.Group, f.Time, f.Column, f.Copies = h.Group, h.Time, h.Column, ""
+		if h.Copies == CopiesTogether || h.Copies == CopiesAppended && len(old.AppendedAt()) > 0 {
+			f.Copies = h.Copies
+		}
+		return f
+	}
+	test = rule(s, s.Test) == rule(old, old.Test)
+	return test, test && rule(s, s.Validation) == rule(old, old.Validation)
+}
+
+// Trained describes the table that a model was trained on, as far as its file records it.
+type Trained struct {
+	Data Spec      // the data section of the job that trained the model
+	Fit  shard.Fit // the model's preprocessing
+	// Records is the number of training records, and HeldOut is the number of records that were held out of the same file.
+	Records, HeldOut int64
+}
+
+// Rebuild assumes that the training table of spec begins with the model's table. It encodes the training records as the
+// model's job did, and returns their manifest, whose checksums show whether the assumption is true. It also returns the
+// number of rows of the model's table, and whether more rows follow. The manifest is nil if it cannot be built.
+func (t Trained) Rebuild(ctx context.Context, spec Spec, root string) (m *shard.Manifest, rows int64, more bool) {
+	now, isTable := spec.Options.(*CSV)
+	old := t.Data
+	old.Name, old.Scope, old.Decoding, old.TokenizerFile = spec.Name, spec.Scope, spec.Decoding, spec.TokenizerFile
+	old.Train = spec.Train
+	for _, f := range []*Files{&old.Test, &old.Validation} {
+		if !core.HeldOut(*f) {
+			*f = Files{}
+		}
+	}
+	o, whole, ok := old.wholeTable()
+	if !ok || !isTable {
+		return nil, 0, false
+	}
+	// A model file does not record where its tokenizers came from.
+	old.Options = core.Changed(o, func(c *CSV) { c.Tokenizers = now.Tokenizers })
+
+	rows, more, err := tables.RowsOfRecords(ctx, o, old.env(root), whole, t.Records+t.HeldOut)
+	if err != nil || rows == 0 {
+		return nil, 0, false
+	}
+	if more {
+		old.Train.Take = rows - old.Train.Skip
+	}
+	all, _, _ := Inspect(ctx, old, root, func(m *shard.Manifest) error {
+		tokenizers := m.Fit.Tokenizers
+		m.Fit = t.Fit
+		m.Fit.Tokenizers = tokenizers
+		return old.hooks().LayOut(m)
+	})
+	return all.Train, rows, more
+}
+
+// OccursIn reports whether there is evidence that the training table of spec contains rows that the model was trained
+// on, in whichever order. Only numeric columns with many distinct values can give such evidence.
+func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
+	o, whole, ok := spec.wholeTable()
+	if !ok {
+		return false
+	}
+	found, err := tables.HasTrainedRows(ctx, o, spec.env(root), whole, t.Fit.Columns, t.Records)
+	return found && err == nil
+}

@@ -1,0 +1,123 @@
+package resume
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// An edited job may continue an interrupted training if it would have produced the same checkpoint. The two jobs are
+// compared after their defaults are resolved, so a default that depends on an edited field counts as a change too.
+// Changing any field that is not listed below would alter the steps that are already done.
+
+// placementFields lists the job fields that only control where and when a job runs. Changing them does not prevent
+// resuming.
+func placementFields() []string {
+	return []string{"name", "priority", "workers.min", "workers.max", "workers.prefer", "workers.labels", "workers.records", "workers.features", "workers.verify",
+		"checkpoint.every", "checkpoint.keep"}
+}
+
+// remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
+// whether a particular change does.
+func remainingStepFields() []string {
+	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "score_answers"}
+}
+
+// topField matches the top-level field names in a canonical job file.
+var topField = regexp.MustCompile(`(?m)^([^\s:]+):`)
+
+// changedFields returns the fields in which two jobs differ. It ignores different spellings of the same value, and
+// fields that only control where and when a job runs.
+func changedFields(a, b *job.Spec) (changed []string) {
+	a, b = resolve.Comparable(a), resolve.Comparable(b)
+	var fields []string
+	for _, m := range topField.FindAllSubmatch(slices.Concat(a.Canonical(), b.Canonical()), -1) {
+		field := string(m[1])
+		// Compare these sections key by key, because only some of their keys prevent resuming.
+		if field != "workers" && field != "checkpoint" && (field != "early_stop" || !a.Has(field) || !b.Has(field)) {
+			fields = append(fields, field)
+			continue
+		}
+		for _, key := range slices.Concat(a.Keys(field), b.Keys(field)) {
+			fields = append(fields, field+"."+key)
+		}
+	}
+	for _, field := range slices.Compact(slices.Sorted(slices.Values(fields))) {
+		if !slices.Contains(placementFields(), field) && a.Copy(field).Override() != b.Copy(field).Override() {
+			changed = append(changed, field)
+		}
+	}
+	return changed
+}
+
+// otherFields returns an error if two jobs differ in a field that affects every training step. Such a change would
+// alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
+func otherFields(old, next *job.Spec) error {
+	for _, field := range changedFields(old, next) {
+		if !slices.Contains(remainingStepFields(), field) {
+			return fmt.Errorf("the finished steps were computed with another value of %s", field)
+		}
+	}
+	return nil
+}
+
+// sameSteps returns an error unless the new job would reach exactly the same state as the old job at the checkpoint's
+// epoch and step. Both jobs must have the same data, and must have passed otherFields.
+//
+// A custom training recipe can read any field of the job, so no change is accepted for such a job.
+func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeKind) error {
+	changed := changedFields(old.Spec, next.Spec)
+	perEpoch := old.StepsPerEpoch()
+	done := at.Epoch*perEpoch + at.Step
+	oldSteps, oldEpochs := old.Length()
+	steps, _ := next.Length()
+	switch recipe := old.Spec.Net.Recipe.Kind; {
+	case old.Plan.WholeBatch() != next.Plan.WholeBatch():
+		return errors.New("workers.records changes the statistics of batch_norm")
+	case len(changed) == 0:
+		return nil
+	case slices.ContainsFunc(custom, func(k nn.RecipeKind) bool { return k.Name == recipe }):
+		return fmt.Errorf("the recipe %s may depend on %s", recipe, changed[0])
+	case at.Epoch >= oldEpochs || at.Step > min(perEpoch, oldSteps-at.Epoch*perEpoch):
+		// The checkpoint is past the regular epochs. A refit on all data counts as an extension of the last epoch.
+		return errors.New("its epochs have ended")
+	case done > steps || done == steps && at.Step == 0 && next.Refit != nil:
+		return fmt.Errorf("it has done %d steps, and the job now ends after %d", done, steps)
+	case done == oldSteps && steps != done && old.Plan.LocalSteps() > 0:
+		return errors.New("its last round of local steps was cut short")
+	case patience(next.Spec) < patience(old.Spec):
+		return errors.New("with less patience it may have stopped already")
+	case slices.Contains(changed, "schedule") && (old.Spec.Net.Schedule.Kind == "plateau" || next.Spec.Net.Schedule.Kind == "plateau"):
+		return errors.New("the schedule plateau follows the finished epochs")
+	case (steps != oldSteps || slices.Contains(changed, "schedule")) && (schedulesMore(old.Spec.Net) || schedulesMore(next.Spec.Net)):
+		return errors.New("the momentum or the schedule of a group may now differ in the finished steps")
+	}
+	// A schedule may depend on the length of the job, so check that every finished step keeps its learning rate.
+	for update := range done {
+		if old.Plan.RateFactor(update) != next.Plan.RateFactor(update) {
+			return fmt.Errorf("the schedule now gives step %d another learning rate, and %d steps are done", update+1, done)
+		}
+	}
+	return nil
+}
+
+// schedulesMore reports whether a job schedules anything besides the global learning rate (nn.Plan.RateFactor): the
+// momentum, or the learning rate of a parameter group.
+func schedulesMore(s nn.Spec) bool {
+	return s.Schedule.Fields["momentum"] != nil || slices.ContainsFunc(s.Groups, func(g nn.Group) bool { return g.Schedule.Kind != "" })
+}
+
+// patience returns the job's early-stopping patience, or 0 if it does not use early stopping.
+func patience(s *job.Spec) int {
+	if s.Net.EarlyStop == nil {
+		return 0
+	}
+	return nn.Args(s.Net.EarlyStop.Fields).Int("patience")
+}

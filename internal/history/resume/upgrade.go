@@ -1,0 +1,224 @@
+package resume
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/data/manifests"
+	"github.com/lockstep-ml/lockstep/internal/history/provenance"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// Defaults change between releases, so after an upgrade the same command may resolve to a different job. A training
+// that another release began therefore continues with the job as that release resolved it, which is stored in
+// Training.Inherited.
+
+func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number }
+
+// inherit applies to a training whose checkpoint was saved by a different lockstep release. It reconstructs the job as
+// that release ran it, and stores it in t.Inherited.
+//
+// It checks that the job and its data match the checkpoint's digest. The workers make the same check, but on a mismatch
+// they would start from scratch and overwrite the checkpoint.
+func (n *Successor) inherit(ctx context.Context, t *Training) error {
+	cause := errors.New("this release resolves its job or encodes its data differently")
+	for text := range n.storedJobs(ctx, t) {
+		j, err := n.resolveStored(ctx, t, text)
+		if err != nil {
+			cause = err
+			continue
+		}
+
+		jobs := append(slices.Clone(t.Resolved), text)
+		m := manifestsOf(j)
+		data := manifests.Encode(m.Train, m.Test, m.Validation)
+		if err := t.migrateRecommender(text, data); err != nil {
+			return err
+		}
+
+		fits := func(spec string) bool { return manifests.Digest([]byte(spec), data[0], data[1], data[2]) == t.digest }
+		if slices.ContainsFunc(jobs, fits) {
+			t.Inherited, t.takenOver = j, true
+			t.Runs(text)
+			return nil
+		}
+	}
+
+	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
+}
+
+// migrateRecommender updates the data digest in a recommender's checkpoint from release 0.4, so that the workers accept
+// it. That release's data manifests lacked the field shard.Interactions.Extensible, which does not affect training. The
+// checkpoint is updated only if that is the only difference.
+func (t *Training) migrateRecommender(spec string, data [][]byte) error {
+	old := func(i int) []byte { return bytes.ReplaceAll(data[i], []byte(`,"extensible":true`), nil) }
+	digest := manifests.Digest([]byte(spec), data[0], data[1], data[2])
+	if t.digest == digest || t.digest != manifests.Digest([]byte(spec), old(0), old(1), old(2)) {
+		return nil
+	}
+
+	state, err := checkpoint.Load(t.Checkpoint())
+	if err != nil {
+		return err
+	}
+	state.Job, t.digest = digest, digest
+	return atomicfile.Write(t.Checkpoint(), func(w io.Writer) error {
+		_, _, err := checkpoint.Encode(w, state)
+		return err
+	})
+}
+
+// storedJobs yields candidates for the text of a training's resolved job. Normally the training has recorded that text,
+// so there is only one. Release 0.4 did not record it, so several reconstructions are tried.
+func (n *Successor) storedJobs(ctx context.Context, t *Training) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if len(t.Resolved) > 0 {
+			yield(t.Resolved[len(t.Resolved)-1])
+			return
+		}
+
+		if text, err := n.Runs.Job(t.Run); err == nil && !yield(string(text)) {
+			return
+		}
+		if spec, err := n.resolveAsFirstRelease(ctx, t); err == nil && !yield(string(spec.Canonical())) {
+			return
+		}
+		yield(t.Job.Spec)
+	}
+}
+
+// resolveAsFirstRelease resolves a training's job as release 0.4 would have, without the defaults that were added
+// later.
+func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*job.Spec, error) {
+	spec, err := n.decode(t, t.Job.Spec)
+	if err != nil {
+		return nil, err
+	}
+
+	j, err := n.resolveAsTrained(ctx, t, spec)
+	if err != nil {
+		return nil, err
+	}
+	return j.Spec.With(spec.Copy("data.rules"))
+}
+
+// resolveStored decodes the job that an interrupted training has stored, and prepares it with its data. The job's
+// workers.min field was adjusted to the cluster that last ran the training, so it is replaced by the current job's
+// value.
+func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
+	spec, err := n.decode(t, provenance.MarkResolved(text, t.Job.Edition))
+	if err == nil {
+		spec, err = spec.With(n.Spec.Copy("workers.min"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n.resolveAsTrained(ctx, t, spec)
+}
+
+func (n *Successor) resolveAsTrained(ctx context.Context, t *Training, spec *job.Spec) (*prepare.Job, error) {
+	spec, err := provenance.AsTrained(spec, t.Job.Edition)
+	if err != nil {
+		return nil, err
+	}
+	return n.resolve(ctx, spec)
+}
+
+// inheritChanged lets an edited job take over a training that another release began. It reconstructs that release's job
+// first, and then applies the same checks as takeOver.
+func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
+	old, err := n.decode(t, t.Job.Spec)
+	if err != nil {
+		return err
+	}
+	if err := otherFields(old, n.Spec); err != nil {
+		return err
+	}
+
+	if err := t.recover(ctx); err != nil {
+		return err
+	}
+	if err := n.inherit(ctx, t); err != nil {
+		return err
+	}
+	t.Runs(string(resolve.Text(t.Inherited.Spec)))
+
+	changed := *n
+	if changed.resolved, err = n.resolveAsTrained(ctx, t, n.Spec); err != nil {
+		return err
+	}
+	t.Inherited = changed.resolved
+	return changed.takeOver(ctx, t, func() error { return nil })
+}
+
+// continueInherited prepares to resume a training that another release began with the same command. If that fails, it
+// unlocks the training.
+func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training) (*Training, error) {
+	if err := n.inherit(ctx, t); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", t.dir, err), t.lock.Close())
+	}
+
+	note := "another release began the interrupted training, which keeps the settings that it had then"
+	if old, err := n.decode(t, t.Job.Spec); err != nil || len(changedFields(old, n.Spec)) > 0 {
+		note += "; for a new one, " + n.Job.changes(t.Job)
+	}
+	s.Say(note)
+	s.noteDifferences(t)
+
+	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
+	t.Job.Files = n.Job.Files
+	return t, nil
+}
+
+// changesVersion reports whether the user has changed the job's version, which selects its defaults, since the training
+// began. Comparing Job.Spec does not reveal such a change.
+func (n *Successor) changesVersion(t *Training) bool {
+	if len(t.Resolved) == 0 {
+		return false
+	}
+
+	then := defaults.MarkOf([]byte(t.Resolved[len(t.Resolved)-1])).Version
+	chosen := n.Written != nil && n.Written.Has("version") || !t.ofOtherRelease() && then != 0
+	return chosen && then != defaults.Of(resolve.Versioned(n.Spec)).Version
+}
+
+// continueInVersion resumes a training after the user has changed the job's version. If the new version would alter the
+// finished steps, it unlocks the training and returns an error.
+func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training) (_ *Training, err error) {
+	if t.ofOtherRelease() {
+		err = n.inheritChanged(ctx, t)
+	} else {
+		err = n.takeOver(ctx, t, func() error { return nil })
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: it began with another version: %w\n  undo the change of version, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
+	}
+
+	s.Say("the version has changed, which leaves the finished steps as they are")
+	s.noteDifferences(t)
+	return t, nil
+}
+
+// noteDifferences warns the user if this release may compute the remaining steps differently from the release that
+// began the training.
+func (s Store) noteDifferences(t *Training) {
+	if t.Inherited == nil {
+		return
+	}
+	if reasons := edition.Reasons(t.Job.Edition, provenance.Traits(t.Inherited)); len(reasons) > 0 {
+		s.Say("warning: the model may differ from that of an uninterrupted training, and then cannot be verified:\n  " + strings.Join(reasons, "\n  "))
+	}
+}

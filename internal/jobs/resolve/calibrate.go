@@ -1,0 +1,34 @@
+package resolve
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// calibrate turns on temperature calibration for a classifier that consists of a pretrained model and a new head.
+func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
+	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
+		return r.spec, nil
+	}
+	d, p := r.draft(), r.spec.Pretrained[0]
+	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && r.ungrouped.CanScale {
+		d.Set("calibrate", true)
+	}
+	return d.Apply()
+}
+
+// calibrationForLoss removes the default temperature calibration from a job with "model: auto" if the job continues a
+// model that was trained with a modified cross-entropy loss, such as label smoothing. The job inherits that loss, and
+// calibration would undo its effect.
+func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
+	old := draft.Draft{Spec: h.old.Job}
+	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {
+		return completed, nil
+	}
+	return completed.With(h.Copy("calibrate"))
+}

@@ -1,0 +1,56 @@
+package resolve_test
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
+	tier.From(t, tier.CI)
+	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 32, false)
+	for _, c := range []struct {
+		name, root, text, sets string
+		want                   int
+	}{
+		{"LoRA", wide, tunedLlama, "", 10},
+		{"full", wide, tunedLlama, "model.mode=full", 10},
+		{"int8", wide, tunedLlama, "precision=int8", 10},
+		{"opted out", wide, tunedLlama, "edition=9", 9},
+		{"float32", wide, tunedLlama, "precision=float32", 9},
+		{"narrow", narrow, tunedLlama, "precision=mixed", 9},
+		{"from scratch", wide, ownGPT, "scale.machines=2", 9},
+		{"trial of an old search", wide, string(defaults.Mark{Version: defaults.Release07}.AddTo([]byte(tunedLlama))), "", 9},
+	} {
+		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
+		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != (is10 || c.sets == "edition=9") || j.Plan.HasOutlierChannels() != is10 {
+			t.Errorf("%s: want edition %d, got\n%s", c.name, c.want, j.Spec.Canonical())
+		}
+
+		for _, text := range [][]byte{j.Spec.Canonical(), resolve.Text(j.Spec), resolve.File(j.Spec)} {
+			stored, err := job.Decode("stored.yaml", text, nil)
+			noError(t, err)
+			if again := resolveScaled(t, c.root, stored); !maps.Equal(hashed(t, again), hashed(t, j)) {
+				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, text, again.Spec.Canonical())
+			}
+		}
+	}
+}
+
+func TestPlanHasTheCostsOfItsEdition(t *testing.T) {
+	root := llamaRoot(t, 384, false)
+	plan := func(sets ...string) string {
+		sets = append(sets, "model.mode=full", "precision=mixed", "data.length=32", "global_batch=8", "epochs=2000", "optimizer=adamw",
+			"scale={machines: 8, cores: 1, network: 100Gbit, latency: 0s}")
+		return resolveScaled(t, root, decode(t, tunedLlama, sets...)).ScaleNote()
+	}
+
+	if got, named, old := plan(), plan("edition=10"), plan("edition=9"); got != named || got == old {
+		t.Errorf("without an edition, %s\nwith edition 10, %s\nwith edition 9, %s", got, named, old)
+	}
+}

@@ -1,0 +1,92 @@
+package resolve_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestPlansExpectAMissingMachine(t *testing.T) {
+	t.Parallel()
+	root := textRoot(t)
+	plan := func(sets ...string) *job.Spec {
+		return resolved(t, root, nextCharacter, append([]string{"scale={machines: 4, cores: 1, network: 10Gbit}", adjustAll}, sets...)...).Spec
+	}
+
+	for _, machines := range []int{4, 8} {
+		s, left := plan(fmt.Sprint("scale.machines=", machines)), machines-1
+		busiest, equal := (s.Lanes+left-1)/left, float64(s.Lanes)/float64(left)
+		if s.Scale.Planned != machines || s.Lanes%machines != 0 || float64(busiest) > 1.35*equal {
+			t.Errorf("without one of %d machines, another computes %d of %d lanes", s.Scale.Planned, busiest, s.Lanes)
+		}
+	}
+
+	for set, want := range map[string]int{"version=0.9": 4, "scale.machines=2": 2, "scale.adjust=[global_batch, lr, warmup, epochs]": 1} {
+		if s := plan(set); s.Lanes != want {
+			t.Errorf("%s: %d lanes, want %d", set, s.Lanes, want)
+		}
+	}
+}
+
+// More quantized lanes send more bits, so a job that waits for its links keeps one lane on each machine.
+func TestPlansWeighTheCostOfLanes(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	for network, want := range map[string]int{"30Mbit": 8, "1Gbit": 32} {
+		if j := resolved(t, root, tuningJob(), slowEight, "scale.network="+network); j.Spec.Scale.Planned != 8 || j.Spec.Lanes != want {
+			t.Errorf("%s: %s, want %d lanes", network, planSummary(j), want)
+		}
+	}
+}
+
+// A record of this network has 24 MB of activations, so a lane of 256 records needs more memory than a plan may use.
+func TestPlansSplitLanesThatNeedTooMuchMemory(t *testing.T) {
+	t.Parallel()
+	const wide = `name: wide
+data: {format: csv, train: numbers.csv, target: y, columns: {y: number}}
+model: [{dense: 3000000}, relu, {dense: 1}]
+loss: mse
+optimizer: {adam: 0.001}
+global_batch: 32
+lanes: 1
+epochs: 1000
+`
+	root, cluster := scaleRoot(t), job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e6, Adjust: job.AdjustableSettings()}
+	for version, want := range map[string]int{"0.10": 1024, "0.11": 2048} {
+		j := resolved(t, root, wide, "version="+version)
+		if got := 32 * resolve.NewPlanner(fitted(j), cluster).BestGrowth(8); got != want {
+			t.Errorf("version %s plans a batch of %d for eight machines, want %d", version, got, want)
+		}
+	}
+}
+
+// A worker of this job computes its four lanes in four passes, and only the last of them overlaps with the all-reduce.
+// The planner compares its plans with the unchanged job, so it must account for that in both.
+func TestTheUnchangedJobIsEstimatedLikeAPlan(t *testing.T) {
+	t.Parallel()
+	const wide = `name: wide
+data: {format: csv, train: numbers.csv, target: y, columns: {y: number}}
+model: [{dense: 3000000}, relu, {dense: 1}]
+loss: mse
+optimizer: {adam: 0.001}
+global_batch: 256
+lanes: 8
+epochs: 10
+workers: {min: 2}
+`
+	root, cluster := scaleRoot(t), job.Scale{Machines: 2, Cores: 1, BitsPerSecond: 1e9}
+	seconds := map[string]float64{}
+	for _, version := range []string{"0.10", "0.11"} {
+		j := fitted(resolved(t, root, wide, "version="+version))
+		p := resolve.NewPlanner(j, cluster)
+		seconds[version] = p.UnchangedSeconds()
+		if asPlan := p.VariantSeconds(j, 2); seconds[version] != asPlan {
+			t.Errorf("version %s: the job takes %g s unchanged, but %g s as a plan", version, seconds[version], asPlan)
+		}
+	}
+	if seconds["0.11"] <= seconds["0.10"] {
+		t.Errorf("the estimates are %v, but version 0.11 should expect less overlap", seconds)
+	}
+}

@@ -1,0 +1,231 @@
+package resolve
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Scaling produces the messages that explain a job's cluster plan to the user. The zero value represents a job without
+// a plan.
+type Scaling struct {
+	job    *Fitted
+	choice *choice
+}
+
+// Warnings returns warnings about what limits the plan's speed-up, and about risks to the model's quality.
+func (p Scaling) Warnings() []dataset.Warning {
+	if p.choice == nil {
+		return nil
+	}
+	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings(), p.choice.extrapolationWarnings())
+}
+
+// Note returns a line that describes how the job's settings were adapted to its cluster. It is empty if the job
+// describes no cluster, was adapted earlier, or is left unchanged on one machine.
+func (p Scaling) Note() string {
+	c, j := p.choice, p.job
+	if c == nil || c.job == c.base && c.machines == 1 && c.droppedPrefixGain == 0 {
+		return ""
+	}
+	s := j.Spec
+	steps, lastEpoch := j.Length()
+	epochs := float64(steps) / float64(j.StepsPerEpoch())
+	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // With fewer digits, %g would print an exponent.
+	length := fmt.Sprintf("%.*g epochs", digits, epochs)
+	if strings.Contains(length, ".") { // Other messages count the incomplete epoch as a whole one.
+		length += fmt.Sprint(", ending within epoch ", lastEpoch)
+	}
+	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
+		fmt.Sprintf("%d steps (%s)", steps, length), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
+		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	if old := c.base.Spec.GlobalBatch; old != s.GlobalBatch {
+		chosen[0] += fmt.Sprintf(" (was %d)", old)
+	}
+	if kind := s.Net.Optimizer.Kind; kind != c.base.Spec.Net.Optimizer.Kind {
+		chosen = slices.Insert(chosen, 0, "optimizer "+kind)
+	}
+	if c.local {
+		chosen = append(chosen, fmt.Sprint("local_steps ", localSteps))
+	}
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema", "lr_decay")...)
+	for i, old := range c.base.Spec.Net.Groups {
+		if factor := s.Net.Groups[i].LRFactor; factor != old.LRFactor {
+			chosen = append(chosen, fmt.Sprintf("%s.lr_factor %g (was %g)", old.Path, factor, old.LRFactor))
+		}
+	}
+	for _, field := range changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience") {
+		chosen = append(chosen, "schedule."+s.Net.Schedule.Kind+"."+field)
+	}
+	if s.Net.EarlyStop != nil {
+		for _, field := range changedFields(*c.base.Spec.Net.EarlyStop, *s.Net.EarlyStop, "patience") {
+			if _, all := j.Length(); nn.Args(s.Net.EarlyStop.Fields).Int("patience") >= all {
+				field += " (the job trains all epochs, and no longer stops early)"
+			}
+			chosen = append(chosen, "early_stop."+field)
+		}
+	}
+	if c.base.normalizesBatch() && !j.normalizesBatch() {
+		chosen = append(chosen, "batch_norm over each lane")
+	}
+	if c.droppedPrefixGain > 0 {
+		chosen = append(chosen, fmt.Sprintf("shared_prefix false (the plan is faster without it, but on one machine the shared prompt "+
+			"makes the job %.1f times as fast)", c.droppedPrefixGain))
+	}
+	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
+}
+
+// Unplanned returns the job as it would be without its "scale" section, or nil if Note is empty. It also returns nil if
+// the job is valid only with a plan, for example because it asks for more workers than its default lanes allow.
+func (p Scaling) Unplanned() *Fitted {
+	if p.Note() == "" {
+		return nil
+	}
+	j, err := p.job.variant(p.choice.unplanned)
+	if err != nil {
+		return nil
+	}
+	return j
+}
+
+// earlyStopNote returns a caveat for time estimates if the job has early stopping, because the estimates assume that
+// all steps run.
+func (j *Fitted) earlyStopNote() string {
+	if j.Spec.Net.EarlyStop == nil {
+		return ""
+	}
+	return " if neither stops early"
+}
+
+// unevenNote returns a phrase that says that the speed-up is relative to the fastest machine. It is empty if the
+// machines are about equally fast.
+func (c *choice) unevenNote() string {
+	if !survey.Uneven(c.base.Spec.Scale.Speeds) {
+		return ""
+	}
+	return " on the fastest"
+}
+
+// muonNote returns a phrase with the part of the speed-up that comes from switching to Muon, and not from the cluster.
+// It is empty if that part is negligible.
+func (c *choice) muonNote() string {
+	if c.muonSpeedup < minGain || c.machines == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (%.1f by Muon alone)", c.muonSpeedup)
+}
+
+// caveat returns a phrase to print after the speed-up of a plan that is suggested but not applied.
+func (c *choice) caveat() string {
+	if c.qualityRisk() != "" {
+		return ", at a risk to the quality"
+	}
+	return c.muonNote()
+}
+
+// changedFields compares the given fields of a setting, such as the optimizer, before and after the job was adapted to
+// a cluster. It returns "name value" for each field that has changed.
+func changedFields(old, planned nn.Node, names ...string) (changed []string) {
+	for _, name := range names {
+		if value := planned.Fields[name]; value != old.Fields[name] {
+			changed = append(changed, fmt.Sprint(name, " ", value))
+		}
+	}
+	return changed
+}
+
+// limitWarnings explains why a plan uses fewer machines than the job offers, or that settings specified by the user
+// prevent a faster plan.
+func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
+	s, why := j.Spec.Scale, ""
+	switch most := j.Spec.Workers.Max; {
+	case most < c.machines:
+		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove it, or plan for %d", most, machines(c.machines), most)}}
+	case c.adjusted != nil && s.Machines == 1:
+		return nil
+	case c.adjusted != nil:
+		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: %s",
+			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), remedy.Adjust(s.Machines))
+	case c.machines < s.Machines && survey.Uneven(speedsOf(*c.base.Spec.Scale)[:c.machines+1]):
+		why = "the others are too slow to repay their communication"
+	case c.machines < s.Machines:
+		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
+	default:
+		return nil
+	}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+}
+
+// batchLimit returns the part of a warning that explains why a larger batch cannot make up for a slow network.
+func (c *choice) batchLimit() string {
+	base, batch := c.base.Spec, c.job.Spec.GlobalBatch
+	steps, _ := c.job.Length()
+	if c.tunesWithMuon && !slices.Contains(c.named, "global_batch") {
+		return fmt.Sprintf("at a batch of %d; fine-tuning with Muon needs at least %d steps, and allows at most %d times the original batch of %d",
+			batch, minMuonTuningSteps, maxTuningGrowth, base.GlobalBatch)
+	}
+	if fewest := fewestSteps(base, 2*batch); markOf(base).Version.Table().PlansCounters && steps < 2*fewest {
+		return fmt.Sprintf("at a batch of %d; a plan enlarges the batch further only if at least %d steps remain, to keep the model's quality, "+
+			"and doubling it would halve this plan's %d steps", batch, fewest, steps)
+	}
+	if slices.Contains(c.named, "global_batch") {
+		return fmt.Sprintf("at the batch of %d that the job names, and adjusting that would gain little", batch)
+	}
+
+	steps, _ = c.base.Length()
+	return fmt.Sprintf("or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time", steps, base.GlobalBatch)
+}
+
+func machines(n int) string {
+	if n == 1 {
+		return "1 machine"
+	}
+	return fmt.Sprint(n, " machines")
+}
+
+// SuggestScale returns a note that suggests adding a "scale" section to the job, if adapting the job to the cluster
+// would finish it much sooner. Otherwise it returns nil. The first argument is the job as the user wrote it. The
+// cluster may be nil.
+func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
+	if cluster == nil || j.Spec.Scale != nil {
+		return nil
+	}
+	s := *cluster
+	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), cmp.Or(s.Latency, job.DefaultLatency), openSettings(given)
+	if given.Has("workers.max") {
+		s.Machines = min(s.Machines, given.Workers.Max)
+	}
+
+	p, now := newPlanner(j, s), math.Inf(1)
+	for n := 1; n <= min(s.Machines, j.Spec.Workers.Max); n++ {
+		now = min(now, p.variantSeconds(j, n))
+	}
+	if now < minSuggestedSeconds {
+		return nil
+	}
+	c, adjust := p.search(), []string(nil)
+	if c.adjusted != nil {
+		c, adjust = *c.adjusted, c.named
+	}
+	if now < muchSooner*c.seconds {
+		return nil
+	}
+	effect := "changes the result"
+	if c.qualityRisk() != "" {
+		effect += " and may lose quality"
+	}
+	s.Machines, s.Adjust = c.machines, adjust
+	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with %s, which %s",
+		now/c.seconds, remedy.Set("scale", remedy.Verbatim(formatScale(s))), effect)}
+}

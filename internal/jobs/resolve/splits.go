@@ -1,0 +1,219 @@
+package resolve
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// refinesSplits reports whether the job reads a table whose splits are not final yet.
+func (r *resolver) refinesSplits() bool {
+	return r.draft().MayRefineSplits() && !defaults.Of(r.spec).Resolved
+}
+
+// splitColumn holds out the rows that a column of the table marks as test or validation, unless the user has chosen
+// these splits. An automatic job has done that already, before it chose its inputs.
+func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
+	d := r.draft()
+	isOpen := func(path string) bool {
+		return !d.Has(path) || r.start.Training != nil && (chose(d.Spec, path+".fraction") || chose(d.Spec, path+".column"))
+	}
+	if !r.refinesSplits() || !r.defaults().ObeysSplitColumn || r.automatic != nil || !isOpen("data.test") {
+		return r.spec, nil
+	}
+
+	// A split column that the job has inherited from its start model may not exist in the new table.
+	drawInstead := func(path string, fraction float64) {
+		split := object{"fraction": fraction}
+		if table := d.Data.Options.(*dataset.CSV); table.Columns[table.Target] == profile.Category {
+			split["stratify"] = true
+		}
+		d.Replace(path, split)
+	}
+	if d.Data.Test.Column != "" {
+		drawInstead("data.test", r.defaults().TestFraction)
+	}
+	if d.Data.Validation.Column != "" && isOpen("data.validation") {
+		drawInstead("data.validation", r.defaults().ValidationFraction)
+	}
+	if _, err := d.Apply(); err != nil {
+		return nil, err
+	}
+
+	d.ObeyColumn(dataset.FindSplitColumn(ctx, d.Data, r.root), isOpen)
+	return d.Apply()
+}
+
+// separateRows makes sure that the rows which a job draws from its table are new to the model. Old rows stay in the
+// splits that they had for the start model, and related rows stay in one split.
+func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
+	d := r.draft()
+	if !r.refinesSplits() {
+		return r.spec, nil
+	}
+	data := r.spec.Data
+	split := d.RandomSplit()
+	// The rule for appended copies, which a job may have inherited, does not cover the copies within a new table.
+	copies := cmp.Or(data.Test.Copies, data.Validation.Copies)
+	copiesOpen := split != "" && r.defaults().KeepsRelatedRows && (copies == "" || copies == dataset.CopiesAppended)
+
+	kept, appended, err := r.keepOldSplits(ctx, d)
+	switch {
+	case err != nil:
+		return nil, r.spec.Explain(err)
+	// The old rows must be drawn by the old rules, so a new rule can only apply to the appended rows. It would also move
+	// rows that were appended for an earlier model, so it is too late for it if there are any.
+	case kept:
+		isFirstAppend := appended && len(r.start.Training.Data.AppendedAt()) == 0
+		if isFirstAppend && copiesOpen && d.RandomSplit() != "" && dataset.HasCopies(ctx, data, r.root) {
+			d.Set(split+".copies", dataset.CopiesAppended)
+		}
+	case d.GroupEntities(ctx, data, r.root) != "":
+	case copiesOpen && dataset.HasCopies(ctx, data, r.root):
+		d.Replace(split+".copies", dataset.CopiesTogether)
+		d.Because(split+".copies", "the table repeats more rows than chance explains")
+	}
+	if _, err := d.Apply(); err != nil {
+		return nil, err
+	}
+
+	r.keepNumericInputs(d)
+	return d.Apply()
+}
+
+// keepNumericInputs states the type of a numeric column that the start model reads, and by which the job now splits its
+// table. Without a type, such a column would be ignored, and the inputs would no longer fit the model.
+func (r *resolver) keepNumericInputs(d *draft.Draft) {
+	if r.start.Data == nil || !r.defaults().TestsUnseenRows {
+		return
+	}
+	if keepsInput, _ := r.start.Keeps(&d.Start); !keepsInput {
+		return
+	}
+
+	test, validation := d.Data.Test, d.Data.Validation
+	splitBy := []string{test.Group, test.Column, validation.Group, validation.Column}
+	stated, _ := d.Value("data.columns").(object)
+	missing := object{}
+	for _, c := range r.start.Data.Fit.Columns {
+		isIgnored := d.Data.Options.(*dataset.CSV).Columns[c.Name] == profile.Ignore
+		if c.Type == profile.Number && slices.Contains(splitBy, c.Name) && isIgnored && stated[c.Name] == nil {
+			missing[c.Name] = c.Type
+		}
+	}
+	if len(missing) > 0 {
+		d.Replace("data.columns", draft.Overlay(stated, missing))
+	}
+}
+
+// keepOldSplits handles a job that continues a model and draws its held-out rows at random. kept is true if the job's
+// table begins with the model's table, and is split in the same way. If rows have been appended, keepOldSplits also sets
+// data.appended_at. It returns an error if the job would be tested on the model's training rows.
+func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, appended bool, err error) {
+	if d.Has("data.appended_at") {
+		return slices.Max(append(d.Data.AppendedAt(), 0)) > 0, false, nil
+	}
+	data, old := d.Data, r.start.Training
+	if !r.defaults().TestsUnseenRows || old == nil ||
+		!slices.Equal(draft.Texts(d.Value("data.target")), draft.Texts(old.Value("data.target"))) {
+		return false, false, nil
+	}
+
+	// A split column is no protection if the model was trained on a random split, which disregarded that column.
+	drawsTest := data.Test.Fraction > 0 || data.Test.Folds > 0 || data.Test.Column != "" && old.Data.Test.Fraction > 0
+	if !drawsTest && data.Validation.Fraction == 0 || data.Test.Time+data.Validation.Time != "" {
+		return false, false, nil
+	}
+
+	trained := trainedOn(r.start)
+	rebuilt, rows, more := trained.Rebuild(ctx, data, r.root)
+	begins := rebuilt != nil && startmodel.Digest(rebuilt) == r.start.Splits[shard.Train].SHA256
+	if begins {
+		inheritRelatedRows(d, &old.Data)
+		if _, err := d.Apply(); err != nil {
+			return false, false, err
+		}
+	}
+	if sameTest, _ := d.Data.DrawsLike(&old.Data); begins && sameTest && !old.Data.Refit {
+		borders := old.Data.AppendedAt()
+		if more {
+			borders = append(slices.Clone(borders), int(rows))
+		}
+		if len(borders) > 0 {
+			d.Set("data.appended_at", borders)
+			d.Because("data.appended_at", "the table begins with the rows of the start model")
+		}
+		return true, more, nil
+	}
+
+	if !drawsTest || !begins && !trained.OccursIn(ctx, data, r.root) {
+		return false, false, nil
+	}
+
+	// The table may have changed without moving a test row, for example because a training row was corrected. An error
+	// in the data is reported later, unless the job is refused here.
+	if now, err := ReadData(ctx, d.Spec, r.root); err == nil && now.Test != nil && r.start.Isolates(shard.Test, now.Test, now.Train) {
+		return true, false, nil
+	}
+
+	cause, advice := "rows have been removed, changed or reordered since", "Append the new rows to the model's unchanged table"
+	switch {
+	case begins && old.Data.Refit:
+		cause, advice = "data.refit left none of them out", "Continue from a model without refit"
+	case begins && InTrainingFile(old.Data.Test):
+		cause, advice = "the job splits the table differently", "Keep the model's split with "+remedy.Set("data.test", old.Value("data.test"))
+	case begins:
+		cause, advice = "none of them were held out for testing", "Leave out data.test"
+	}
+	return false, false, trainedRowsError(d.Spec, cause, advice)
+}
+
+// inheritRelatedRows copies the start model's rules for groups, copies and stratification to a job that splits the same
+// table at random and states no such rules. The start model's job usually got them by default, so the user's job file
+// lacks them.
+func inheritRelatedRows(d *draft.Draft, old *dataset.Spec) {
+	split := d.RandomSplit()
+	inherit := func(key, value string) {
+		if split != "" && value != "" && !d.Has("data.test."+key) && !d.Has("data.validation."+key) {
+			d.Replace(split+"."+key, value)
+			d.Because(split+"."+key, "as in the job that trained the start model")
+		}
+	}
+	inherit("group", cmp.Or(old.Test.Group, old.Validation.Group))
+	inherit("copies", cmp.Or(old.Test.Copies, old.Validation.Copies))
+
+	if old.Test.Stratify && d.Data.Test.Fraction == old.Test.Fraction && old.Test.Fraction > 0 && !d.Has("data.test.stratify") {
+		d.Replace("data.test.stratify", true)
+		d.Because("data.test.stratify", "as in the job that trained the start model")
+	}
+}
+
+// trainedOn describes the table that a model was trained on.
+func trainedOn(m *startmodel.Model) dataset.Trained {
+	t := dataset.Trained{Data: m.Training.Data, Fit: m.Data.Fit, Records: m.Splits[shard.Train].Records}
+	if InTrainingFile(t.Data.Test) {
+		t.HeldOut += m.Splits[shard.Test].Records
+	}
+	if InTrainingFile(t.Data.Validation) {
+		t.HeldOut += m.Splits[shard.Validation].Records
+	}
+	return t
+}
+
+func trainedRowsError(spec *job.Spec, cause, advice string) error {
+	return nn.Error{Path: "data.test", Msg: fmt.Sprintf(
+		"%s was trained on rows of %s, and %s, so the test set would contain some of them. "+
+			"%s, train on the new rows alone, or test on a file of new rows with %s. If the model has seen none of the rows, use %s",
+		spec.Start.Weights, spec.Data.Train.Path, cause, advice, remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Set("data.appended_at", 0))}
+}

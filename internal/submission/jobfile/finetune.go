@@ -1,0 +1,96 @@
+package jobfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
+	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// checkModelFile returns an error if --model is a regular file without the .safetensors extension. Such a path would
+// otherwise be mistaken for the folder of a pretrained model.
+func (f *File) checkModelFile() error {
+	name := f.Auto.Model
+	for _, set := range f.Overrides {
+		if value, ok := strings.CutPrefix(set, "model="); ok {
+			name = value
+		}
+	}
+	info, err := os.Stat(f.local(name))
+	// GGUF files pass this check, because they get a more specific error later.
+	if err != nil || !info.Mode().IsRegular() || name == "auto" || slices.Contains([]string{outfile.ModelSuffix, ".gguf"}, filepath.Ext(name)) {
+		return nil
+	}
+	return usererr.Hint(fmt.Errorf("the model %s is neither a folder nor a %s file", name, outfile.ModelSuffix),
+		"if lockstep trained it, rename it to end in "+outfile.ModelSuffix+"; `lockstep import` converts an ONNX file")
+}
+
+// finetunes reports whether the job is derived from data and fine-tunes a pretrained encoder that --model specifies.
+func (f *File) finetunes() bool { return f.IsData() && f.command().Finetunes() }
+
+// setsModelField reports whether an override, such as model.mode=lora, applies to the pretrained model that --model
+// specifies.
+func setsModelField(set string) bool {
+	return strings.HasPrefix(set, "model.") && !strings.HasPrefix(set, "model.auto") || strings.HasPrefix(set, "model[")
+}
+
+// completeWithModel fills in the settings of an automatic job that fine-tunes the pretrained model given by --model.
+func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
+	// The automatic job has no model section yet to which overrides such as model.mode could apply. So apply them to a
+	// dummy job that contains only the pretrained model, and copy the resulting settings at the end.
+	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) })
+	bare, err := f.Reader.Decode(f.Path, autojob.AppendField([]byte("name: model\ndata: {format: images, train: .}\n"), "model", map[string]string{"pretrained": f.Auto.Model}, true), overrides)
+	if err != nil {
+		return nil, err
+	}
+	// Find out what kind of model it is, because the job that is derived from the data depends on that.
+	downloads, end := f.downloads()
+	kind, err := prepare.ModelKind(ctx, bare, root, downloads)
+	end()
+	if err != nil {
+		return nil, fmt.Errorf("--model: %w", err)
+	}
+	given := bare.Pretrained[0]
+	if spec.Auto, err = autojob.WithFinetuned(spec, given.Model, kind); err != nil {
+		return nil, withHint(err)
+	}
+	if spec, f.Table, err = prepare.Complete(ctx, spec, root); err != nil {
+		return nil, err
+	}
+	if kind == pretrained.ImageModel && len(overrides) == 0 {
+		fmt.Fprintln(f.Warnings(), "lockstep: the backbone of an image model stays frozen; "+remedy.Set("model.mode", "full")+" trains it too, which takes much longer")
+	}
+	var settings []job.Setting
+	for _, p := range spec.Pretrained {
+		for _, key := range bare.Keys(given.Path) {
+			if p.Model == given.Model {
+				settings = append(settings, job.Setting{Path: p.Path + "." + key, Value: bare.Value(given.Path + "." + key)})
+			}
+		}
+	}
+	return spec.With(settings...)
+}
+
+// explainEncoder improves the error for an encoder model that was given without --target. The command then assumes a
+// language model, so the original error mentions a data format that the user never chose. Other errors are returned
+// unchanged.
+func (f *File) explainEncoder(format string, err error) error {
+	problems, _ := errors.AsType[job.Problems](err)
+	ofFormat := slices.ContainsFunc(problems, func(p job.Problem) bool { return p.Finding.Field == "data.format" })
+	if !f.IsData() || f.Auto.Model == "" || f.Auto.ContinuesModel() || format != "language" || !ofFormat {
+		return err
+	}
+	return usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),
+		"it cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
+}

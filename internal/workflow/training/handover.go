@@ -1,0 +1,83 @@
+package training
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/userio/display"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// deliver finishes a job whose model has been written. It downloads the optimizer state, if requested, and marks the
+// job's result as collected.
+//
+// If the optimizer state cannot be downloaded, deliver only warns, and leaves the result uncollected so that a repeated
+// command can try again.
+//
+// The first context is cancelled only by the caller, for example on Ctrl-C. The second is also cancelled if the cluster
+// fails.
+func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb.Job) error {
+	if err := t.downloadOptimizer(ctx, c, j); err != nil {
+		if interrupt.Err() != nil {
+			return err
+		}
+		if j.GetReplaced() { // Another client has taken over the job, and may already have collected the optimizer state.
+			return nil
+		}
+		if c.Attaches() {
+			err = fmt.Errorf("%w; %s, from the same start weights, tries again without training", err, t.On.SameCall())
+		}
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not download the optimizer's state: ", err))
+		return nil
+	}
+
+	if t.Confirm != nil && c.Attaches() {
+		if err := t.Confirm(ctx, t.result(j)); err != nil {
+			return err
+		}
+	}
+	c.Delivered(ctx, j.GetId())
+	return nil
+}
+
+// downloadOptimizer downloads the final optimizer state of a successful job from the coordinators to OptimizerFile.
+func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.Job) error {
+	if t.OptimizerFile == "" || j.GetOptimizerSha256() == "" || t.Supervisor.sawEnd(j) {
+		return nil
+	}
+	return atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
+}
+
+// receiveOptimizer is the fallback for clusters that have a machine of release 0.8, and therefore do not store the
+// optimizer state. It waits in the background for the job to offer that state when it ends, and writes it to
+// OptimizerFile. The returned function stops the waiting.
+//
+// A failure leaves no file and does not affect the job. Clusters of release 0.7 never offer the state.
+func (t *Training) receiveOptimizer(ctx context.Context, c *runner.Conn, id string) (end func()) {
+	if t.OptimizerFile == "" || t.Supervisor != nil {
+		return func() {}
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	var receiving sync.WaitGroup
+	receiving.Go(func() {
+		complete := false
+		_ = c.Supervise(ctx, id, t.OptimizerFile, func(context.Context, *pb.EpochResult) (bool, error) {
+			complete = true
+			return false, nil
+		})
+		if !complete {
+			_ = os.Remove(t.OptimizerFile) // Ignore the error: the file may not exist.
+		}
+	})
+
+	return func() {
+		cancel()
+		receiving.Wait()
+	}
+}

@@ -1,0 +1,241 @@
+package tuning
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/search"
+	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/userio/display"
+	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// runLocally drives the search from this process, on a temporary cluster, and writes the job file of the best trial.
+func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
+	if t.On.Local.Workers < 1 {
+		return nil, usererr.Usage(fmt.Errorf("--workers %d: a search needs at least one", t.On.Local.Workers))
+	}
+	spec, request, err := t.prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.addValidation(ctx, request.GetDataRoot())
+	warnings, err := t.job.Check(t.Plan)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	// Fail early if the job's files are missing, because every trial would fail.
+	if _, err := jobfile.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 {
+		return nil, usererr.Usage(err)
+	}
+	if spec.Start.Weights != "" {
+		j, err := prepare.Resolve(ctx, spec, request.GetDataRoot())
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		warnings = append(warnings, search.StartWarnings(j.Warnings())...)
+	}
+	t.warn(warnings)
+	if t.On.Launch == nil {
+		fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
+	}
+	report, err := t.runAsBegun(ctx, request.GetDataRoot())
+	if errors.Is(err, tune.ErrOther) {
+		return nil, usererr.Usage(err)
+	}
+	if err != nil {
+		if t.StudyFile != "" && ctx.Err() != nil {
+			fmt.Fprintf(t.On.Log, "%s has the finished trials; the same command resumes the search\n", t.StudyFile)
+		}
+		return nil, err
+	}
+	best, err := report.Winner(t.Objective)
+	if err != nil {
+		return nil, usererr.Hint(err, "`lockstep runs` shows the trials")
+	}
+	for _, trial := range report.All() {
+		t.label(trial, trial.Run == best.Run)
+	}
+	return t.conclude(ctx, report, best, "")
+}
+
+// report passes a finished trial to the Finished callback, if there is one.
+func (t *Tuning) report(trial tune.Trial) {
+	if t.Finished != nil {
+		t.Finished(trial)
+	}
+}
+
+// runAsBegun runs the hyperparameter search. It may resume from a study file, which stores the finished trials of an
+// earlier run. In that case it uses the version of the job defaults with which the earlier run began.
+func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Report, err error) {
+	given, current := t.job, defaults.Of(t.job.Resolved).Version
+	versions := []defaults.Version{current}
+	if stored, ok := tune.Begun(t.StudyFile); ok {
+		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
+	}
+
+	// The file of finished trials may not record exactly which version of the defaults they used. Try each possible
+	// version until the job matches that file.
+	for _, v := range versions {
+		t.job = *given.WithDefaults(v)
+		if v != current {
+			spec, failed := t.resolve(ctx, nil, root)
+			if failed != nil {
+				return nil, cmp.Or(err, failed)
+			}
+			t.job.Resolved = spec
+		}
+		report, err = t.runStudy(ctx)
+		if !errors.Is(err, tune.ErrOther) {
+			break
+		}
+	}
+	if err == nil && !bytes.Equal(t.job.Resolved.Canonical(), given.Resolved.Canonical()) {
+		fmt.Fprintf(t.On.Log, "lockstep: the search of %s has kept the defaults with which it began\n", t.StudyFile)
+	}
+	return report, err
+}
+
+// resolve returns the job for a trial with the given settings, with all defaults filled in.
+func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*job.Spec, error) {
+	spec, err := t.job.Trial(settings)
+	if err != nil {
+		return nil, err
+	}
+	return jobfile.Resolve(ctx, spec, root, t.On.Log)
+}
+
+// runStudy starts the cluster and runs the trials that are not yet recorded in the study file.
+func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
+	s := t.job.Study(t.Plan, t.Parallel)
+	if s.Job, err = resolve.SearchKey(t.job.Resolved); err != nil {
+		return nil, err
+	}
+	s.Defaults = defaults.Of(t.job.Resolved).Version
+	s.Validated = !t.job.Resolved.Data.Validation.IsZero()
+	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
+	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
+	s.Finished = func(trial tune.Trial) {
+		t.report(trial)
+		t.label(trial, false)
+	}
+	t.study, t.On.Attach = s, runner.AttachCancelled
+	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) (err error) {
+		s.Run = func(trialCtx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
+			outcome, err := t.train(trialCtx, c, trial, epoch)
+
+			// Delete the trial's job, because a search keeps no models. Otherwise `lockstep run` would save the model
+			// of a finished trial, and would treat a trial that was stopped early as unfinished work.
+			if t.On.Launch != nil && outcome.Job != "" && ctx.Err() == nil {
+				_ = c.Delete(ctx, outcome.Job)
+			}
+			return outcome, err
+		}
+		report, err = s.Do(ctx)
+		return err
+	})
+	return report, err
+}
+
+// digests hashes the job's input files, including the files that only some choices in the search space refer to.
+func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
+	root, err := t.File.Root()
+	if err != nil {
+		return nil, err
+	}
+	digests, err := prepare.Digests(ctx, t.job.Resolved, root)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	for _, spec := range t.otherFiles() {
+		more, _ := prepare.Digests(ctx, spec, root) // Ignore the error: a trial that needs an unreadable file reports it.
+		maps.Copy(digests, more)
+	}
+	return digests, nil
+}
+
+// train runs one trial as a job of the cluster, and records it as a run.
+func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+	settings := slices.Concat(t.File.Settings(), trial.Settings)
+	answer, err := t.submitTrial(ctx, c, trial)
+	if err != nil {
+		return o, err
+	}
+	o.Job = answer.GetJobId()
+	runLog := t.Runs.Keep(t.job.Resolved.Name, t.File.Path, settings, t.On.Log)
+	trial.Done = false
+	if runLog.Recorder != nil {
+		o.Run = runLog.Recorder.ID()
+		runLog.Recorder.JoinSearch(t.Objective.Label(t.study.ID, trial, false))
+	}
+	follow := t.Objective.Follow(epoch)
+	last, err := c.Await(ctx, o.Job, runLog.Update, t.Observe, func(j *pb.Job, _ []*pb.StepPoint) { follow(j) })
+	runLog.End(context.WithoutCancel(ctx), c.Client, last, "")
+	if err != nil {
+		return o, err
+	}
+	delivered := t.Objective.Outcome(last)
+	delivered.Run = o.Run
+	return delivered, runner.Outcome(last)
+}
+
+// submitTrial submits the job for one trial of the search, limited to the number of workers that the trial has been
+// assigned.
+func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Trial) (*pb.SubmitResponse, error) {
+	root, err := t.File.Root()
+	if err != nil {
+		return nil, err
+	}
+	spec, err := t.resolve(ctx, trial.Settings, root)
+	if err != nil {
+		return nil, err
+	}
+	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
+	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
+	request := &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}
+	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 {
+		// Submit the resolved job, because the default number of lanes (slices of the batch) depends on the original
+		// workers.min, which is overridden here.
+		request.JobYaml, request.Overrides = resolve.Text(spec), limits
+	}
+
+	if t.On.Launch != nil {
+		// Inside `lockstep run`, use Queue. It uploads the data, and resumes the trial if an earlier launch was
+		// interrupted. The request has lowered workers.min already, so Queue must not adjust it again.
+		lowered := *spec
+		lowered.Workers.Min = 1
+		return c.Queue(ctx, &lowered, request)
+	}
+	return c.Submit(ctx, request)
+}
+
+// label stores a trial's result in its entry in the run history, unless that entry has been deleted.
+func (t *Tuning) label(trial tune.Trial, best bool) {
+	s, ok, _ := t.Runs.Store() // Ignore the error: Runs.Keep has already warned about it.
+	if !ok || trial.Run == "" {
+		return
+	}
+	settings := pathscope.RedactAll(slices.Concat(t.File.Settings(), trial.Settings))
+	if err := s.SetTrial(trial.Run, t.Objective.Label(t.study.ID, trial, best), settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: run %s lacks the result of its trial: %v", trial.Run, err))
+	}
+}
