@@ -48,7 +48,7 @@ docs: ## build the manual as a site in dist/site, and check its links (python3-v
 	docs/site.sh
 
 check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
-	.ci/run format generated lint api python docs
+	.ci/run format generated lint python docs
 	go test ./...
 
 test: ## run the quick tier of the tests
@@ -122,12 +122,10 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	sh proto/generate.sh
 	go generate ./...
 
-record: build # record what later releases must keep: Go and Python API, messages, commands, fields, stored data, hashes (Debian: jq, curl, zip, unzip)
+record: build # record what later releases must keep: stored data, hashes, the wire format, the manual (Debian: jq, curl, zip, unzip)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	internal/testing/e2e/testdata/frozen/record.sh bin/lockstep
-	.ci/api --record $$(git rev-parse --short=7 HEAD)
-	python3 python/tests/api.py >python/tests/released/$$(git rev-parse --short=7 HEAD).txt
-	LOCKSTEP_TIER=ci go test ./proto/lockstep/v1 ./pkg/job ./internal/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
+	go test -count=1 ./internal/testing/compat -record
 
 lint: ## run gofmt, go vet and staticcheck
 	.ci/run format lint

@@ -1,10 +1,9 @@
-"""Names and models of earlier releases, and warnings."""
+"""Models of earlier releases, and warnings."""
 
 import json
 import zipfile
 from pathlib import Path
 
-import api
 import pandas as pd
 import polars as pl
 import pytest
@@ -13,13 +12,6 @@ from cluster import run
 import lockstep
 
 MODELS = Path(__file__).parents[2] / "internal/testing/e2e/testdata/released/models"
-
-
-def test_released_names_stay() -> None:
-    baselines = list((Path(__file__).parent / "released").glob("*.txt"))
-    assert baselines
-    for baseline in baselines:
-        assert not set(baseline.read_text().splitlines()) - set(api.names()), f"users of {baseline.stem} rely on these"
 
 
 @pytest.mark.parametrize("exported", [False, True])

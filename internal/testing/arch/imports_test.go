@@ -70,7 +70,7 @@ var libraries = map[string][]string{
 	"github.com/gofrs/flock":        {"internal/storage/filelock"},
 	"github.com/minio":              {"internal/storage/remote"},
 	"github.com/spf13/cobra":        {"cmd", "internal/cli", "internal/node/daemon", "internal/userio/config", "internal/userio/wrap"},
-	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/tier", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
+	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/tier", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/transport/session/sessiontest"},
 }
 
 func TestImportsInsideTheModule(t *testing.T) {

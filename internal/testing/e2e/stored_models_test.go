@@ -22,8 +22,8 @@ import (
 // each release. The output may have more fields and columns, but none may be missing or changed.
 func TestStoredModelsPredictAsTheirRelease(t *testing.T) {
 	tier.From(t, tier.CI)
-	for _, baseline := range glob(t, "testdata/released/*.txt") {
-		commit := strings.TrimSuffix(filepath.Base(baseline), ".txt")
+	for _, archive := range glob(t, "testdata/released/*.zip") {
+		commit := strings.TrimSuffix(filepath.Base(archive), ".zip")
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			s := unpackModels(t, commit)

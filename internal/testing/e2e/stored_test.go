@@ -43,8 +43,8 @@ func inTier(commit string, sources map[string]string) map[string]string {
 
 func TestReleasedDataOpens(t *testing.T) {
 	tier.From(t, tier.CI)
-	for _, baseline := range glob(t, "testdata/released/*.txt") {
-		commit := strings.TrimSuffix(filepath.Base(baseline), ".txt")
+	for _, archive := range glob(t, "testdata/released/*.zip") {
+		commit := strings.TrimSuffix(filepath.Base(archive), ".zip")
 		t.Run(commit, func(t *testing.T) {
 			s := unpackRelease(t, commit)
 			t.Run("job files", s.jobFiles)

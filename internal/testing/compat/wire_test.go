@@ -1,4 +1,4 @@
-package lockstepv1_test
+package compat
 
 import (
 	"fmt"
@@ -7,19 +7,22 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/lockstep-ml/lockstep/internal/testing/compat"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Programs of the last release exchange messages with this one. What they know must keep
-// its name, number and type; new fields, values and methods may be added.
-func TestReleasedMessagesStay(t *testing.T) {
+// During a rolling upgrade, machines of the last release exchange messages with this one. The fields, enum values and
+// methods that they know must keep their names, numbers and types. New ones may be added.
+func TestWireFormatStays(t *testing.T) {
 	var now []string
 	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_lockstep_v1_types_proto.Package(), func(file protoreflect.FileDescriptor) bool {
 		now = append(now, wireFormat(file)...)
 		return true
 	})
-	compat.Check(t, now)
+
+	for _, line := range lostLines(t, "testdata/wire.txt", now) {
+		t.Errorf("the last release knows %q, which has changed or is gone. Restore it. If that release never relies on it, "+
+			"reserve its number instead, and delete the line from testdata/wire.txt", line)
+	}
 }
 
 // wireFormat lists everything in a file that the other end of a connection relies on.

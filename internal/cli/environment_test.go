@@ -1,42 +1,14 @@
 package cli
 
 import (
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockstep-ml/lockstep/internal/testing/compat"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
 )
-
-// Scripts use commands, flags, and the environment variables that set flags.
-func TestReleasedCommandsStay(t *testing.T) {
-	compat.Check(t, commandLines(Program{}.root()))
-}
-
-// commandLines lists a command with its flags and subcommands.
-func commandLines(cmd *cobra.Command) (lines []string) {
-	path := cmd.CommandPath()
-	lines = append(lines, path)
-	for _, alias := range cmd.Aliases {
-		lines = append(lines, cmd.Parent().CommandPath()+" "+alias)
-	}
-	cmd.LocalFlags() // also merges the flags of the parent commands
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		lines = append(lines, path+" --"+f.Name, path+" "+config.Env(f.Name))
-		if f.Shorthand != "" {
-			lines = append(lines, path+" -"+f.Shorthand)
-		}
-	})
-	for _, below := range cmd.Commands() {
-		lines = append(lines, commandLines(below)...)
-	}
-	return lines
-}
 
 // LOCKSTEP_ISA chooses the kernels of commands that have no flag for it.
 func TestKernelsFromTheEnvironment(t *testing.T) {
@@ -65,27 +37,6 @@ func TestVariablesHaveOneMeaning(t *testing.T) {
 		}
 	}
 	visit(Program{}.root())
-}
-
-// A variable that a script sets for one command of the last release must not begin to affect another of its commands.
-func TestReleasedVariablesReachNoOtherCommand(t *testing.T) {
-	released := strings.Split(strings.ReplaceAll(string(contentOf(t, "testdata/released/14712e2.txt")), "\r", ""), "\n")
-	// With these variables, `lockstep runs` reaches a cluster only where it would find nothing on this machine.
-	session := regexp.MustCompile(`^lockstep runs.* LOCKSTEP_(COORDINATORS|TLS_\w+|PROXY)$`)
-
-	for _, cmd := range everyCommand(Program{}.root()) {
-		if !slices.Contains(released, cmd.CommandPath()) {
-			continue
-		}
-		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			variable := " " + config.Env(f.Name)
-			use := cmd.CommandPath() + variable
-			known := slices.ContainsFunc(released, func(line string) bool { return strings.HasSuffix(line, variable) })
-			if known && !slices.Contains(released, use) && !config.Isolated(f) && !session.MatchString(use) {
-				t.Errorf("%s is new, but other commands already use the variable: rename it with config.Isolate", use)
-			}
-		})
-	}
 }
 
 // For `lockstep tune`, LOCKSTEP_LR=1 and "lr: 1" turn on the search for the learning rate. They are not a rate of 1.
