@@ -7,12 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // This file determines which workers are eligible for a job. A worker is eligible if it has the job's labels, supports
-// the job's edition (the version of the numerics), and is not drained.
+// the job's feature level, and is not drained.
 
 // Drain takes workers out of service until a later Drain returns them, even if they restart in between. Their jobs
 // continue on other workers.
@@ -48,40 +49,42 @@ func (s *State) Serves(worker, has, required string) bool {
 
 // requirements holds what a job requires of each of its workers, apart from memory.
 type requirements struct {
-	labels  string
-	edition uint32
+	labels string
+	level  uint32
 }
 
-// requirements returns the labels and the edition (the version of the numerics) that a job requires of its workers.
+// requirements returns the labels and the feature level that a job requires of its workers.
 //
-// The edition is left out if all workers support it. A job with stricter requirements may take extra workers from other
+// The level is left out if all workers have it. A job with stricter requirements may take extra workers from other
 // jobs (see surplus), so a requirement that every worker meets must not count.
 func (p *planner) requirements(j *Job) requirements {
-	if j.MinEdition <= p.commonEdition {
+	if j.MinLevel <= p.commonLevel {
 		return requirements{labels: j.Labels}
 	}
-	return requirements{j.Labels, j.MinEdition}
+	return requirements{j.Labels, j.MinLevel}
 }
 
-// selective reports whether j can use only some of the workers, because it requires labels or a newer numerics version.
+// selective reports whether j can use only some of the workers, because it requires labels or a newer release.
 func (p *planner) selective(j *Job) bool { return p.requirements(j) != requirements{} }
 
 // exceed reports whether r is strictly more demanding than another set of worker requirements: r includes all of them,
 // and adds at least one.
 func (r requirements) exceed(other requirements) bool {
-	return r != other && labels.Contains(r.labels, other.labels) && r.edition >= other.edition
+	return r != other && labels.Contains(r.labels, other.labels) && r.level >= other.level
 }
 
-func (p *planner) editionOf(j *Job) uint32 { return cmp.Or(j.MinEdition, p.edition) }
+// editionOf returns the value of Job.Edition for the next generation of j. Leaders of all releases must agree on it,
+// because a change is reported as a change of the numerics.
+func (p *planner) editionOf(j *Job) uint32 { return cmp.Or(j.MinLevel, p.edition) }
 
-// eligible reports whether worker w is eligible for j: it supports the job's numerics version, has the job's labels,
-// and is not drained.
+// eligible reports whether worker w is eligible for j: it has the job's feature level and labels, and
+// is not drained.
 func (p *planner) eligible(j *Job, w Worker) bool {
-	return w.Edition >= j.MinEdition && p.state.Serves(w.ID, w.Labels, j.Labels)
+	return w.Level >= j.MinLevel && p.state.Serves(w.ID, w.Labels, j.Labels)
 }
 
-// suitable returns the number of connected workers, busy or free, that have the job's labels, support its numerics
-// version and are not drained.
+// suitable returns the number of connected workers, busy or free, that have the job's labels and feature level,
+// and are not drained.
 func (p *planner) suitable(j *Job) int {
 	n, known := p.suitableCounts[p.requirements(j)]
 	if !known {
@@ -139,10 +142,15 @@ func (p *planner) waitingForWorkers(j *Job) string {
 	if j.Labels != "" {
 		text += " with " + labelsText(j.Labels)
 	}
-	if edition := p.requirements(j).edition; edition != 0 {
-		text += fmt.Sprint(" that compute edition ", edition)
+	if p.requirements(j).level != 0 {
+		text += " that run " + neededRelease(j)
 	}
 	return text
+}
+
+// neededRelease describes the releases whose workers can train j.
+func neededRelease(j *Job) string {
+	return "lockstep " + buildinfo.ReleaseOfLevel(int(j.MinLevel)) + " or later"
 }
 
 // unsuitable returns a message for the user if a job cannot run because too many of the live workers lack its labels or
@@ -163,20 +171,20 @@ func (p *planner) unsuitable(j *Job) string {
 	return ""
 }
 
-// prefixEdition is the edition of a job with a shared prefix. Most jobs that fine-tune a language model get one by
+// prefixLevel is the feature level of a job with a shared prefix. Most jobs that fine-tune a language model get one by
 // default, so their users do not know why older workers are unsuitable.
-const prefixEdition = 13
+const prefixLevel = 13
 
 // outdatedNote returns a suffix for the status message of a waiting job. It lists the workers that j could use if they
 // ran a newer release, and is "" if there are none.
 func (p *planner) outdatedNote(j *Job) string {
-	if p.requirements(j).edition == 0 {
+	if p.requirements(j).level == 0 {
 		return ""
 	}
 
 	var ids []string
 	for _, w := range p.ranked {
-		if w.Edition < j.MinEdition && p.state.Serves(w.ID, w.Labels, j.Labels) {
+		if w.Level < j.MinLevel && p.state.Serves(w.ID, w.Labels, j.Labels) {
 			ids = append(ids, w.ID)
 		}
 	}
@@ -185,7 +193,7 @@ func (p *planner) outdatedNote(j *Job) string {
 	}
 
 	note := "; too old for this job until upgraded: " + firstNames(ids)
-	if j.MinEdition == prefixEdition {
+	if j.MinLevel == prefixLevel {
 		note += "; workers of release 0.10 cannot compute a shared prompt, so if the job has one, submit it again with " + remedy.Set("shared_prefix", false)
 	}
 	return note

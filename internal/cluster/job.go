@@ -86,9 +86,9 @@ type Job struct {
 	// which the job itself requires, and the labels of its dataset.
 	Labels    string `json:"labels,omitempty"`
 	OwnLabels string `json:"own_labels,omitempty"`
-	// MinEdition is the edition (the version of the numerics) that the job's workers must support. If it is 0, the job
-	// uses the default in View.Edition.
-	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
+	// MinLevel is the feature level that the job's workers must have (see buildinfo.FeatureLevel), or 0 if any worker
+	// will do. Its JSON name is the one by which older leaders schedule.
+	MinLevel uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes      int `json:"lanes"`
 	MinWorkers int `json:"min_workers"`
@@ -116,7 +116,8 @@ type Job struct {
 	// is 0 before the job first starts.
 	Generation   uint64    `json:"generation"`
 	GenerationAt time.Time `json:"generation_at,omitzero"`
-	// Edition is the version of the numerics with which the job last trained, or 0 if that was not recorded.
+	// Edition is the version of the numerics with which the job last trained, or 0 if that was not recorded. For a
+	// job with a MinLevel it is that level instead, because the numerics of such a job never change.
 	// EditionSince is the number of the first generation (set of workers) that used this version.
 	Edition      uint32 `json:"edition,omitempty"`
 	EditionSince uint64 `json:"edition_since,omitempty"`

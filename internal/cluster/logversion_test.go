@@ -107,7 +107,7 @@ func TestNewerEntriesWaitForTheUpgrade(t *testing.T) {
 	must(t, upgraded, &Upgrade{LogVersion: 4}) // has no effect
 
 	nested := &Reconcile{State: snapshot{Jobs: []*Job{{ID: "a-1", Members: []Member{{}, {Release: "0.8"}}}}}}
-	for _, op := range []Op{&Submit{MinEdition: 10}, nested, &futureOp{}} {
+	for _, op := range []Op{&Submit{MinLevel: 10}, nested, &futureOp{}} {
 		if err := old.Allows(op); !errors.Is(err, ErrLogVersion) {
 			t.Errorf("%T before the upgrade: %v", op, err)
 		}
@@ -127,7 +127,7 @@ func TestNewerEntriesWaitForTheUpgrade(t *testing.T) {
 
 func TestSnapshotsKeepToTheLogVersion(t *testing.T) {
 	s := NewState()
-	must(t, s, &Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1, MinEdition: 10})
+	must(t, s, &Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1, MinLevel: 10})
 	if _, err := s.Snapshot(); !errors.Is(err, ErrLogVersion) {
 		t.Errorf("a newer field before the upgrade: %v", err)
 	}

@@ -58,9 +58,9 @@ type Submit struct {
 
 	// Labels is the comma-separated list of labels that the job's workers must have.
 	Labels string `json:"labels,omitempty"`
-	// MinEdition is the edition (the version of the numerics) that the job's workers must support. If it is 0, the job
-	// uses the default in View.Edition.
-	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
+	// MinLevel is the feature level that the job's workers must have (see buildinfo.FeatureLevel), or 0 if any worker
+	// will do. Its JSON name is the one by which older leaders schedule.
+	MinLevel uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes      int `json:"lanes"`
 	MinWorkers int `json:"min_workers"`
@@ -172,7 +172,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
-		MinEdition: o.MinEdition, Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
+		MinLevel: o.MinLevel, Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key, j.Call = j.ID, o.Call.after(0, c)
 	if o.Token != "" {

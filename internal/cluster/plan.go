@@ -38,10 +38,10 @@ type Worker struct {
 	VacatedGeneration uint64
 	// Labels is the comma-separated list of the worker's labels.
 	Labels string
-	// Release is the worker's lockstep release, such as 0.8. Edition is the newest version of the numerics that it
-	// supports.
+	// Release is the worker's lockstep release, such as 0.8. Level is its feature level, which Job.MinLevel is
+	// compared with.
 	Release string
-	Edition uint32
+	Level   uint32
 	// Memory is the number of bytes that the worker may use. Speed is the number of operations per second on each of
 	// its Threads. Each of these fields is 0 if it is unknown.
 	Memory  int64
@@ -64,7 +64,7 @@ type Worker struct {
 // workers.
 type View struct {
 	Now time.Time
-	// Edition is the version of the numerics for jobs that have no MinEdition. All workers support it.
+	// Edition is the version of the numerics for jobs that have no MinLevel. All workers support it.
 	Edition uint32
 	// Settled is false just after an election, while the workers are still reconnecting to the new leader. Workers that
 	// seem absent may then be alive, so Plan makes no decisions.

@@ -27,7 +27,7 @@ type pool struct {
 	active  map[string]bool // the ids of the jobs whose workers count against their owner's quota
 	busy    map[string]int  // user -> the number of workers that count against the user's quota
 
-	commonEdition uint32 // the newest version of the numerics that all workers support
+	commonLevel uint32 // the lowest feature level among the workers
 }
 
 // newPool returns a pool in which all workers are free. It takes ownership of the slice.
@@ -39,8 +39,8 @@ func newPool(workers []Worker) pool {
 	p.ranked, p.machines = fastestFirst(workers)
 	for i, w := range p.ranked {
 		p.alive[w.ID], p.rank[w.ID] = w, i
-		if i == 0 || w.Edition < p.commonEdition {
-			p.commonEdition = w.Edition
+		if i == 0 || w.Level < p.commonLevel {
+			p.commonLevel = w.Level
 		}
 	}
 	return p

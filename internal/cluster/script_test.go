@@ -18,10 +18,10 @@ import (
 // that change the state or the view, then "----" and the decisions of Plan. Each
 // block plans, applies the decisions and plans again until nothing is left to decide.
 //
-//	submit NAME [min=1] [max=8] [prefer=0] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [edition=N] [COST]
+//	submit NAME [min=1] [max=8] [prefer=0] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [level=N] [COST]
 //	                 COST is steps=300, work=GFLOP per step, bytes=MB or kb=KB per all-reduce, lane=MB of memory per lane
 //	limit [USER] [workers=N] [jobs=N] [priority=N] [remove]
-//	up W[@INCARNATION] [at=HOST] [memory=MB] [available=MB] [throttled=PERCENT] [threads=N] [speed=GFLOPS] [labels=A,B] [edition=N] [JOB=EPOCH/STEP[@GENERATION] …]
+//	up W[@INCARNATION] [at=HOST] [memory=MB] [available=MB] [throttled=PERCENT] [threads=N] [speed=GFLOPS] [labels=A,B] [level=N] [JOB=EPOCH/STEP[@GENERATION] …]
 //	                 worker is alive and holds these states
 //	slow W…          they answer invitations and suspensions only at "ready W…"; others do so at once
 //	manual JOB       it makes only the progress that the script names; others make their first step at "wait"
@@ -185,7 +185,7 @@ func (s *script) do(f []string) {
 		n := func(key string, def int) int { return option(f[2:], key, def) }
 		op = &Submit{Name: f[1], Cost: scriptCost(f), Verifies: n("verify", 0) == 1, MemoryAdvice: "use a smaller model", Priority: n("priority", 0), Lanes: n("lanes", 8), MinWorkers: n("min", 1),
 			MaxWorkers: n("max", 8), PreferWorkers: n("prefer", 0), Epochs: 3, StepsPerEpoch: 100, VerifyAll: n("verify", 0) == 1, Owner: word(f, "owner"), Labels: word(f, "labels"),
-			MinEdition: uint32(n("edition", 0))}
+			MinLevel: uint32(n("level", 0))}
 	case "limit":
 		op = restriction(f)
 	case "drain", "undrain":

@@ -20,10 +20,10 @@ func (s *script) up(f []string) {
 	w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
 	w.AvailableMemory, w.Throttled = int64(option(f, "available", 0))*1e6, float64(option(f, "throttled", 0))/100
 	w.Labels = word(f, "labels")
-	w.Edition = uint32(option(f, "edition", 0))
+	w.Level = uint32(option(f, "level", 0))
 	for _, h := range f[2:] {
 		job, at, _ := strings.Cut(h, "=")
-		if slices.Contains([]string{"memory", "available", "throttled", "threads", "speed", "labels", "edition"}, job) {
+		if slices.Contains([]string{"memory", "available", "throttled", "threads", "speed", "labels", "level"}, job) {
 			continue
 		}
 		if job == "at" {

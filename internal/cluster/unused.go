@@ -74,8 +74,8 @@ func (p *planner) unusable(j *Job, w Worker) string {
 	switch {
 	case j.capacity(w) == 0:
 		return "too little memory for this job"
-	case w.Edition < j.MinEdition:
-		return fmt.Sprintf("their release does not compute edition %d; upgrade them", j.MinEdition)
+	case w.Level < j.MinLevel:
+		return "this job needs " + neededRelease(j) + "; upgrade them"
 	case !p.eligible(j, w):
 		return "drained, or without the labels that the job requires"
 	case j.freeCapacity(w) == 0:

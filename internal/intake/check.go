@@ -227,8 +227,8 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		// for baseline metrics.
 		op.Fed, op.Baseline = true, nil
 	}
-	if spec.Edition > edition.First {
-		op.MinEdition = uint32(spec.Edition)
+	if level := spec.FeatureLevel(); level > edition.First {
+		op.MinLevel = uint32(level)
 	}
 	op.Validations = validations
 	if j.Start != nil {

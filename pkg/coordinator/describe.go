@@ -77,7 +77,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 		request.Delta = blobstore.File(j.ModelParts[0]).Part()
 	}
 	var errs []error
-	for _, m := range slices.Concat(l.sessions.Serving(j.Members, j.Labels), l.sessions.Sample(1, j.Labels, j.MinEdition)) {
+	for _, m := range slices.Concat(l.sessions.Serving(j.Members, j.Labels), l.sessions.Sample(1, j.Labels, j.MinLevel)) {
 		address := l.sessions.AddressOf(m.Worker)
 		if address == "" {
 			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))

@@ -83,7 +83,7 @@ func (l *leader) converters(j *cluster.Job, k cluster.Checkpoint) (workers []str
 		candidates = append(candidates, cluster.Member{Worker: id})
 	}
 	if k.Stored || k.Copied {
-		candidates = append(candidates, l.sessions.Sample(len(k.Workers)+otherConverters, j.Labels, j.MinEdition)...)
+		candidates = append(candidates, l.sessions.Sample(len(k.Workers)+otherConverters, j.Labels, j.MinLevel)...)
 	}
 
 	for _, m := range l.sessions.Serving(candidates, j.Labels) {

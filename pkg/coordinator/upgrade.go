@@ -105,7 +105,7 @@ func (c *Coordinator) noteFresh() {
 }
 
 // canQueue returns an error if the job needs a newer log version than some coordinator supports. If such a coordinator
-// became the leader, it could not tell which workers implement the job's numerics version (its edition).
+// became the leader, it could not tell which workers have the job's feature level.
 func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	if c.fsm.Allows(op) == nil {
 		return nil

@@ -26,7 +26,7 @@ func (g *group) submitNewer() (string, error) {
 	at := g.leader()
 	g.nodes[at].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		op, err := fakePrepare(ctx, r)
-		op.MinEdition = edition.First + 1
+		op.MinLevel = edition.First + 1
 		return op, err
 	}
 	r, err := g.jobs(at).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("newer")})
@@ -46,7 +46,7 @@ func TestLogVersionWaitsForAllCoordinators(t *testing.T) {
 			if _, err := g.submitNewer(); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), why) {
 				t.Errorf("got %v, want %q", err, why)
 			}
-			if _, err := g.nodes[g.leader()].c.propose(&cluster.Submit{MinEdition: 10}); !errors.Is(err, cluster.ErrLogVersion) {
+			if _, err := g.nodes[g.leader()].c.propose(&cluster.Submit{MinLevel: 10}); !errors.Is(err, cluster.ErrLogVersion) {
 				t.Errorf("a proposal with a newer field: %v", err)
 			}
 		}

@@ -25,13 +25,13 @@ func checkEdition(root *node, ps *problems) bool {
 }
 
 // edition returns the job's edition, which is the version of the numerics. If the job does not state one, the result is
-// the oldest edition whose workers understand all of the job's fields.
+// the edition that its fields imply.
+//
+// Only the fields of releases 0.8 to 0.11 imply an edition, and they must keep doing so, because model files contain it.
+// Later fields are listed in features.
 func (d *decoder) edition() int {
 	stated := d.Int("edition")
-	field, needed := d.fieldOfEdition14(), 14
-	if field == "" {
-		field, needed = d.fieldOfEdition13(), 13
-	}
+	field, needed := d.fieldOfEdition13(), 13
 	if field == "" {
 		field, needed = d.fieldOfEdition12(), 12
 	}
@@ -49,20 +49,8 @@ func (d *decoder) edition() int {
 		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
 	// The job may state a lower edition (numerics version) than its fields need. It is safe to use the edition that the
-	// fields need, because editions 10 to 14 compute the same results.
+	// fields need, because editions 10 to 13 compute the same results. A later edition is never implied.
 	return max(stated, needed)
-}
-
-// fieldOfEdition14 returns the name of a field in the job that release 0.11 does not support, or "" if there is none. A
-// job with such a field needs workers that support edition 14 of the numerics.
-func (d *decoder) fieldOfEdition14() string {
-	if d.root.field("data").field("masks") != nil {
-		return "data.masks"
-	}
-	if d.dataRules() >= rules.CleanedChats {
-		return "data.rules"
-	}
-	return d.splitFieldOfEdition14()
 }
 
 // fieldOfEdition13 returns the name of a field in the job that release 0.10 does not support, or "" if there is none. A

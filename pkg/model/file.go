@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -148,21 +149,16 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // oldestReader returns the oldest release that reads the model correctly, such as "0.8", for the metadata key
 // startmodel.MetaReader. It returns "" if no release would silently misread the model, because each one either reads it
 // correctly or rejects it.
-func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
+func oldestReader(spec *job.Spec, fit *shard.Fit, p *Provenance) string {
 	// A model file that records the oldest release that can read it also sets data.rules explicitly. Releases that
 	// predate that version of the rules reject the file. The recorded release therefore cannot be older than the one
 	// that introduced the version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
+	level, learned := featureLevel(spec, p), p.HeldOut
 	switch {
-	case spec.Edition > 13:
-		return "0.12"
-	// Release 0.10 would predict correctly, but would silently ignore the record of how the model was trained.
-	case spec.Edition > 12:
-		return "0.11"
-	case spec.Edition > 11:
-		return "0.10"
-	case spec.Edition > edition.OutlierChannels.Since():
-		return "0.9"
+	// An older release might predict correctly, but would silently ignore the record of how the model was trained.
+	case level > edition.OutlierChannels.Since():
+		return buildinfo.ReleaseOfLevel(level)
 	// Release 0.7 would only report an unknown field or tensor.
 	case spec.Net.OutlierChannels || edition.OutlierChannels.In(spec.Edition):
 		return "0.8"
@@ -187,6 +183,16 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	return ""
 }
 
+// featureLevel returns the feature level of the job that trained a model. When a loaded model is written again, spec
+// lacks the data splits, so the complete job in the provenance counts too.
+func featureLevel(spec *job.Spec, p *Provenance) int {
+	training, err := job.Reader{Kinds: spec.Net.Custom}.Decode("model", []byte(p.Job), nil)
+	if err != nil { // The model does not record its training.
+		return spec.FeatureLevel()
+	}
+	return max(spec.FeatureLevel(), training.FeatureLevel())
+}
+
 // metadataOf returns the metadata for a model file, except for the entry that records how the model was trained (the
 // provenance). The provenance is still a parameter, because it affects the oldest release that can read the file and
 // the stored value of data.rules.
@@ -199,7 +205,7 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
-	reader, edition := oldestReader(spec, &data.Fit, p.HeldOut), p.Edition
+	reader, edition := oldestReader(spec, &data.Fit, p), p.Edition
 	if reader != "" {
 		// Release 0.4 does not check which release a file requires, so it must be stopped in another way. Passing 0 as
 		// the edition (the numerics version) makes the stored job set data.rules explicitly, which release 0.4 rejects.

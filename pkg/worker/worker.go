@@ -21,7 +21,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/logtail"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -301,7 +300,7 @@ func (w *worker) hello() *pb.Hello {
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Protocol, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
 		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
-		NewestEdition: edition.Newest, AvailableMemoryBytes: w.config.Faults.AvailableMemory(), Throttled: w.throttled, Machine: machine.ID(), Cpus: machine.AllowedCPUs(),
+		NewestEdition: buildinfo.FeatureLevel, AvailableMemoryBytes: w.config.Faults.AvailableMemory(), Throttled: w.throttled, Machine: machine.ID(), Cpus: machine.AllowedCPUs(),
 	}
 }
 

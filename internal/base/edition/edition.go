@@ -11,15 +11,19 @@
 //	11       from 0.9 on: the numerics of 10, for jobs with fields that 0.8 lacks
 //	12       from 0.10 on: likewise, with fields that 0.9 lacks
 //	13       from 0.11 on: likewise, with fields that 0.10 lacks
-//	14       from 0.12 on: likewise, with fields that 0.11 lacks
+//	14       from 0.12 on
+//
+// Since release 0.12, only a change of the arithmetic makes a new edition. A new job field raises the job's feature
+// level instead (see buildinfo.FeatureLevel), which is not hashed.
 //
 // # Changing a result
 //
 // Every change gets a [Difference] constant and a row in the table of differences.
 //
-// To improve the numerics, raise Newest, at most once per release, and mark the row as kept. The code keeps both
-// behaviors, and chooses between them by calling Difference.In with the job's edition. Only new jobs that the
-// difference affects are given the new edition, so all other jobs keep their model files.
+// To improve the numerics, set Newest to the feature level of the coming release, and mark the row as kept. Editions
+// may therefore skip numbers. The code keeps both behaviors, and chooses between them by calling Difference.In
+// with the job's edition. Only new jobs that the difference affects are given the new edition, so all other jobs keep
+// their model files.
 //
 // A wrong result is corrected in all editions. Its row is not marked as kept, and its until field is the newest
 // released edition. Users who verify or continue an affected job are then told about the change.
@@ -33,10 +37,10 @@ const (
 	Newest = 14
 )
 
-// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 14 only
+// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 13 only
 // added job fields.
 func Numerics(edition int) int {
-	if 11 <= edition && edition <= 14 {
+	if 11 <= edition && edition <= 13 {
 		return 10
 	}
 	return edition

@@ -10,7 +10,7 @@
 //	5        from 0.7 on
 //	6        from 0.8 on, for the jobs whose data it reads differently; it implies edition 10
 //	7        from 0.9 on, for the jobs whose chats it reads differently; it implies edition 11
-//	8        from 0.12 on, for the jobs whose chats it reads differently; it implies edition 14
+//	8        from 0.12 on, for the jobs whose chats it reads differently; it implies edition 11, like version 7
 //
 // A job uses version 5 unless it sets data.rules. The job in a model file states its version, unless the numerics
 // edition in the model's provenance implies it.
@@ -18,8 +18,8 @@
 // # Changing a reader
 //
 // If the old reader gave a usable result, add a version and a method that describes the change. The reader keeps both
-// behaviors and calls that method to choose between them. New jobs that need the version get it when they are resolved,
-// together with an edition that supports it.
+// behaviors and calls that method to choose between them. New jobs that need the version get it when they are resolved.
+// List it among the features in pkg/job, which keeps those jobs away from older workers.
 //
 // A reader that failed, or returned values that were not in the file, is simply corrected.
 // TestStoredModelsPredictAsTheirRelease in internal/testing/e2e fails if a reader changes without a new version.

@@ -71,11 +71,11 @@ func countShared(a, b []string) (n int) {
 }
 
 // wantDisjoint checks that the job has three splits, and that no value of the column occurs in two of them. Every
-// such job in these tests uses a setting of edition 14.
+// such job in these tests uses a setting that release 0.11 lacks.
 func wantDisjoint(t *testing.T, j *prepare.Job, column string) {
 	t.Helper()
-	if j.Spec.Edition != 14 {
-		t.Errorf("the job has edition %d, but older workers cannot split it", j.Spec.Edition)
+	if level := j.Spec.FeatureLevel(); level != 14 {
+		t.Errorf("the job has the feature level %d, but older workers cannot split it", level)
 	}
 	values := valuesBySplit(t, j, column)
 	if len(values) != 3 {
@@ -194,8 +194,8 @@ func TestOrdinaryTablesKeepTheRandomSplit(t *testing.T) {
 			if note := j.SplitNote(); note != "" {
 				t.Errorf("the job has the note %q", note)
 			}
-			if j.Spec.Edition != edition.First {
-				t.Errorf("the job needs edition %d", j.Spec.Edition)
+			if level := j.Spec.FeatureLevel(); level != edition.First {
+				t.Errorf("the job needs the feature level %d", level)
 			}
 			if c.warning != "" && warningsOf(j, c.warning) == nil {
 				t.Errorf("no warning %q in %v", c.warning, j.Warnings())

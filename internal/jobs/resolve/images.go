@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -40,8 +39,7 @@ func (r *resolver) wholeImages(context.Context) (*job.Spec, error) {
 // masks sets data.masks if the images of a job include the segmentation masks of its photos.
 func (r *resolver) masks(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
-	forOldWorkers := d.Has("edition") && d.Edition == edition.First
-	if !d.Defaults().SkipsMasks || d.Has("data.masks") || forOldWorkers || defaults.Of(d.Spec).EndsDefaults() {
+	if !d.Defaults().SkipsMasks || d.Has("data.masks") || defaults.Of(d.Spec).EndsDefaults() {
 		return r.spec, nil
 	}
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
@@ -52,7 +51,7 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 	// The leader would only complain of an unknown field, which the user has never written.
-	if j.Spec.Edition == edition.Newest {
+	if j.Spec.FeatureLevel() == buildinfo.FeatureLevel {
 		return usererr.Usage(fmt.Errorf("this job needs features of lockstep %s, but the leading coordinator %s runs %s. "+
 			"Upgrade all coordinators and workers, or get the defaults of the older release with %s",
 			buildinfo.Number, leader.GetId(), leader.GetVersion(), remedy.Set("version", (defaults.Newest-1).Release())))

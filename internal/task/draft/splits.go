@@ -11,15 +11,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// MayUseNewFields reports whether defaults may add job fields that old workers do not support. They may not if the job
-// explicitly asks for the first edition (the oldest version of the numerics).
+// MayUseNewFields reports whether defaults may add the fields of releases 0.8 to 0.11 that imply an edition. They may
+// not if the job explicitly asks for the first edition (the oldest version of the numerics).
 func (d *Draft) MayUseNewFields() bool { return !d.Has("edition") || d.Edition != edition.First }
 
 // MayRefineSplits reports whether defaults may add the settings for split columns, related rows and appended rows. The
 // first version of the random split does not support them.
 func (d *Draft) MayRefineSplits() bool {
 	_, isTable := d.Data.Options.(*dataset.CSV)
-	return isTable && d.MayUseNewFields() && d.Data.Splitter != 1 && d.FeedSteps == 0 && d.Draws <= 1
+	return isTable && d.Data.Splitter != 1 && d.FeedSteps == 0 && d.Draws <= 1
 }
 
 // RandomSplit returns the path of the first split that is drawn from the training table at random, row by row. It

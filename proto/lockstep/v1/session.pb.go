@@ -562,7 +562,7 @@ type Hello struct {
 	// stores the recovery data (Memo) and the job records (Release.receipt) that the leader sends, and lists its finished
 	// models in the "held" field.
 	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
-	// The newest edition (version of lockstep's numerics) that the worker can compute. A value of 0 means 9.
+	// The worker's feature level, which decides the jobs that it can train. A value of 0 means 9.
 	NewestEdition uint32 `protobuf:"varint,21,opt,name=newest_edition,json=newestEdition,proto3" json:"newest_edition,omitempty"`
 	// The amount of memory that is available to the worker: what its process already uses, plus what it could allocate
 	// now. The first heartbeat replaces it with Load.available_memory_bytes.

@@ -30,7 +30,7 @@ func (s *Surveyor) EstimateBenchmark(ctx context.Context, op *cluster.Submit) *p
 // sorted with the fastest first.
 func stepSeconds(op *cluster.Submit, workers []cluster.Worker, link cost.Link) []float64 {
 	capacity := func(w cluster.Worker) int { return placement.Capacity(op.Cost.Memory, op.Lanes, w.Memory, w.Threads) }
-	workers = slices.DeleteFunc(slices.Clone(workers), func(w cluster.Worker) bool { return w.Edition < op.MinEdition || capacity(w) == 0 })
+	workers = slices.DeleteFunc(slices.Clone(workers), func(w cluster.Worker) bool { return w.Level < op.MinLevel || capacity(w) == 0 })
 
 	seconds := make([]float64, min(len(workers), op.MaxWorkers))
 	for n := 1; n <= len(seconds); n++ {

@@ -70,7 +70,7 @@ func (s *session) workerLocked() cluster.Worker {
 		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed, Labels: s.hello.Labels,
 		Int8Speedup: s.hello.Int8Speedup, Int8MixedSpeedup: s.hello.Int8MixedSpeedup, MixedSpeedup: s.hello.MixedSpeedup,
 		Vacated: s.vacated.key, VacatedGeneration: s.vacated.number,
-		Release: s.release, Edition: s.edition(),
+		Release: s.release, Level: s.level(),
 		AvailableMemory: cmp.Or(s.load.GetAvailableMemoryBytes(), s.hello.AvailableMemoryBytes),
 	}
 	w.Cores = s.cores
@@ -81,8 +81,8 @@ func (s *session) workerLocked() cluster.Worker {
 	return w
 }
 
-// edition returns the newest version of the numerics that the worker supports.
-func (s *session) edition() uint32 { return max(s.hello.NewestEdition, edition.First) }
+// level returns the worker's feature level; see buildinfo.FeatureLevel.
+func (s *session) level() uint32 { return max(s.hello.NewestEdition, edition.First) }
 
 // usableLocked reports whether the worker can be given a job. It must be connected, its reachability must have been
 // checked, and it must have answered any request for the receipts of its finished jobs.

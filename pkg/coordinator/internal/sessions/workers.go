@@ -79,14 +79,14 @@ func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	}
 }
 
-// Sample returns up to n live workers that have the required labels, are not drained, and support the numerics version
-// minEdition. The choice varies from call to call.
-func (t *Table) Sample(n int, required string, minEdition uint32) (all []cluster.Member) {
+// Sample returns up to n live workers that have the required labels, are not drained, and have the feature level
+// minLevel. The choice varies from call to call.
+func (t *Table) Sample(n int, required string, minLevel uint32) (all []cluster.Member) {
 	state := t.State.Clone()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, s := range t.sessions {
-		if len(all) < n && s.alive(time.Now(), &t.Config) && s.edition() >= minEdition && state.Serves(id, s.hello.Labels, required) {
+		if len(all) < n && s.alive(time.Now(), &t.Config) && s.level() >= minLevel && state.Serves(id, s.hello.Labels, required) {
 			all = append(all, cluster.Member{Worker: id, Address: s.hello.Address})
 		}
 	}
@@ -165,7 +165,7 @@ func (t *Table) Fits(op *cluster.Submit) error {
 	defer t.mu.Unlock()
 	var largest *pb.Hello
 	for _, s := range t.sessions {
-		if !s.alive(time.Now(), &t.Config) || s.edition() < op.MinEdition || !labels.Contains(s.hello.Labels, op.Labels) {
+		if !s.alive(time.Now(), &t.Config) || s.level() < op.MinLevel || !labels.Contains(s.hello.Labels, op.Labels) {
 			continue
 		}
 		threads := float64(float64(max(s.hello.Threads-1, 0)) * op.Cost.Memory.PerThread)

@@ -29,11 +29,7 @@ func (e example) neededRules() rules.Version {
 
 // useRules returns the advice to switch to a newer version of data.rules, for use in warnings and errors.
 func useRules(version rules.Version) string {
-	edition := 11
-	if version > rules.ForeignChats {
-		edition = 14
-	}
-	return remedy.SetInEdition("data.rules", int(version), edition)
+	return remedy.SetInEdition("data.rules", int(version), 11)
 }
 
 // fromPython converts a string that holds a Python list literal to a JSON list. If it converts anything, it sets

@@ -1,0 +1,51 @@
+package job
+
+import "github.com/lockstep-ml/lockstep/internal/base/rules"
+
+// feature is something that a job may use, and that older releases lack.
+type feature struct {
+	level  int // the feature level of the first release that has it; see buildinfo.FeatureLevel
+	usedBy func(*Spec) bool
+}
+
+// features lists what has been added to resolved jobs since release 0.11. Older fields imply an edition instead.
+//
+// Add every new field, value, layer or data rule that workers must understand. Never change a released entry, because
+// the entries also decide which release a model file names as its oldest reader.
+func features() []feature {
+	return []feature{
+		{14, hasField("data.masks")},
+		{14, hasField("data.appended_at")},
+		{14, hasSplitField("column")},
+		{14, hasSplitField("copies")},
+		{14, stratifiesGroups},
+		{14, func(s *Spec) bool { return s.Data.Rules() >= int(rules.CleanedChats) }},
+	}
+}
+
+// FeatureLevel returns the feature level that a worker needs to train this resolved job. Release 0.7 has level 9, and
+// each later release has the next number. The level follows from the job's edition and from the fields that it uses.
+// Unlike the edition, it has no effect on the weights, and is not stored in the job.
+func (s *Spec) FeatureLevel() int {
+	level := s.Edition // An edition is numbered after the level of the release that introduced it.
+	for _, f := range features() {
+		if f.usedBy(s) {
+			level = max(level, f.level)
+		}
+	}
+	return level
+}
+
+func hasField(path string) func(*Spec) bool {
+	return func(s *Spec) bool { return s.Has(path) }
+}
+
+// hasSplitField matches the jobs whose test set or validation set has the given setting.
+func hasSplitField(key string) func(*Spec) bool {
+	return func(s *Spec) bool { return s.Has("data.test."+key) || s.Has("data.validation."+key) }
+}
+
+func stratifiesGroups(s *Spec) bool {
+	test, validation := s.Data.Test, s.Data.Validation
+	return test.Group+validation.Group != "" && (test.Stratify || validation.Stratify)
+}
