@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -17,8 +15,7 @@ import (
 // a user who already passed --set, because that flag could override an edit of the job file. The Python client also
 // gets flags, and translates them into Python arguments itself.
 func wayOf(cmd *cobra.Command) remedy.Way {
-	// Python packages up to release 0.8 set LOCKSTEP_CALLER instead of using a pipe.
-	if pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" {
+	if pipe.Of(cmd.ErrOrStderr()) != nil {
 		return remedy.Flag
 	}
 

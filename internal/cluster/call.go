@@ -28,7 +28,7 @@ var ErrReplaced = errors.New("another client has taken the job over")
 // client takes the job over with a higher lease, which serves as a fencing token.
 type Call struct {
 	// Leased means that the client supports leases (fencing tokens), and will confirm with [Collect] that it has saved
-	// the result. Clients of release 0.8 do neither.
+	// the result. A client that does not ask for a lease does neither.
 	Leased bool `json:"leased,omitempty"`
 	// Digest and Scale are set if the job file contains "machines: all". Digest is a hash that identifies the job as
 	// the user wrote it. Scale is the override that replaced "machines: all" with concrete settings. If the user

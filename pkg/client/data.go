@@ -68,12 +68,6 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 	job := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, AttachKey: r.AttachKey}
 	_, err := c.announce(ctx, &pb.AnnounceRequest{Job: job})
-	// Coordinators of release 0.9 do not implement the Announce call. Check the quotas by submitting the job without
-	// its data instead, which works because the quotas are checked before the data.
-	if hasCode(err, codes.Unimplemented) {
-		job.DataRoot, job.Feeds = blobstore.Unsent, r.Feeds || r.ValidateOnly
-		_, err = c.Submit(ctx, job)
-	}
 	if hasCode(err, codes.InvalidArgument) { // Leave an invalid job for Submit to report, because its error has more detail.
 		return nil
 	}
@@ -126,7 +120,6 @@ func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *p
 			var answer *pb.CheckRoomResponse
 			answer, err = pb.NewUploadsClient(conn).CheckRoom(ctx, request)
 			scarce = err == nil && !answer.Ample || status.Code(err) == codes.ResourceExhausted
-			p.AtOnce = status.Code(err) == codes.Unimplemented
 		}
 		if status.Code(err) == codes.ResourceExhausted || err != nil && unavailable(err) {
 			return worked, err

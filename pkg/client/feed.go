@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"slices"
@@ -29,22 +28,14 @@ func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedRe
 // AppendFeed sends a shard of consecutive batches to a job that receives its training data from this client. A nil
 // error does not guarantee that the job accepted the shard; call PollFeed to find out.
 //
-// The argument packed must be the Packed field of the last PollFeed response. The callback sent is called after the
-// last byte of each attempt has been sent. AppendFeed is intended only for use within this module.
-func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) (err error) {
+// The callback sent is called after the last byte of each attempt has been sent. AppendFeed is intended only for use
+// within this module.
+func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, sent func()) error {
 	head := &pb.AppendBatchesRequest{
 		JobId: c.known.of(id), Lease: c.lease(id), FirstStep: shard.First, Steps: int64(len(shard.Batches)),
-		LastSha256: shard.Chain.Last.String(), BatchesSha256: shard.Chain.All.String(), File: &pb.FilePart{},
+		LastSha256: shard.Chain.Last.String(), BatchesSha256: shard.Chain.All.String(),
+		File: &pb.FilePart{Size: shard.Bytes()}, Crc32C: shard.Checksum(),
 	}
-	if packed {
-		head.Crc32C = shard.Checksum()
-	} else {
-		shard.Batches, head.File.Sha256, err = unpacked(shard.Batches)
-		if err != nil {
-			return err
-		}
-	}
-	head.File.Size = shard.Bytes()
 
 	messages := []*pb.AppendBatchesRequest{head}
 	for _, b := range shard.Batches {
@@ -71,19 +62,4 @@ func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shar
 		}
 		return false, err
 	})
-}
-
-// unpacked converts batches to the uncompressed format that coordinators of release 0.8 require. It also returns the
-// SHA-256 of the concatenated result.
-func unpacked(batches []batchfile.Batch) (all []batchfile.Batch, sum []byte, err error) {
-	hash := sha256.New()
-	for _, b := range batches {
-		plain, err := b.Unpacked()
-		if err != nil {
-			return nil, nil, err
-		}
-		hash.Write(plain)
-		all = append(all, plain)
-	}
-	return all, hash.Sum(nil), nil
 }

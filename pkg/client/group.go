@@ -117,8 +117,7 @@ func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
 	})
 }
 
-// NodeLog returns the most recent lines of a coordinator's or a worker's log. It requires the role admin. Coordinators
-// of release 0.10 or older return the code Unimplemented.
+// NodeLog returns the most recent lines of a coordinator's or a worker's log. It requires the role admin.
 func (c *Client) NodeLog(ctx context.Context, node string) (text string, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		answer, err := pb.NewNodeLogsClient(conn).NodeLog(ctx, &pb.NodeLogRequest{NodeId: node})
@@ -128,8 +127,7 @@ func (c *Client) NodeLog(ctx context.Context, node string) (text string, err err
 	return text, err
 }
 
-// Survey returns the memory, cores and network speed of the workers that this user's job may use. Coordinators of
-// release 0.8 return the code Unimplemented.
+// Survey returns the memory, cores and network speed of the workers that this user's job may use.
 func (c *Client) Survey(ctx context.Context, r *pb.SurveyRequest) (answer *pb.SurveyResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
 		answer, err = pb.NewPlanningClient(conn).Survey(ctx, r)

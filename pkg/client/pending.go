@@ -27,17 +27,13 @@ const withdrawTimeout = 3 * time.Second
 var ErrDetached = fmt.Errorf("the client has ended: %w", context.Canceled)
 
 // PendingJobs returns the jobs that are still being uploaded or prepared, or that ended in one of those phases, oldest
-// first. Jobs and Job return a job only once it has been queued. For a cluster of release 0.9, the list is always
-// empty.
+// first. Jobs and Job return a job only once it has been queued.
 func (c *Client) PendingJobs(ctx context.Context) (all []*pb.PendingJob, err error) {
 	err = c.pending(ctx, func(ctx context.Context, p pb.PendingClient) error {
 		answer, err := p.List(ctx, &pb.ListPendingRequest{})
 		all = answer.GetJobs()
 		return err
 	})
-	if hasCode(err, codes.Unimplemented) {
-		return nil, nil
-	}
 	return all, err
 }
 

@@ -40,7 +40,7 @@ func (m *byID[V]) get(id string) V {
 // that use it fail instead of reaching a different job with the same ID.
 type references struct{ byID[string] }
 
-// put stores the reference for id. It ignores an empty reference, which is what coordinators of release 0.6 send.
+// put stores the reference for id. It ignores an empty reference, which is what a failed request yields.
 func (r *references) put(id, reference string) {
 	if reference != "" {
 		r.set(id, reference)

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -22,10 +20,6 @@ func (c *Client) Runs(ctx context.Context, r *pb.RunsRequest, begin func() (rece
 			return false, err
 		}
 
-		worked, err := each(stream, begin())
-		if status.Code(err) == codes.Unimplemented {
-			err = status.Error(codes.FailedPrecondition, "the coordinators run a release before 0.11, which shows runs only in the web UI")
-		}
-		return worked, err
+		return each(stream, begin())
 	})
 }

@@ -83,7 +83,7 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 // pollSubmission polls the progress of a Submit request once per second and passes it to show, which may be nil. It
 // returns the id of the job that the cluster is preparing, or "" if it has not learned that id.
 //
-// It stops when ctx ends or the cluster rejects a poll, as older releases do. It discards the error, because Submit
+// It stops when ctx ends or the cluster rejects a poll. It discards the error, because Submit
 // itself reports any error that matters.
 func (c *Client) pollSubmission(ctx context.Context, requestID string, show Progress) (id string) {
 	poll := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {

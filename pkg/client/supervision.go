@@ -58,8 +58,6 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 		case err == nil, errors.Is(err, ErrUnreachable):
 		case refused && refusal.Code == codes.Aborted && aborts < maxAborts:
 			aborts++
-		case refused && refusal.Code == codes.Unimplemented:
-			return errors.New("the cluster cannot wait after an epoch; upgrade it to lockstep 0.7 or newer")
 		default:
 			return err
 		}

@@ -19,12 +19,12 @@ import (
 const backupPart = 64 << 10
 
 // Backup streams a backup of the replicated state to the client.
-func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
+func (a *admin) Backup(_ *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
 	if _, err := a.jobs.leader(); err != nil {
 		return err
 	}
 	state := a.c.fsm.Clone()
-	packed, err := a.c.files.Backup(stream.Context(), state, !r.IgnoresUnknownFields)
+	packed, err := a.c.files.Backup(stream.Context(), state)
 	if err != nil {
 		return a.c.toStatus(err)
 	}

@@ -155,7 +155,7 @@ func TestBackupKeepsWhatItDoesNotUnderstand(t *testing.T) {
 		c, intact := newGroup(t, 1).backupClient(), filepath.Join(t.TempDir(), "backup")
 		wantBackup(t, c, intact, "", 1)
 		damaged, err := os.ReadFile(intact)
-		otherJSON, unpacked := backupfile.State{Snapshot: []byte(`{"a":1}`)}.Pack(false)
+		otherJSON, unpacked := backupfile.State{Snapshot: []byte(`{"a":1}`)}.Pack()
 		if err != nil || unpacked != nil {
 			t.Fatal(err, unpacked)
 		}

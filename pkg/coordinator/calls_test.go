@@ -47,26 +47,6 @@ func TestRetryKeepsItsLease(t *testing.T) {
 	})
 }
 
-// An error would make it cancel the job of its successor.
-func TestReplacedClientOfRelease08StaysIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGroup(t, 1)
-		old := g.program(client.Config{})
-		id := old.submit().JobId
-		if answer := g.program(client.Config{}).submit(leased, func(r *pb.SubmitRequest) { r.Supervised = false }); answer.JobId != id {
-			t.Fatalf("the upgraded script has got %v", answer)
-		}
-
-		if _, err := pb.NewSupervisionClient(g.dial("c1")).Poll(g.ctx(), &pb.PollEpochRequest{JobId: id}); err != nil {
-			t.Error(err)
-		}
-		told := old.Watch(g.ctx(), id, func(m *pb.WatchResponse) error { return errors.New(strings.Join(m.Job.Warnings, "")) })
-		if !strings.Contains(told.Error(), "another client") {
-			t.Errorf("its warnings: %v", told)
-		}
-	})
-}
-
 func TestCallsWorkWithoutLeasesDuringAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 3, func(c *Config) {

@@ -107,7 +107,7 @@ func (f *former) dial(address string) (*grpc.ClientConn, error) {
 func (f *former) sendState(ctx context.Context, conn *grpc.ClientConn) (*pb.ReportResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
 	defer cancel()
-	packed, err := f.files.Backup(ctx, f.state, false)
+	packed, err := f.files.Backup(ctx, f.state)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func TestReportAfterACopyAndARestore(t *testing.T) {
 		w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Recalled{Recalled: &pb.Recalled{Receipts: [][]byte{nil, []byte("damaged")}}}})
 		w.release()
 		err := backups.Report(g.ctx(), j.client, &out)
-		for _, want := range []string{"from a backup: 1 job (lora-1); revoked ben", "worker w2 has a model of an unknown job: copy /models/late", "known:\n  nothing", "release 0.6 (w2)"} {
+		for _, want := range []string{"from a backup: 1 job (lora-1); revoked ben", "worker w2 has a model of an unknown job: copy /models/late", "known:\n  nothing"} {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("%v; the report lacks %q:\n%s", err, want, &out)
 			}

@@ -50,10 +50,10 @@ func (c *Coordinator) logOfCoordinator(ctx context.Context, r *pb.NodeLogRequest
 	if err == nil {
 		answer, err = pb.NewNodeLogsClient(conn).NodeLog(outgoing(ctx), r)
 	}
-	if err != nil && status.Code(err) != codes.Unimplemented {
+	if err != nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s does not send its log, so read it on its machine: %s", r.NodeId, status.Convert(err).Message())
 	}
-	return answer, err
+	return answer, nil
 }
 
 // logOfWorker is the leader's handler for a request that names no coordinator.
@@ -68,7 +68,7 @@ func (m *maintenance) logOfWorker(_ context.Context, request any) (any, error) {
 	case !known:
 		return nil, status.Errorf(codes.NotFound, "the leader knows no node %.100q; `lockstep nodes` lists them", id)
 	case text == "":
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s has sent no log: it has only just connected, or runs release 0.10 or older", id)
+		return nil, status.Errorf(codes.FailedPrecondition, "worker %s has only just connected, and has sent no log yet; try again in a few seconds", id)
 	}
 	return &pb.NodeLogResponse{Text: text}, nil
 }

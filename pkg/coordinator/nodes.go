@@ -100,9 +100,6 @@ func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator
 		cancel()
 
 		switch {
-		case status.Code(err) == codes.Unimplemented:
-			node.Alive, node.Trouble = true, "it runs an older release"
-			return
 		case err == nil && state.Id != node.Id: // A different coordinator now listens at this address.
 			return
 		case err == nil && c.incompatible(state) != "":

@@ -79,10 +79,6 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 			return err
 		}
 		job.Replaced = r.Attends && state.Call.Replaced(r.Lease)
-		// Clients of release 0.8 ignore the Replaced field, so also add a warning, which they do display.
-		if job.Replaced && r.Lease == 0 {
-			job.Warnings = append(job.Warnings, cluster.ErrReplaced.Error()+", so this one only watches; with lockstep 0.8, interrupting it may still cancel the job")
-		}
 		// After a rollback, the job repeats some steps. Rewind, so that the new metrics of those steps are sent.
 		for ; known < len(job.Rollbacks); known++ {
 			step = min(step, job.Rollbacks[known])

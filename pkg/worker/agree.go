@@ -31,8 +31,8 @@ const agreeWords = 6
 const release011Marker = 1 << 16
 
 // stagesVote is a marker with which a worker announces that it can all-gather the Muon optimizer's updates in stages.
-// When the ranks compare their training states, every worker of release 0.10 or later adds the marker to the last of
-// each rank's values in the all-reduced vector. The feature is used only if all workers have done so.
+// Every worker adds it to the same values as release011Marker. This release always uses stages, but a worker of release
+// 0.11 uses them only if it counts a vote from every rank.
 //
 // The sum of these markers stays below release011Marker, so the two can be separated.
 const stagesVote = 1
@@ -102,7 +102,7 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 // whose state is at that position, and the remaining ranks.
 //
 // It also chooses the rank that reports progress: of the most advanced ranks, the one that has metrics for the most
-// steps. Finally, it enables newer protocol features if all ranks support them.
+// steps. Finally, it finds out whether any rank runs release 0.11.
 func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
@@ -118,9 +118,7 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
-	markers := *own - measured
-	g.stages = int(markers%release011Marker) == len(g.members)
-	g.hasRelease011 = markers >= release011Marker
+	g.hasRelease011 = *own-measured >= release011Marker
 	if g.allowStripes != nil {
 		g.allowStripes()
 	}

@@ -72,8 +72,8 @@ func TestDigestInRing(t *testing.T) {
 			_, _, _, err := g.furthest(t.Context())
 			check(err)
 			check(g.compareReplicas(t.Context()))
-			if !striped || !g.stages || g.reportsProgress != (rank == 0) {
-				t.Errorf("rank %d: stripes %t, stages %t, reports progress %t", rank, striped, g.stages, g.reportsProgress)
+			if !striped || g.reportsProgress != (rank == 0) {
+				t.Errorf("rank %d: stripes %t, reports progress %t", rank, striped, g.reportsProgress)
 			}
 		})
 	}
@@ -93,8 +93,8 @@ func TestRingWithRelease011(t *testing.T) {
 			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}}
 			ranks.Go(func() {
 				if rank != old {
-					if _, _, _, err := g.furthest(t.Context()); err != nil || !g.stages {
-						t.Errorf("rank %d with old rank %d: stages %t: %v", rank, old, g.stages, err)
+					if _, _, _, err := g.furthest(t.Context()); err != nil {
+						t.Errorf("rank %d with old rank %d: %v", rank, old, err)
 					}
 					if got, want := g.savesEveryEpoch(), old < len(members); got != want {
 						t.Errorf("rank %d with old rank %d: saves after every epoch: %t, want %t", rank, old, got, want)

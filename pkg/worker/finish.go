@@ -60,9 +60,6 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := begin(ctx); err != nil {
 		return err
 	}
-	if err := g.handOver(softStop); err != nil {
-		return cmp.Or(err, g.savePostponed(ctx))
-	}
 	storeOptimizer := g.optimizerStore()
 	c, model, err := g.agreedModel(ctx)
 	// If the last checkpoint was postponed in favor of the model, save it now in two cases: after an error, and on the

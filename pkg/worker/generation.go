@@ -50,9 +50,6 @@ type generation struct {
 	assignment *pb.Assignment
 	// reportsProgress is true on the one rank that reports the job's progress to the coordinator and uploads the model.
 	reportsProgress bool
-	// stages is true if all workers in the ring can all-gather Muon's updates in stages, overlapped with their
-	// computation.
-	stages bool
 	// hasRelease011 is true if a worker in the ring runs release 0.11.
 	hasRelease011 bool
 	// allowStripes lets the ring split long all-reduces over several connections (see

@@ -14,9 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxHandoverSilence is how long a finished job keeps offering its optimizer state after the client's last poll.
-const maxHandoverSilence = 30 * time.Second
-
 // maxOptimizerWait is how long the completion of a job is delayed while the coordinators have no disk space for its
 // optimizer state. After that, the job ends without the optimizer state.
 const maxOptimizerWait = 10 * time.Minute
@@ -44,36 +41,6 @@ func (g *generation) optimizerStore() func(context.Context) error {
 		g.outbox.Note(session.Note(g.task.job, "ends without the optimizer's state: "+err.Error()))
 		return nil
 	}
-}
-
-// handOver lets the client download the optimizer state directly from rank 0 at the end of the job. This is a fallback
-// for clients of release 0.8, which cannot get that state from the coordinators. If the client does not respond, the
-// job finishes anyway.
-//
-// A job that pauses for its client after every epoch skips this, because it already offers the optimizer state during
-// each pause.
-func (g *generation) handOver(softStop context.Context) error {
-	if g.assignment.StoreOptimizer {
-		return nil
-	}
-
-	r := g.replica
-	if !g.assignment.WithOptimizer || g.assignment.Supervised || g.rank != 0 || len(r.history) == 0 {
-		return nil
-	}
-
-	defer g.showTensors(r.history[len(r.history)-1].message(g.task.metrics), slotTensors(r.learner))()
-
-	for heard := time.Now(); time.Since(heard) < maxHandoverSilence && softStop.Err() == nil; {
-		g.reporter.work.advance() // Report progress to the watchdog, because the client's download has its own deadlines.
-		switch g.supervision.decision(softStop) {
-		case clientLives:
-			heard = time.Now()
-		case goOn, halt:
-			return nil
-		}
-	}
-	return context.Cause(softStop)
 }
 
 // slotTensors returns the arrays that the optimizer keeps for the parameters, such as the moments of Adam.

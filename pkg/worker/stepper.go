@@ -66,9 +66,7 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	})
 	if len(g.members) > 1 {
 		s.pipeline = overlap.New(ctx, g.ring, s.loop.Learner, g.times, func(err error) error { return broken(g.members, err) })
-		if g.stages {
-			s.pipeline.AllowStages()
-		}
+		s.pipeline.AllowStages()
 	}
 	s.loop.Join(s.pipeline, g.verifierIn(ctx), g.times)
 	return s, nil

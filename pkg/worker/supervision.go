@@ -25,7 +25,7 @@ import (
 // at the same point. Only the client remembers its decisions, and it repeats the latest one in every poll.
 
 // maxClientSilence is how long a paused job waits for a poll from its client before it fails. Time during which rank 0
-// has no leader does not count. Since release 0.8, the leader polls on the client's behalf, and suspends a job whose
+// has no leader does not count. The leader polls on the client's behalf, and suspends a job whose
 // client has gone away.
 const maxClientSilence = 10 * time.Minute
 

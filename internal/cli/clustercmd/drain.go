@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -84,8 +83,9 @@ func reportDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, in
 			continue
 		}
 		for _, j := range jobs {
-			warning := oldtext.WarningOf(j, w.GetId())
-			if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && warning != "" {
+			i := slices.Index(j.GetWarningWorkers(), w.GetId())
+			if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && i >= 0 && i < len(j.GetWarnings()) {
+				warning := j.GetWarnings()[i]
 				return fmt.Errorf("%s: %s\n%s gets no jobs, but switching it off would repeat steps of %[1]s; remove the cause, and run this command again", j.GetId(), warning, w.GetId())
 			}
 		}

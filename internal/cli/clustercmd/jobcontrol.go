@@ -8,15 +8,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/jobview"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -88,7 +85,7 @@ func startsOver(j *pb.Job) bool {
 // keep waiting after `lockstep resume`. That command removes the callback only from a suspended job whose client has
 // disconnected.
 func keepsCallback(j *pb.Job) bool {
-	w := oldtext.ClientWait(j)
+	w := jobjson.ClientWait(j)
 	return w.GetKind() == pb.Wait_KIND_CALLBACK && !(w.Suspended && w.ClientLost)
 }
 
@@ -173,9 +170,6 @@ begins with its last lines before the crash, and with its crash report.`,
 
 func showNodeLog(ctx context.Context, c *client.Client, node string, out io.Writer) error {
 	text, err := c.NodeLog(ctx, node)
-	if status.Code(err) == codes.Unimplemented {
-		return errors.New("a coordinator of release 0.10 or older cannot send logs; upgrade the coordinators, or read the log on the node's machine")
-	}
 	if err != nil {
 		return err
 	}

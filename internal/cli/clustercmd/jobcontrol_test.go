@@ -15,23 +15,6 @@ func TestJobsThatResumeLeavesWaiting(t *testing.T) {
 			t.Errorf("%v: %t", j.Wait, suspended)
 		}
 	}
-
-	const ( // as release 0.8 says them
-		busy = "waiting for its client: the callback after epoch 1 has not returned"
-		gone = "waiting for its client, which is not connected, after epoch 1: repeat the call that started the job to attach to it, or cancel the job"
-	)
-	for reason, want := range map[string]bool{
-		busy:                 true,
-		gone:                 true,
-		"suspended, " + busy: true,
-		"suspended, " + gone: false,
-		"waiting for its client: the loader has not sent the batch of step 3": false,
-		"queued: resumed": false,
-	} {
-		if got := keepsCallback(&pb.Job{Reason: reason}); got != want {
-			t.Errorf("%s: %t", reason, got)
-		}
-	}
 }
 
 func TestJobsThatStartOver(t *testing.T) {

@@ -77,7 +77,7 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 	if done.tokens, err = c.Tokens(ctx); err == nil {
 		done.members, err = c.Identities(ctx)
 	}
-	// The revocation itself has succeeded, so only warn. A leader of an earlier release may not support these calls.
+	// The revocation itself has succeeded, so only warn.
 	if err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: the certificates of %s are revoked; check its tokens with `lockstep token list`: %v\n", done.name, err)
 		return nil

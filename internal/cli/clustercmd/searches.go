@@ -126,7 +126,7 @@ func showSearch(out io.Writer, s *pb.Search) error {
 func cancelJobOrSearch(ctx context.Context, c *client.Client, id string) (*pb.Job, error) {
 	s, err := c.CancelSearch(ctx, id)
 	var refusal *client.Error
-	if errors.As(err, &refusal) && (refusal.Code == codes.NotFound || refusal.Code == codes.Unimplemented) {
+	if errors.As(err, &refusal) && refusal.Code == codes.NotFound {
 		return c.Cancel(ctx, id)
 	}
 	return &pb.Job{Id: s.GetId(), Name: s.GetName(), State: s.GetState(), Owner: s.GetOwner(), SubmittedAt: s.GetSubmittedAt(), EndedAt: s.GetEndedAt()}, err

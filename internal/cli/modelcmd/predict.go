@@ -231,7 +231,7 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	}
 
 	// An error would make the Python package raise an exception instead of returning the rows.
-	if p.repeat || pipe.Of(warn) != nil {
+	if pipe.Of(warn) != nil {
 		return c.tolerate(warn)
 	}
 	return c.err()

@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/pipe"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 )
@@ -22,18 +20,14 @@ type predictRequest struct {
 	Keep    []string `json:"keep"`
 }
 
-// predictReply is the reply format for Python packages up to release 0.8. It contains the output that the predict
-// command would have printed.
-type predictReply struct {
-	Stdout string `json:"stdout"`
-	Stderr string `json:"stderr"`
-	Error  string `json:"error,omitempty"`
-	Usage  bool   `json:"usage,omitempty"` // Usage is true if the error was caused by the request or its records.
-}
-
 // answerRequests answers prediction requests until the input ends. The end of the input means that the parent process
 // has died, so it also cancels the request in progress. The goroutine that reads the input runs until then.
 func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, stderr io.Writer, m *opened) error {
+	parent := pipe.Of(stderr)
+	if parent == nil {
+		return pipe.ErrOldParent
+	}
+
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	requests := make(chan predictRequest)
@@ -53,7 +47,11 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 	for {
 		select {
 		case r := <-requests:
-			if err := p.reply(ctx, r, stdout, stderr, m); err != nil {
+			// A failed prediction is reported to the parent, which may then send further requests.
+			if err := p.runRequest(ctx, r, stdout, stderr, m); err != nil {
+				parent.Fail(err)
+			}
+			if err := parent.Send(pipe.Event{Result: struct{}{}}); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -63,23 +61,6 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 			return nil
 		}
 	}
-}
-
-// reply answers one request. Prediction errors are sent to the parent process, so reply itself fails only if the parent
-// is gone.
-func (p *predicting) reply(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
-	if parent := pipe.Of(stderr); parent != nil {
-		if err := p.runRequest(ctx, r, stdout, stderr, m); err != nil {
-			parent.Fail(err)
-		}
-		return parent.Send(pipe.Event{Result: struct{}{}})
-	}
-
-	var output, log strings.Builder
-	if err := p.runRequest(ctx, r, &output, &log, m); err != nil {
-		return display.JSONLine(stdout, predictReply{Error: err.Error(), Usage: usererr.IsUsage(err)})
-	}
-	return display.JSONLine(stdout, predictReply{Stdout: output.String(), Stderr: log.String()})
 }
 
 func (p *predicting) runRequest(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {

@@ -64,10 +64,15 @@ func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target,
 // executeAttached trains a job on behalf of a parent process, which receives the progress and may supply batches and
 // callbacks.
 func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
+	t.parent.pipe = pipe.Of(cmd.ErrOrStderr())
+	if t.parent.pipe == nil {
+		return pipe.ErrOldParent
+	}
+
 	// If the parent dies, writing to it must not kill this process, which still has to save a checkpoint.
 	signal.Ignore(syscall.SIGPIPE)
 	t.File.Log, t.On.Session.Log = cmd.ErrOrStderr(), cmd.ErrOrStderr()
-	ctx, end := t.parent.open(cmd)
+	ctx, end := context.WithCancelCause(cmd.Context())
 	defer end(nil)
 
 	if t.parent.steps != "" {
@@ -125,22 +130,6 @@ func (a *attachment) announcePlan(spec *job.Spec, stepsPerEpoch int) {
 		GlobalBatch: spec.GlobalBatch, Steps: steps, StepsPerEpoch: stepsPerEpoch,
 		LR: spec.Net.Optimizer.Fields["lr"], Warmup: spec.Net.Schedule.Fields["warmup"],
 	}})
-}
-
-// open connects to the parent process. It returns the context for the training, and the function that cancels it.
-func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCauseFunc) {
-	a.pipe = pipe.Of(cmd.ErrOrStderr())
-	if a.pipe != nil {
-		return context.WithCancelCause(cmd.Context())
-	}
-
-	// There is no --pipe, so the parent is a Python package of release 0.8 or older. It signals Ctrl-C by closing our
-	// input and sending SIGTERM, which looks the same as a request to exit and leave the job running. The returned
-	// context therefore drops the cause of cancellation, so that the job is always cancelled.
-	a.pipe = pipe.Legacy(cmd.OutOrStdout())
-	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
-	context.AfterFunc(cmd.Context(), cancel)
-	return ctx, func(error) { cancel() }
 }
 
 // awaitLoaded asks the parent process to load the result. It waits until the parent confirms that, or goes away.

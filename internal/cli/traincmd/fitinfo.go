@@ -22,8 +22,8 @@ type fitInfo struct {
 	// a complete job, so this program does not add those fields later. They must not change, or trainings that were
 	// interrupted under release 0.8 could not be resumed.
 	Precisions map[string]map[string]int `json:"precisions"`
-	// Follows is always true. Its presence tells the Python package that this program is newer than release 0.9, which
-	// lacks the flag --follows, the job field start.epoch and scaled intervals.
+	// Follows is always true. The Python package of release 0.11 follows the changes that a callback makes only if it
+	// is set.
 	Follows bool `json:"follows"`
 }
 

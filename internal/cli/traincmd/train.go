@@ -200,9 +200,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	}
 
 	printed := false
-	// Wait for the parent to confirm that it has loaded the result. Python packages up to release 0.8 have no such pipe
-	// and never confirm.
-	if t.parent.attached && pipe.Of(stderr) != nil {
+	// Wait for the parent to confirm that it has loaded the result.
+	if t.parent.attached {
 		t.Confirm = func(ctx context.Context, r *training.Result) error {
 			printed = true
 			if err := t.printResult(ctx, r, scored, spec, root, stdout); err != nil {

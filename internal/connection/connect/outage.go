@@ -16,9 +16,6 @@ import (
 
 // reportOutage prints a line when the cluster becomes unreachable, and another when it is back. It is the default for
 // client.Config.OnOutage.
-//
-// Do not change the first words of these lines: release 0.8 of the Python package uses them to decide which lines to
-// show.
 func (s *Session) reportOutage(cause error) {
 	if cause == nil {
 		pipe.Notify(s.log(), "the cluster answers again")

@@ -168,7 +168,7 @@ func explain(err error) error {
 	case codes.InvalidArgument:
 		return usererr.Usage(refusal)
 	case codes.Unimplemented:
-		return usererr.Hint(refusal, "the cluster runs an older release, which cannot do this; `lockstep nodes` shows the versions of its machines")
+		return usererr.Hint(refusal, "the cluster runs an older release, which cannot do this; upgrade all coordinators, whose versions `lockstep nodes` shows")
 	case codes.Canceled:
 		return context.Canceled
 	case codes.DeadlineExceeded:
@@ -195,12 +195,6 @@ func reachHint(err error) string {
 		return "do --tls-ca and the certificates belong to this cluster, and are they valid for these addresses? `lockstep certs` creates them"
 	}
 	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
-}
-
-// LacksRoom reports whether the cluster rejected an upload because its storage is full.
-func LacksRoom(err error) bool {
-	refusal, ok := errors.AsType[*client.Error](err)
-	return ok && refusal.Code == codes.ResourceExhausted
 }
 
 // leaderless reports whether err means that a coordinator responded, but its group has no leader.

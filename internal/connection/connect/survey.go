@@ -3,11 +3,7 @@ package connect
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"time"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -18,8 +14,6 @@ import (
 // surveyTimeout limits the request for a description of the workers. It is long enough for the workers to reconnect to
 // a new leader, and for a measurement of their network links.
 const surveyTimeout = 2 * time.Minute
-
-var errNoSurvey = errors.New("a coordinator runs release 0.8 or older, which cannot describe its workers: upgrade all coordinators")
 
 // Survey asks the running cluster to describe the workers that a job may use. The network links between them are
 // measured only if the job sets "machines: all".
@@ -38,12 +32,6 @@ func (s *Session) survey(ctx context.Context, spec *job.Spec, probe bool) (worke
 
 	err = s.With(ctx, cmp.Or(s.Patience, AnswerPatience), func(ctx context.Context, c *client.Client) error {
 		r, err := c.Survey(ctx, &pb.SurveyRequest{Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Probe: probe})
-		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.Unimplemented {
-			if spec.AllMachines() {
-				return fmt.Errorf("%w, or name a number of machines", errNoSurvey)
-			}
-			return errNoSurvey
-		}
 		if err != nil {
 			return err
 		}

@@ -4,9 +4,8 @@
 // snapshot. Their extra header fields carry two further items: the attachment, which is gzipped JSON, and the [Texts].
 // Ordinary gzip readers skip both.
 //
-// The backup commands of releases 0.3 to 0.5 parse the snapshot to find the models, and reject any fields that they do
-// not know. A file for those releases has a plain list of jobs in place of the snapshot, and carries the real snapshot
-// in the attachment.
+// Files that were written for the backup commands of releases 0.3 to 0.5 have a plain list of jobs in place of the
+// snapshot, and carry the real snapshot in the attachment. They can still be read.
 package backupfile
 
 import (
@@ -36,13 +35,6 @@ const (
 	subfieldID    = "LS"
 	textsID       = "LT" // textsID tags the gzip extra fields that hold the large job files and manifests (see Texts).
 	subfieldBytes = 60_000
-	// unwritableTime is a timestamp that Go can decode but not encode. It keeps older releases from restoring a backup
-	// incorrectly.
-	//
-	// For those releases, a backup holds a plain list of jobs in place of the snapshot. An old coordinator could
-	// mistake that list for a full state without settings or revocations. The list therefore contains this timestamp,
-	// which makes the restore fail when the coordinator re-encodes the state.
-	unwritableTime = "2000-01-01T00:00:00+24:00"
 )
 
 // State is everything that a backup contains except the models.
@@ -93,22 +85,17 @@ func (x Index) Continues(old Index) bool {
 	return (len(old.IDs) == 0 || slices.Contains(x.IDs, old.IDs[0])) &&
 		!slices.ContainsFunc(old.Jobs, func(j Job) bool { return !known[cmp.Or(j.Key, j.ID)] }) &&
 		!slices.ContainsFunc(x.Incomplete, func(id string) bool { return !slices.Contains(old.Incomplete, id) }) &&
-		len(x.LacksRevocations(old)) == 0
+		x.hasRevocationsOf(old)
 }
 
-// LacksRevocations returns the names of the users and machines whose certificates the other snapshot has revoked, but
-// this snapshot has not. A name is also returned if the other snapshot has a more recent revocation for it.
-func (x Index) LacksRevocations(other Index) (names []string) {
+// hasRevocationsOf reports whether this snapshot has each revocation of the other snapshot, or a more recent one for
+// the same name.
+func (x Index) hasRevocationsOf(other Index) bool {
 	revoked := map[string]time.Time{}
 	for _, r := range x.Revoked {
 		revoked[r.Name] = r.At
 	}
-	for _, r := range other.Revoked {
-		if r.At.After(revoked[r.Name]) {
-			names = append(names, r.Name)
-		}
-	}
-	return names
+	return !slices.ContainsFunc(other.Revoked, func(r Revocation) bool { return r.At.After(revoked[r.Name]) })
 }
 
 // Job holds the fields of a cluster.Job that describe its model.
@@ -140,17 +127,12 @@ func (s State) Index() (index Index, err error) {
 	return index, err
 }
 
-// Pack encodes the state as a backup file. If forStrictReader is true, it uses the form that the backup commands of
-// releases 0.3 to 0.5 can parse.
-func (s State) Pack(forStrictReader bool) (file []byte, err error) {
+// Pack encodes the state as a backup file.
+func (s State) Pack() (file []byte, err error) {
 	content := []byte(s.Snapshot)
-	if !forStrictReader {
-		s.Snapshot = nil
-	} else if content, err = s.jobList(); err != nil {
-		return nil, err
-	}
+	s.Snapshot = nil // The attachment holds only the other fields.
 	s.TextsCRC = crc32.ChecksumIEEE(s.Texts.packed)
-	if s.Snapshot != nil || s.Lists != nil || s.Incomplete != nil || s.TextsCRC != 0 {
+	if s.Lists != nil || s.Incomplete != nil || s.TextsCRC != 0 {
 		attachment, err := json.Marshal(s)
 		if err != nil {
 			return nil, err
@@ -169,18 +151,6 @@ func appendExtra(file []byte, id string, data []byte) []byte {
 		file = append(file, member(nil, append(binary.LittleEndian.AppendUint16([]byte(id), uint16(len(part))), part...))...)
 	}
 	return file
-}
-
-func (s State) jobList() ([]byte, error) {
-	index, err := s.Index()
-	if err != nil {
-		return nil, err
-	}
-	jobs := []map[string]any{{"id": "needs-release-0.6", "phase": "failed", "submitted_at": unwritableTime}}
-	for _, j := range index.Jobs {
-		jobs = append(jobs, map[string]any{"id": j.ID, "number": j.Number, "phase": j.Phase})
-	}
-	return json.Marshal(map[string]any{"v": 1, "jobs": jobs})
 }
 
 func member(content, extra []byte) []byte {

@@ -2,19 +2,28 @@ package backupfile
 
 import (
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"hash/crc32"
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
 const snapshot = `{"v":1,"future":7,"jobs":[{"id":"a-1","number":1,"phase":"succeeded","future":8}]}`
+
+// packForStrictReader writes the form that coordinators up to release 0.11 wrote for the commands of 0.3 to 0.5.
+func packForStrictReader(s State) ([]byte, error) {
+	s.TextsCRC = crc32.ChecksumIEEE(s.Texts.packed)
+	attachment, err := json.Marshal(s)
+	list := member([]byte(`{"v":1,"jobs":[{"id":"needs-release-0.6","phase":"failed"}]}`), nil)
+	file := appendExtra(nil, subfieldID, member(attachment, nil))
+	return append(appendExtra(file, textsID, s.Texts.packed), list...), err
+}
+
+var packers = map[string]func(State) ([]byte, error){"plain": State.Pack, "strict": packForStrictReader}
 
 func TestStateSurvivesPacking(t *testing.T) {
 	long := &blobstore.List{Root: "/"}
@@ -22,44 +31,19 @@ func TestStateSurvivesPacking(t *testing.T) {
 		long.Files = append(long.Files, blobstore.Entry{File: blobstore.File{SHA256: fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))}})
 	}
 	for _, want := range []State{{Snapshot: []byte(snapshot)}, {Snapshot: []byte(snapshot), Lists: []*blobstore.List{long}}} {
-		for _, strict := range []bool{false, true} {
-			file, packed := want.Pack(strict)
+		for form, pack := range packers {
+			file, packed := pack(want)
 			if got, err := Unpack(file); packed != nil || err != nil || !reflect.DeepEqual(got, want) {
-				t.Fatalf("strict %v: %s, %d lists, %v, %v", strict, got.Snapshot, len(got.Lists), packed, err)
+				t.Fatalf("%s: %s, %d lists, %v, %v", form, got.Snapshot, len(got.Lists), packed, err)
 			}
 			flipped := bytes.Clone(file)
 			flipped[40] ^= 1
 			for _, damaged := range [][]byte{nil, file[:len(file)/2], file[:len(file)-1], flipped} {
 				if _, err := Unpack(damaged); err == nil {
-					t.Errorf("strict %v: %d damaged bytes of %d were read", strict, len(damaged), len(file))
+					t.Errorf("%s: %d damaged bytes of %d were read", form, len(damaged), len(file))
 				}
 			}
 		}
-	}
-}
-
-// Commands of earlier releases find the jobs, and their coordinators cannot restore the list.
-func TestReleasedCommandsReadTheListOfJobs(t *testing.T) {
-	file, packed := State{Snapshot: []byte(snapshot)}.Pack(true)
-	text, err := gzip.NewReader(bytes.NewReader(file))
-	if err := errors.Join(packed, err); err != nil {
-		t.Fatal(err)
-	}
-	var known struct {
-		V    int
-		Jobs []struct {
-			ID, Phase string
-			Number    uint64
-			At        time.Time `json:"submitted_at"`
-		}
-	}
-	d := json.NewDecoder(text)
-	d.DisallowUnknownFields()
-	if err := d.Decode(&known); err != nil || d.More() || known.V != 1 || len(known.Jobs) != 2 || known.Jobs[1].ID != "a-1" || known.Jobs[1].Phase != "succeeded" {
-		t.Errorf("%+v, %v", known, err)
-	}
-	if _, err := json.Marshal(known); err == nil {
-		t.Error("the list can be encoded again")
 	}
 }
 

@@ -14,8 +14,8 @@ func TestTexts(t *testing.T) {
 	for _, text := range want {
 		s.Texts.Add(text)
 	}
-	for _, strict := range []bool{false, true} {
-		file, err := s.Pack(strict)
+	for _, pack := range packers {
+		file, err := pack(s)
 		read, unread := Unpack(file)
 		if err != nil || unread != nil {
 			t.Fatal(err, unread)
@@ -34,8 +34,8 @@ func TestTexts(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	s := State{Snapshot: []byte(`{"v":1,"jobs":[{"id":"a-1"}]}`)}
 	s.Texts.Add([]byte("name: a"))
-	for _, strict := range []bool{false, true} {
-		file, err := s.Pack(strict)
+	for _, pack := range packers {
+		file, err := pack(s)
 		if err != nil {
 			f.Fatal(err)
 		}

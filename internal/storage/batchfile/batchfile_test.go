@@ -49,9 +49,9 @@ func TestCopyLanes(t *testing.T) {
 
 func TestEveryDamageIsFound(t *testing.T) {
 	for _, intact := range []Batch{example(t, "abc"), packedExample(t)} {
-		for i := range 2 * len(intact) {
-			b, at := slices.Clone(intact), i/2
-			all := Lanes{Firsts: []uint32{0}, Count: 1, Unpacked: i%2 == 1}
+		for at := range intact {
+			b := slices.Clone(intact)
+			all := Lanes{Firsts: []uint32{0}, Count: 1}
 			cut := CopyLanes(io.Discard, bytes.NewReader(b[:at]), 0, all)
 			b[at] ^= 1
 			flipped := CopyLanes(io.Discard, bytes.NewReader(b), 0, all)
@@ -80,7 +80,7 @@ func FuzzCopyLanes(f *testing.F) {
 	f.Add([]byte(slices.Concat(packedExample(f), packedExample(f))), uint8(1), uint32(1))
 	f.Fuzz(func(t *testing.T, shard []byte, index uint8, first uint32) {
 		var out bytes.Buffer
-		if CopyLanes(&out, bytes.NewReader(shard), int(index), Lanes{Firsts: []uint32{first}, Count: 2, Unpacked: first%2 == 1}) != nil {
+		if CopyLanes(&out, bytes.NewReader(shard), int(index), Lanes{Firsts: []uint32{first}, Count: 2}) != nil {
 			return
 		}
 		if _, err := readAll(&out); err != nil {

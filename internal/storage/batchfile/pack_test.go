@@ -79,7 +79,7 @@ func released(records int, arrays []Array) (b Batch, all []byte) {
 	return append(binary.LittleEndian.AppendUint32(header, checksum(header)), body...), all
 }
 
-// checkLossless compares what workers of both releases get with the batch of release 0.8.
+// checkLossless compares what a worker reads with the same batch without lookup tables.
 func checkLossless(t *testing.T, records int, arrays []Array) Batch {
 	t.Helper()
 	b := encode(t, records, arrays...)
@@ -87,9 +87,6 @@ func checkLossless(t *testing.T, records int, arrays []Array) Batch {
 
 	if got, err := readAll(bytes.NewBuffer(b)); got != string(all) || err != nil || b.Digest() != want.Digest() {
 		t.Fatalf("the records or the digest differ: %v", err)
-	}
-	if got, err := b.Unpacked(); !bytes.Equal(got, want) || err != nil {
-		t.Fatalf("the unpacked batch differs: %v", err)
 	}
 	if len(b) > len(want) {
 		t.Fatalf("packing makes %d bytes of %d", len(b), len(want))
@@ -193,11 +190,8 @@ func FuzzSpans(f *testing.F) {
 
 		record := bytes.Repeat([]byte{0xff}, r.storedBytes)
 		b = binary.LittleEndian.AppendUint32(append(b, record...), checksum(record))
-		plain, unpacked := Batch(b).Unpacked()
-		got, read := readAll(bytes.NewBuffer(b))
-		want, readPlain := readAll(bytes.NewBuffer(plain))
-		if err := errors.Join(unpacked, read, readPlain); err != nil || got != want || len(got) != recordBytes {
-			t.Errorf("%q and %q: %v", got, want, err)
+		if got, err := readAll(bytes.NewBuffer(b)); err != nil || len(got) != recordBytes {
+			t.Errorf("%q: %v", got, err)
 		}
 	})
 }

@@ -14,9 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -35,19 +32,6 @@ func TestMoreFilesThanAreAnnouncedAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(t, second, p.ID, files)
-}
-
-func TestUploadAnnouncedAtOnceIsRefusedAsAWhole(t *testing.T) {
-	p := pack(t, map[string]string{"a": "a"})
-	for i := range MaxAnnounced + 1000 {
-		p.files = append(p.files, File{fmt.Sprintf("%064x", i), 1000})
-	}
-	p.AtOnce = true
-
-	s := newStore(t, 1000*(MaxAnnounced+500))
-	if sent, err := send(t, p, serve(t, s, true)); status.Code(err) != codes.ResourceExhausted || sent > 0 {
-		t.Errorf("sent %d bytes: %v", sent, err)
-	}
 }
 
 // listOfLabels stores a list of equal files.

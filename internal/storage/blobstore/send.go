@@ -29,10 +29,6 @@ type Upload struct {
 	// Files is the number of files, and Bytes is their total size.
 	Files int
 	Bytes int64
-	// AtOnce makes Send reserve space for all files in a single request, instead of one request per group of files. A
-	// leader of release 0.8 needs this: it checks the space for each request separately, so it would evict the files of
-	// earlier requests.
-	AtOnce bool
 
 	// content opens the encoded file list. For an upload created by [Output], it opens the checkpoint or model instead.
 	content Content
@@ -104,13 +100,8 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 // bytes that the coordinator has and the total. After an error, worked reports whether any bytes were sent, and calling
 // Send again resumes the transfer.
 func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
-	chunk := MaxAnnounced
-	if p.AtOnce {
-		chunk = max(chunk, len(p.files))
-	}
-
 	before, all := int64(0), sizeOf(p.files)
-	for files := range slices.Chunk(p.files, chunk) {
+	for files := range slices.Chunk(p.files, MaxAnnounced) {
 		sent, err := p.sendSome(ctx, to, files, func(done int64) { progress(before+done, all) })
 		worked = worked || sent
 		if err != nil {

@@ -60,7 +60,7 @@ type Request struct {
 // Cluster is the part of client.Client that a Feeder needs.
 type Cluster interface {
 	PollFeed(ctx context.Context, id string) (*pb.PollFeedResponse, error)
-	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) error
+	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, sent func()) error
 }
 
 // Feeder uploads the batches of a data loader to one job.
@@ -176,19 +176,20 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 	inFlight := &uploads{ended: make(chan struct{}, 1)}
 	defer inFlight.cancel()
 
-	failed := failures{warn: f.warn, job: id}
+	failures := 0 // failures counts the uploads that have failed in a row.
 	for ctx.Err() == nil {
 		// Check for loader errors in every iteration, even while the job accepts no batches.
 		if err := f.failure(); err != nil {
 			return err
 		}
 		if ended, err := inFlight.collect(); err != nil {
-			if err := failed.add(err); err != nil {
+			if failures == maxFailures {
 				return err
 			}
+			failures++
 			_ = ctxtime.Sleep(ctx, pollEvery) // Ignore the error: the loop condition checks ctx.
 		} else if ended > 0 {
-			failed.count, failed.full = 0, false
+			failures = 0
 		}
 
 		wanted, err := c.PollFeed(ctx, id)
@@ -226,7 +227,7 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 			shard := batchfile.Shard{First: first, Batches: batches}
 			shard.Chain = f.chain(wanted, shard.End())
 			inFlight.start(ctx, shard, func(ctx context.Context, sent func()) error {
-				return c.AppendFeed(ctx, id, shard, wanted.Packed, sent)
+				return c.AppendFeed(ctx, id, shard, sent)
 			})
 		}
 	}

@@ -62,7 +62,7 @@ func (withoutQuorum) PollFeed(context.Context, string) (*pb.PollFeedResponse, er
 	return &pb.PollFeedResponse{Until: 1}, nil
 }
 
-func (withoutQuorum) AppendFeed(context.Context, string, batchfile.Shard, bool, func()) error {
+func (withoutQuorum) AppendFeed(context.Context, string, batchfile.Shard, func()) error {
 	time.Sleep(10 * time.Second)
 	return client.ErrUnreachable
 }

@@ -1,18 +1,11 @@
 package feed
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
-	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -66,26 +59,4 @@ func TestReplayedBatchesAreCompared(t *testing.T) {
 			t.Errorf("%s: %d batches are queued for the job", name, len(f.queue))
 		}
 	}
-}
-
-// fullStore is a leader of release 0.8 without room for batches.
-type fullStore struct{ withoutQuorum }
-
-func (fullStore) AppendFeed(context.Context, string, batchfile.Shard, bool, func()) error {
-	return &client.Error{Code: codes.ResourceExhausted, Message: "the store is full"}
-}
-
-func TestFeederWaitsForRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-
-		var said strings.Builder
-		var f *Feeder
-		f = New(func(Request) { f.Put(0, fedjob.Batch(0)) }, &said)
-		err := f.Run(ctx, fullStore{}, "fed", &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10})
-		if !errors.Is(err, context.DeadlineExceeded) || strings.Count(said.String(), "the store is full") != 1 {
-			t.Errorf("got %v, and said %q", err, &said)
-		}
-	})
 }

@@ -2,13 +2,10 @@ package feed
 
 import (
 	"context"
-	"io"
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
-	"github.com/lockstep-ml/lockstep/internal/userio/pipe"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -114,35 +111,9 @@ func (u *uploads) await(ctx context.Context) {
 	}
 }
 
-// maxFailures is how many consecutive uploads may fail while the leader still responds to polls. Failures because the
-// cluster's storage is full do not count.
+// maxFailures is how many consecutive uploads may fail while the leader still responds to polls. A full store is not a
+// failure: the leader asks the client to poll again, and reports the lack of disk space in the job's status.
 const maxFailures = 30
-
-// failures tracks the uploads of a job that have failed in a row.
-type failures struct {
-	warn io.Writer
-	job  string
-
-	count int
-	full  bool // full is true once the user has been told that the cluster's storage is full.
-}
-
-// add records a failed upload. It returns the error if the feeder should give up, and nil if it should retry.
-func (f *failures) add(err error) error {
-	switch {
-	case connect.LacksRoom(err):
-		// Only a leader of release 0.8 returns this error. Later releases report full storage in the job's status instead.
-		if !f.full {
-			pipe.Notify(f.warn, "waiting for the cluster to have room for the batches of %s: %v", f.job, err)
-		}
-		f.full = true
-	case f.count == maxFailures:
-		return err
-	default:
-		f.count++
-	}
-	return nil
-}
 
 // signal sends on a channel without blocking.
 func signal(c chan<- struct{}) {

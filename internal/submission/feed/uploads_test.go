@@ -40,7 +40,7 @@ func (l *fakeLeader) PollFeed(context.Context, string) (*pb.PollFeedResponse, er
 	return &pb.PollFeedResponse{Next: l.next, Until: 1 << 30, LastSha256: l.chain.Last.String(), BatchesSha256: l.chain.All.String(), FreeBytes: l.freeBytes}, nil
 }
 
-func (l *fakeLeader) AppendFeed(ctx context.Context, _ string, shard batchfile.Shard, _ bool, sent func()) error {
+func (l *fakeLeader) AppendFeed(ctx context.Context, _ string, shard batchfile.Shard, sent func()) error {
 	shared := l.sending.Add(1) > 1
 	time.Sleep(time.Millisecond)
 	l.sending.Add(-1)
@@ -137,11 +137,11 @@ func TestShardsInFlight(t *testing.T) {
 		faults    map[int64]error
 		inFlight  int
 	}{
-		"a leader of release 0.8": {0, nil, 1},
-		"a nearly full window":    {1, nil, 1},
-		"room for all":            {1 << 30, nil, maxUploads},
-		"a failed upload":         {1 << 30, map[int64]error{0: io.ErrUnexpectedEOF}, maxUploads},
-		"a refused upload":        {1 << 30, map[int64]error{0: nil}, maxUploads},
+		"a full window":        {0, nil, 1},
+		"a nearly full window": {1, nil, 1},
+		"room for all":         {1 << 30, nil, maxUploads},
+		"a failed upload":      {1 << 30, map[int64]error{0: io.ErrUnexpectedEOF}, maxUploads},
+		"a refused upload":     {1 << 30, map[int64]error{0: nil}, maxUploads},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &fakeLeader{latency: time.Second, freeBytes: c.freeBytes, faults: c.faults}

@@ -125,9 +125,6 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 }
 
 // reportAttached tells the user if the command attached to the job of an earlier command.
-//
-// Do not change the first words of these lines: release 0.8 of the Python package uses them to decide which lines to
-// show.
 func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	switch {
 	case answer.GetFinished():

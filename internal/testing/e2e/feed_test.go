@@ -33,7 +33,7 @@ type loaderScript struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	out    *json.Decoder
-	stderr bytes.Buffer
+	stderr bytes.Buffer // the log and the error, which arrive as events
 	model  string
 	batch  func(step int64) []byte
 
@@ -50,8 +50,8 @@ func startLoader(t *testing.T, job string, args ...string) *loaderScript {
 	if args[0] == "train" {
 		args = append(args, "--threads=1", "--checkpoint-dir", filepath.Join(filepath.Dir(job), "checkpoints"))
 	}
-	s.cmd = exec.Command(program("lockstep"), slices.Concat(args, []string{"--attached", "--out", s.model, job})...)
-	s.cmd.Dir, s.cmd.Stderr = filepath.Dir(job), &s.stderr
+	s.cmd = exec.Command(program("lockstep"), slices.Concat([]string{"--pipe"}, args, []string{"--attached", "--out", s.model, job})...)
+	s.cmd.Dir, s.cmd.Stderr = filepath.Dir(job), t.Output()
 
 	out, err := s.cmd.StdoutPipe()
 	noError(t, err)
@@ -77,7 +77,10 @@ func (s *loaderScript) exchange(before int64) bool {
 	}
 
 	var line struct {
-		fedResult
+		Result   *fedResult
+		Load     bool
+		Log      string
+		Error    *struct{ Message, Remedy string }
 		Feed     *feed.Request
 		Progress *struct{ Step float64 }
 		Epoch    *struct{}
@@ -98,8 +101,14 @@ func (s *loaderScript) exchange(before int64) bool {
 	case line.Epoch != nil:
 		s.epochs++
 		fmt.Fprintln(s.in, "continue")
+	case line.Result != nil:
+		s.result = *line.Result
+	case line.Load:
+		fmt.Fprintln(s.in, "loaded")
+	case line.Error != nil:
+		fmt.Fprintln(&s.stderr, line.Error.Message, line.Error.Remedy)
 	default:
-		s.result = line.fedResult
+		s.stderr.WriteString(line.Log)
 	}
 	return true
 }
@@ -131,6 +140,7 @@ func (s *loaderScript) finish() fedResult {
 func (s *loaderScript) interruptAt(steps int64) {
 	s.t.Helper()
 	s.trainTo(steps)
+	fmt.Fprintln(s.in, "cancel")
 	s.in.Close()
 	if s.wait() == nil {
 		s.t.Fatal("the interrupted program has succeeded")

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"cmp"
-	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -216,6 +214,7 @@ func TestCalls(t *testing.T) {
 
 func TestResultWaitsUntilItIsCollected(t *testing.T) {
 	tier.From(t, tier.CI)
+	calm := calmCall(t, plainCall)
 	simulateCall(t, plainCall, site{coordinators: 1, workers: 2}, func(r *callRun) {
 		r.repeat(laptop, "workers.min=2")
 		r.vanish(laptop)
@@ -229,28 +228,13 @@ func TestResultWaitsUntilItIsCollected(t *testing.T) {
 		if !r.owner.answer.Finished {
 			r.t.Errorf("the late client has got %v", r.owner.answer)
 		}
-		if want := r.handedOver(); got.optimizer != want {
-			r.t.Errorf("the stored state is %q, and release 0.8 gets %q", got.optimizer, want)
+		if got != calm {
+			r.t.Errorf("collected %v, want %v", got, calm)
 		}
 		if c := r.startCaller(desktop); c.answer.Attached {
 			r.t.Errorf("after the collection: %v", c.answer)
 		}
 	})
-}
-
-// handedOver trains the job for a client without a lease, and returns the hash of the optimizer's state.
-func (r *callRun) handedOver() string {
-	request, file := r.kind.request(r.dir, nil), filepath.Join(r.dir, "state")
-	request.WantsLease, request.AttachKey = false, ""
-	answer, err := r.client.Submit(r.t.Context(), request)
-	r.must(err)
-
-	ctx, cancel := context.WithTimeout(r.t.Context(), clientDeadline)
-	defer cancel()
-	_ = r.client.Supervise(ctx, answer.JobId, file, func(context.Context, *pb.EpochResult) (bool, error) { return false, io.EOF }) // the file shows a failure
-	state, err := os.ReadFile(file)
-	r.must(err)
-	return fmt.Sprintf("%x", sha256.Sum256(state))
 }
 
 func TestIdentityOfACall(t *testing.T) {
@@ -285,26 +269,20 @@ func TestIdentityOfACall(t *testing.T) {
 func TestAttachedClientGetsTheOptimizersState(t *testing.T) {
 	tier.From(t, tier.CI)
 	calm := calmCall(t, plainCall)
-	for name, resumed := range map[string]bool{"after lockstep resume": true, "after a client of release 0.8": false} {
-		simulateCall(t, plainCall, site{coordinators: 1, workers: 1}, func(r *callRun) {
-			request := r.kind.request(r.dir, nil)
-			request.WantsLease = resumed
-			first, err := r.client.Submit(r.t.Context(), request)
-			r.must(err)
-			if resumed {
-				_, err = r.client.Cancel(r.t.Context(), first.JobId)
-				r.must(err)
-				_, err = r.client.Resume(r.t.Context(), first.JobId)
-				r.must(err)
-			}
-			r.expect(first.JobId, "it does not start", func(j *pb.Job) bool { return j.GetGeneration() > 0 })
+	simulateCall(t, plainCall, site{coordinators: 1, workers: 1}, func(r *callRun) {
+		first, err := r.client.Submit(r.t.Context(), r.kind.request(r.dir, nil))
+		r.must(err)
+		_, err = r.client.Cancel(r.t.Context(), first.JobId)
+		r.must(err)
+		_, err = r.client.Resume(r.t.Context(), first.JobId)
+		r.must(err)
+		r.expect(first.JobId, "it does not start", func(j *pb.Job) bool { return j.GetGeneration() > 0 })
 
-			r.repeat(laptop)
-			if got := r.collect(r.owner); got != calm || r.id != first.JobId {
-				r.t.Errorf("%s: collected %v from %s, want %v", name, got, r.id, calm)
-			}
-		})
-	}
+		r.repeat(laptop)
+		if got := r.collect(r.owner); got != calm || r.id != first.JobId {
+			r.t.Errorf("after lockstep resume: collected %v from %s, want %v", got, r.id, calm)
+		}
+	})
 }
 
 func TestClientKeepsItsLeaseWhileItSavesTheResult(t *testing.T) {

@@ -185,7 +185,7 @@ func JobOf(j *pb.Job) Job {
 		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),
 		RecordsPerSecond: Number(j.GetRecordsPerSecond()), Lanes: j.GetLanes(), WorkersMin: j.GetWorkersMin(),
 		WorkersMax: j.GetWorkersMax(), Generation: j.GetGeneration(), WeightsSHA256: j.GetWeightsSha256(), Owner: j.GetOwner(), Settings: j.GetSettings(), Naive: MetricsOf(j.GetNaive()),
-		Labels: j.GetLabels(), Archived: j.GetArchived(), WaitsForClient: oldtext.ClientWait(j) != nil, Replaced: j.GetReplaced(),
+		Labels: j.GetLabels(), Archived: j.GetArchived(), WaitsForClient: ClientWait(j) != nil, Replaced: j.GetReplaced(),
 		RepeatedSteps: j.GetRepeatedSteps(), StepFraction: Number(j.GetStepFraction()), Members: []Member{}, History: []Epoch{}, Checkpoints: []Checkpoint{},
 	}
 	// The cursor of a job that has stopped early is at the planned end, so count the epochs that it has trained.
@@ -252,10 +252,19 @@ func State(s pb.JobState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "JOB_STATE_"))
 }
 
+// ClientWait returns the details of a job's wait for its client, which must answer a callback or send batches. It
+// returns nil if the job is not waiting for its client.
+func ClientWait(j *pb.Job) *pb.Wait {
+	if j.GetWait().GetKind() == pb.Wait_KIND_MEMORY {
+		return nil
+	}
+	return j.GetWait()
+}
+
 // AtWork returns the workers that a job currently occupies. A job occupies workers while it is running, and while it
 // waits for its client without being suspended.
 func AtWork(j *pb.Job) []*pb.Member {
-	if w := oldtext.ClientWait(j); j.GetState() != pb.JobState_JOB_STATE_RUNNING && (w == nil || w.Suspended) {
+	if w := ClientWait(j); j.GetState() != pb.JobState_JOB_STATE_RUNNING && (w == nil || w.Suspended) {
 		return nil
 	}
 	return j.GetMembers()

@@ -68,7 +68,7 @@ func (d *division) decide(ranks int) {
 }
 
 // AllowStages lets the all-gather of an optimizer update overlap with computing the update, if that proves faster.
-// Either all ranks must call it before the first step, or none. Ranks that run release 0.9 do not support it.
+// Either all ranks must call it before the first step, or none.
 func (p *Pipeline) AllowStages() { p.division.times = make([]int32, 3*p.ring.Size()) }
 
 // Division returns how this step's optimizer update is split among the ranks: the index of this rank's part, and the

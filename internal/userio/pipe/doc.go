@@ -20,6 +20,4 @@
 //
 // Only cancel and fail stop a job on a running cluster, and each records its own reason. If the input simply ends, the
 // parent has died, and the job continues.
-//
-// The Python packages up to release 0.8 do not pass --pipe, and use an older protocol. See [Legacy].
 package pipe

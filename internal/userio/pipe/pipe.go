@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"errors"
 	"io"
 	"sync"
 
@@ -12,6 +13,11 @@ import (
 // Flag is the command-line flag that enables the pipe protocol. It must be the first argument, so that mistakes in the
 // other arguments can already be reported as events.
 const Flag = "--pipe"
+
+// ErrOldParent refuses a parent process that uses a hidden flag of the Python package without [Flag]. Only the packages
+// of release 0.8 and older do that, and they cannot read events.
+var ErrOldParent = errors.New("the Python package that started this program is too old for it. " +
+	"Install release " + buildinfo.Number + " of the package, or name the program of the package's release in $LOCKSTEP_PROGRAM")
 
 // Event is one message to the parent process, which is sent as a line of JSON. Exactly one field is set.
 type Event struct {
@@ -88,8 +94,6 @@ type Loss struct {
 
 // Pipe sends events to the parent process. It is safe for concurrent use.
 type Pipe struct {
-	legacy bool
-
 	mu  sync.Mutex // guards out
 	out io.Writer
 }
@@ -102,19 +106,11 @@ func Open(out io.Writer) *Pipe {
 	return p
 }
 
-// Legacy returns a Pipe for a Python package of release 0.8 or older. Those packages understand only the Progress,
-// Epoch and Feed events, and treat any other object as the result. They get all other information by parsing the text
-// on standard error.
-func Legacy(out io.Writer) *Pipe { return &Pipe{out: out, legacy: true} }
-
 // Send writes an event to the parent process. A command that calls [Read] may ignore the error, because Read also
 // returns when the parent is gone.
 func (p *Pipe) Send(e Event) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.legacy && e.Result != nil {
-		return display.JSONLine(p.out, e.Result)
-	}
 	return display.JSONLine(p.out, e)
 }

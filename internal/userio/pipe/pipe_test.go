@@ -20,7 +20,7 @@ func TestEvents(t *testing.T) {
 	fmt.Fprintln(stderr, "a\nwarning: b\n  c\nd")
 	Notify(stderr, "use %s", Phrase(stderr, "--fresh", "fresh=True"))
 	p.Fail(usererr.Hint(usererr.Usage(usererr.Hint(errors.New("e\n  f"), "g")), "h"))
-	if err := errors.Join(p.Send(Event{Result: 1}), Legacy(&out).Send(Event{Result: 2})); err != nil {
+	if err := p.Send(Event{Result: 1}); err != nil {
 		t.Fatal(err)
 	}
 	Notify(&out, "use %s", Phrase(&out, "--fresh", "fresh=True"))
@@ -32,7 +32,6 @@ func TestEvents(t *testing.T) {
 {"notice":"use fresh=True"}
 {"error":{"kind":"invalid","message":"e\n  f","remedy":"g\n  h"}}
 {"result":1}
-2
 lockstep: use --fresh
 `
 	if out.String() != want {

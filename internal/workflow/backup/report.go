@@ -53,9 +53,6 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	if remembered >= maxRemembered {
 		fmt.Fprintf(out, "workers remember only the last %d jobs, searches and versions of datasets: earlier ones may be lost too\n", maxRemembered)
 	}
-	if len(r.OldWorkers) > 0 {
-		fmt.Fprintf(out, "workers of release 0.6 (%s) may have more models: upgrade them\n", suggest.Shortened(r.OldWorkers))
-	}
 	if len(r.AbsentWorkers) > 0 {
 		_, err = fmt.Fprintf(out, "absent workers may remember more (%s): run `lockstep cluster report` when they are back\n", suggest.Shortened(r.AbsentWorkers))
 	}

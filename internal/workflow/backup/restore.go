@@ -48,7 +48,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/clusters.md#restoring", path, err))
 	}
 	// Restore the jobs first, because a model can be uploaded only for a job that the cluster has.
-	ids, err := restoreState(ctx, c, state, saved, len(models) > 0)
+	ids, err := restoreState(ctx, c, state, saved)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		err = restoreModels(ctx, c, out, files, saved, ids, models)
 	}
 	if Report(ctx, c, out) != nil {
-		// Coordinators of release 0.6, for example, cannot produce a report. Print at least the note about datasets.
+		// The restore has succeeded even without its report. Print at least the note about datasets.
 		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	}
 	return errors.Join(err, leftOut(path, skipped))
@@ -79,11 +79,11 @@ func jobOf(model *zip.File) string {
 // restoreState sends the saved cluster state to the coordinators. A restore may change a job's id, so the result maps
 // each job id in the backup to the job's id in the cluster. Jobs that the cluster does not have afterwards are left
 // out.
-func restoreState(ctx context.Context, c *client.Client, state []byte, saved backupfile.Index, hasModels bool) (ids map[string]string, err error) {
-	_, refused := c.Restore(ctx, state)
-	if refused != nil && !(hasModels && refusedWith(refused, codes.FailedPrecondition)) {
-		return nil, refused
+func restoreState(ctx context.Context, c *client.Client, state []byte, saved backupfile.Index) (ids map[string]string, err error) {
+	if _, err := c.Restore(ctx, state); err != nil {
+		return nil, err
 	}
+
 	// Take a new backup to find out which jobs the cluster has now, and under which ids.
 	var now backupfile.Index
 	if state, _, err = c.Backup(ctx); err == nil {
@@ -97,14 +97,6 @@ func restoreState(ctx context.Context, c *client.Client, state []byte, saved bac
 		if id := byOrigin[j.Origin()]; id != "" {
 			ids[j.ID] = id
 		}
-	}
-	// Coordinators of release 0.6 refuse to restore the cluster state, even from their own backup, but they accept the
-	// backup's models. We therefore tolerate the refusal, unless the cluster lacks some of the backup's certificate
-	// revocations or has none of the backup's jobs.
-	if lacking := now.LacksRevocations(saved); refused != nil && len(lacking) > 0 {
-		return nil, errors.Join(fmt.Errorf("%w; the backup revokes %s, which this cluster does not", refused, strings.Join(lacking, ", ")), err)
-	} else if len(ids) == 0 {
-		err = errors.Join(refused, err)
 	}
 	return ids, err
 }

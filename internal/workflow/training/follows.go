@@ -7,7 +7,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/history/resume"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
-	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -40,8 +39,7 @@ func (l Link) discardCheckpoints(ctx context.Context) {
 	}
 }
 
-// link passes the [Link] for a newly queued job to the Linked callback. It also warns if the cluster is too old to
-// support continuing a job or scaling callback intervals.
+// link passes the [Link] for a newly queued job to the Linked callback.
 func (t *Training) link(c *runner.Conn, answer *pb.SubmitResponse, runLog *runlog.Log) {
 	link := Link{Run: runLog.ID()}
 	if t.Resume.kept != nil {
@@ -52,15 +50,5 @@ func (t *Training) link(c *runner.Conn, answer *pb.SubmitResponse, runLog *runlo
 	}
 	if t.Linked != nil {
 		t.Linked(link)
-	}
-
-	if c.Local != nil || answer.GetKnowsFollows() {
-		return
-	}
-	if t.Follows.Reference != "" {
-		display.Warn(t.On.Log, "lockstep: warning: the further job queues as a new one, with a run of its own; keeping its place needs lockstep 0.10 on all coordinators")
-	}
-	if len(t.Steps.GetScaled()) > 0 {
-		display.Warn(t.On.Log, "lockstep: warning: the Trainer may evaluate and save only after epochs; with adjust, its intervals need lockstep 0.10 on all coordinators")
 	}
 }

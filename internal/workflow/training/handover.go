@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
@@ -51,33 +49,4 @@ func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.
 		return nil
 	}
 	return atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
-}
-
-// receiveOptimizer is the fallback for clusters that have a machine of release 0.8, and therefore do not store the
-// optimizer state. It waits in the background for the job to offer that state when it ends, and writes it to
-// OptimizerFile. The returned function stops the waiting.
-//
-// A failure leaves no file and does not affect the job. Clusters of release 0.7 never offer the state.
-func (t *Training) receiveOptimizer(ctx context.Context, c *runner.Conn, id string) (end func()) {
-	if t.OptimizerFile == "" || t.Supervisor != nil {
-		return func() {}
-	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	var receiving sync.WaitGroup
-	receiving.Go(func() {
-		complete := false
-		_ = c.Supervise(ctx, id, t.OptimizerFile, func(context.Context, *pb.EpochResult) (bool, error) {
-			complete = true
-			return false, nil
-		})
-		if !complete {
-			_ = os.Remove(t.OptimizerFile) // Ignore the error: the file may not exist.
-		}
-	})
-
-	return func() {
-		cancel()
-		receiving.Wait()
-	}
 }

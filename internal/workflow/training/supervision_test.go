@@ -37,12 +37,3 @@ func TestFailedSupervisionNamesItsCause(t *testing.T) {
 		t.Error("the failure is not reported")
 	}
 }
-
-func TestIgnoredStepCallbacksAreNoticed(t *testing.T) {
-	steps := &pb.StepCallbacks{Every: []int64{8}}
-	for s, want := range map[*Supervisor]bool{nil: false, {skipped: 8}: false, {skipped: 20}: true, {skipped: 20, sawStep: true}: false} {
-		if s.missed(steps) != want {
-			t.Errorf("%+v: want %t", s, want)
-		}
-	}
-}

@@ -291,7 +291,6 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	if spec, err = t.planned(ctx, c, id, spec); err != nil {
 		return nil, err
 	}
-	defer t.receiveOptimizer(ctx, c, id)()
 	runLog.Describe(ctx, c.Client, id)
 	// If checkpoints are kept, an interruption first lets the workers save one. Otherwise Await handles the
 	// interruption.
@@ -306,9 +305,6 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return j, err
 	})
 	j, err = t.Supervisor.beside(ctx, c, answer, await)
-	if c.Local == nil && !answer.GetAttached() && t.Supervisor.missed(t.Steps) {
-		display.Warn(t.On.Log, "lockstep: warning: the job has waited only after its epochs; callbacks within them need lockstep 0.9 on all machines")
-	}
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor != nil {
 		return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its callback")
 	}

@@ -240,15 +240,12 @@ func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job
 }
 
 // canServe reports whether the client that submitted op is able to take over the job j, which an identical request has
-// started. As a rule, a client with callbacks can take over only a job with callbacks, and vice versa.
+// started. A client with callbacks can take over only a job with callbacks, and vice versa.
 func canServe(op *cluster.Submit, j *cluster.Job) bool {
 	if !isOpen(j) || j.Phase.Ended() && !op.Call.Leased {
 		return false
 	}
-	// Release 0.8 set Supervised by other rules: some jobs had it without needing a callback, and step callbacks did
-	// not set it. An upgraded client may take over a job of that release despite the mismatch.
-	upgraded := op.Call.Leased && !j.Call.Leased
-	return j.Supervised == op.Supervised || upgraded && (j.Supervised || len(op.Callbacks.Every) > 0)
+	return j.Supervised == op.Supervised
 }
 
 // maxComparisons limits the number of earlier jobs that are checked for being a differently written form of the

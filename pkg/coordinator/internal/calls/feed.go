@@ -2,7 +2,6 @@ package calls
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,10 +24,6 @@ const feedPoll = time.Second
 // turnTimeout limits how long an uploaded file of batches waits to be committed. The files are committed in step order,
 // so each must wait for the files that were sent before it.
 const turnTimeout = time.Minute
-
-// packedLogVersion is the first version of the Raft log format at which every coordinator, and so every possible
-// leader, can serve batches in the packed format.
-const packedLogVersion = 6
 
 // feed implements the Feed service, through which a client streams training batches to the workers of its job. It runs
 // on the leader. The flow control rules are in internal/cluster/feed.go.
@@ -79,10 +74,8 @@ func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedRes
 	if err != nil {
 		return nil, err
 	}
-	if owns, err := c.owns(j, r.Lease); err != nil {
+	if err := c.checkLease(j, r.Lease); err != nil {
 		return nil, err
-	} else if !owns {
-		return &pb.PollFeedResponse{}, ctxtime.Sleep(ctx, feedPoll)
 	}
 
 	takes := func(j *cluster.Job, plan cluster.FeedPlan) bool { return plan.SendUntil > j.Feed.Next }
@@ -93,7 +86,7 @@ func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedRes
 	}
 
 	answer := &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain, FreeBytes: plan.FreeBytes}
-	c.Read(func(s *cluster.State) { answer.Packed = s.Writes(packedLogVersion) })
+	answer.Packed = true // Commands of release 0.11 pack their batches only if this is set.
 	return answer, nil
 }
 
@@ -115,8 +108,8 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		return status.Errorf(codes.InvalidArgument, "a shard needs 1 to %d batches, at most %s, and the digest of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
 	}
 	unwanted := status.Errorf(codes.Aborted, "%s takes no batch for step %d now; poll again", j.ID, r.FirstStep)
-	if owns, err := c.owns(j, r.Lease); !owns {
-		return cmp.Or(err, unwanted)
+	if err := c.checkLease(j, r.Lease); err != nil {
+		return err
 	}
 	if plan := c.planFeed(j); !j.Feed.Open || plan.Full || r.FirstStep < j.Feed.Next || r.FirstStep > plan.SendUntil {
 		return unwanted
@@ -241,7 +234,7 @@ func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
 	}
 
 	to := bufio.NewWriterSize(batchWriter{stream}, batchfile.ChunkBytes)
-	lanes := batchfile.Lanes{Firsts: r.FirstRecords, Count: j.Lanes, Unpacked: !r.Packed}
+	lanes := batchfile.Lanes{Firsts: r.FirstRecords, Count: j.Lanes}
 	if err := c.Files.ReadBatch(stream.Context(), to, j, r.Step, lanes); err != nil {
 		return c.Status(err)
 	}

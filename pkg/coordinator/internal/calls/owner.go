@@ -20,20 +20,13 @@ func (c *Clients) restoreLease(j *cluster.Job, lease uint64) error {
 	return c.Status(c.propose(&cluster.RestoreLease{Job: j.ID, Lease: lease}))
 }
 
-// owns reports whether the client with the given lease (fencing token) still owns the job. If another client has taken
-// the job over, owns also returns an error for the old client.
-//
-// Clients of release 0.8, which send lease 0, get no error, because they would react by cancelling the job. The caller
-// must keep such a client idle instead.
-func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
-	switch {
-	case !j.Call.Replaced(lease):
-		err := c.restoreLease(j, lease)
-		return err == nil, err
-	case lease == 0:
-		return false, nil
+// checkLease returns an error if the client with the given lease (fencing token) no longer owns the job, because
+// another client has taken it over.
+func (c *Clients) checkLease(j *cluster.Job, lease uint64) error {
+	if j.Call.Replaced(lease) {
+		return c.Status(fmt.Errorf("job %s: %w", j.ID, cluster.ErrReplaced))
 	}
-	return false, c.Status(fmt.Errorf("job %s: %w", j.ID, cluster.ErrReplaced))
+	return c.restoreLease(j, lease)
 }
 
 // Attend marks a client as connected to its job, until the returned function is called. Another client cannot take the

@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -76,26 +75,19 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	if err != nil {
 		return nil, err
 	}
-	if owns, err := c.owns(j, r.Lease); err != nil {
+	if err := c.checkLease(j, r.Lease); err != nil {
 		return nil, err
-	} else if !owns {
-		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, epochProbeEvery)
 	}
 	c.polled(j, r, time.Now())
 	if r.GetBusy() && j.AwaitsCollection() {
 		return &pb.PollEpochResponse{}, c.hold(ctx, j, r.Lease)
 	}
 
-	answer := &pb.PollEpochResponse{}
-	if conn := s.connect(c, j); conn != nil {
-		answer, err = s.pollWorker(ctx, conn, j.Key, r)
-	} else {
-		err = ctxtime.Sleep(ctx, supervisionRetry)
+	conn := s.connect(c, j)
+	if conn == nil {
+		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
 	}
-	if err == nil && answer.Epoch == nil {
-		c.polledEmpty(j, time.Now())
-	}
-	return answer, err
+	return s.pollWorker(ctx, conn, j.Key, r)
 }
 
 // pollWorker forwards a client's poll to the job's first worker. If that worker cannot be reached, the client gets an
@@ -125,8 +117,8 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 	if err != nil {
 		return err
 	}
-	if owns, err := c.owns(j, r.Lease); !owns {
-		return cmp.Or(err, status.Error(codes.Aborted, cluster.ErrReplaced.Error()))
+	if err := c.checkLease(j, r.Lease); err != nil {
+		return err
 	}
 
 	conn := s.connect(c, j)

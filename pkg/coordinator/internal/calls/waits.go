@@ -7,14 +7,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-const (
-	// quickCallback is how long a job may wait for its client program before it is reported as waiting.
-	quickCallback = 3 * time.Second
-	// repollWithin is used to find out whether a client of release 0.7 is busy in a callback, because its polls lack
-	// the busy field. A client that polls again within this time after an empty response is ready for the next epoch. A
-	// busy client polls only every ten seconds.
-	repollWithin = 3 * time.Second
-)
+// quickCallback is how long a job may wait for its client program before it is reported as waiting.
+const quickCallback = 3 * time.Second
 
 // wait records whether a job is waiting for its client, either for a callback's decision or for a batch.
 // internal/cluster/clients.go decides what happens to a job that waits.
@@ -24,8 +18,6 @@ const (
 // has resumed training. The client and the worker both report their state repeatedly, so reordered messages have only a
 // temporary effect. A new leader reconstructs the wait of a suspended job from the job's cluster.Cause.
 type wait struct {
-	emptyAnswer time.Time // emptyAnswer is the last time that the client polled and there was no epoch to run a callback on.
-
 	since      time.Time // when the wait began; zero if the job does not wait
 	forBatch   bool      // forBatch is true if the job waits for a batch, and false if it waits for a callback's decision.
 	at         callback  // at is the point in training whose callback the job waits for.
@@ -90,22 +82,11 @@ func (ls *leases) notOffered(j *cluster.Job, now time.Time) {
 // decision, or shows that the client is ready for the next epoch.
 func (ls *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
 	ls.with(j, now, func(c *lease) {
-		returns := j.Phase != cluster.Running && now.Sub(c.heard) >= TTL
-		wantsEpoch := returns || now.Sub(c.emptyAnswer) < repollWithin
-		if r.Busy != nil {
-			wantsEpoch = !*r.Busy
-		}
-
-		if !c.forBatch && (c.at.decidedBy(r) || wantsEpoch) {
+		if !c.forBatch && (c.at.decidedBy(r) || !r.GetBusy()) {
 			c.since = time.Time{}
 		}
 		c.heard, c.polls = now, true
 	})
-}
-
-// polledEmpty records that a poll of the client has returned no epoch to run a callback on.
-func (ls *leases) polledEmpty(j *cluster.Job, now time.Time) {
-	ls.with(j, now, func(c *lease) { c.emptyAnswer = now })
 }
 
 // fetched records that the client has downloaded a chunk of the weights for a callback. It restarts the job's waiting

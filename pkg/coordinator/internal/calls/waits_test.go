@@ -28,30 +28,6 @@ func TestSlowTransferOfWeightsIsNotAWait(t *testing.T) {
 	}
 }
 
-func TestPollsThatWakeASuspendedJob(t *testing.T) {
-	j := &cluster.Job{Supervised: true, Phase: cluster.Waiting, Cursor: cluster.Cursor{Epoch: 1}, Reason: cluster.ClientWait{Epoch: 1}.Reason()}
-	for name, c := range map[string]struct {
-		pause   time.Duration
-		decided int32
-		wakes   bool
-	}{
-		"a heartbeat":            {10 * time.Second, 1, false},
-		"a decision":             {10 * time.Second, 2, true},
-		"a repeated poll":        {time.Millisecond, 0, true},
-		"a return after silence": {time.Hour, 0, true},
-	} {
-		var w leases
-		now := time.Unix(1, 0)
-		w.polledEmpty(j, now)
-
-		now = now.Add(c.pause)
-		w.polled(j, &pb.PollEpochRequest{Decided: c.decided}, now)
-		if _, waits := w.Wait(j, now); waits == c.wakes {
-			t.Errorf("after %s, the job waits: %t", name, waits)
-		}
-	}
-}
-
 func TestAttachingIsAdvisedOnlyIfItWorks(t *testing.T) {
 	for key, advice := range map[string]string{"key": "repeat the call", "": "cancel and then resume"} {
 		var w leases
@@ -70,7 +46,6 @@ func TestBusyClientMayPollAtAnyRate(t *testing.T) {
 		for _, busy := range []bool{false, true} {
 			var w leases
 			now := time.Unix(1, 0)
-			w.polledEmpty(j, now)
 
 			w.polled(j, &pb.PollEpochRequest{Decided: 1, Busy: &busy}, now.Add(pause))
 			if _, waits := w.Wait(j, now.Add(pause)); waits != busy {

@@ -13,9 +13,8 @@ import (
 )
 
 // Backup encodes a backup of the given state. The backup includes the large job files and manifests that the state
-// refers to, and the file lists of the named datasets. forStrictReader selects a format that the commands of earlier
-// releases can parse.
-func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
+// refers to, and the file lists of the named datasets.
+func (s *Store) Backup(ctx context.Context, state *cluster.State) (_ []byte, err error) {
 	var saved backupfile.State
 	saved.Snapshot, err = state.Snapshot()
 	if err != nil {
@@ -35,7 +34,7 @@ func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReade
 	if err := s.backUpTexts(ctx, state, &saved); err != nil {
 		return nil, err
 	}
-	return saved.Pack(forStrictReader)
+	return saved.Pack()
 }
 
 // backUpTexts adds the large job files and manifests that the state refers to. If one cannot be read, its job is marked

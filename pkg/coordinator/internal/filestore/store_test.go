@@ -173,16 +173,15 @@ func TestRoomForAModel(t *testing.T) {
 }
 
 func TestLabelsSurviveARestore(t *testing.T) {
-	var files [3][]byte // for this release's command, for an earlier one, and of an earlier cluster
+	var files [2][]byte // of this release, and of an earlier cluster
 	inGroup(t, func(t *testing.T, g *group) {
 		c1 := g.add("c1", 0, true)
 		g.must(c1.addPatients("anna"))
 		text, err := g.state.Snapshot()
 		g.must(err)
-		files[2], err = backupfile.State{Snapshot: text}.Pack(false)
-		for i := 0; i < 2 && err == nil; i++ {
-			files[i], err = c1.Backup(t.Context(), g.state, i == 1)
-		}
+		files[1], err = backupfile.State{Snapshot: text}.Pack()
+		g.must(err)
+		files[0], err = c1.Backup(t.Context(), g.state)
 		g.must(err)
 	})
 	for i, file := range files {
@@ -191,7 +190,7 @@ func TestLabelsSurviveARestore(t *testing.T) {
 			state, err := c1.Unpack(t.Context(), file, func(*cluster.State) error { return nil })
 			g.must(err)
 			g.read(func(s *cluster.State) { *s = *state })
-			for content, private := range map[string]bool{"anna": true, "otto": i == 2, "public": false} {
+			for content, private := range map[string]bool{"anna": true, "otto": i == 1, "public": false} {
 				root, err := next.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "mine.csv", File: next.put(content)}})
 				g.must(err)
 				if got, notes, err := next.CopiedLabels(t.Context(), root, ""); err != nil || (got == "private") != private {

@@ -75,7 +75,7 @@ func TestTextsOfAnEarlierRelease(t *testing.T) {
 		old.RequestID = "once"
 		id, err := g.propose(old)
 		g.must(err)
-		backup, err := c1.Backup(t.Context(), c1.state(), true)
+		backup, err := c1.Backup(t.Context(), c1.state())
 		g.must(err)
 		restored, err := c1.Unpack(t.Context(), backup, func(*cluster.State) error { return nil })
 		g.must(err)

@@ -151,8 +151,7 @@ func (measure measureLink) ring(ctx context.Context, machines []cluster.Worker, 
 	return slices.DeleteFunc(links, func(link *pb.MeasureLinkResponse) bool { return link == nil })
 }
 
-// measureLink asks a worker over gRPC to measure one link. It fails for workers of release 0.8, which can be the target
-// of a measurement but cannot start one.
+// measureLink asks a worker over gRPC to measure one link. It returns nil if the measurement fails.
 func (s *Surveyor) measureLink(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) (link *pb.MeasureLinkResponse) {
 	conn, err := s.Dial(from.ID, from.Address)
 	if err == nil {

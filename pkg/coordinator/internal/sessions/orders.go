@@ -228,7 +228,6 @@ func (s *session) keepsLocked(j *cluster.Job) bool {
 // From then on, the leader assumes that the worker has only the checkpoints that it reported in this session. The job's
 // record may list more, but those may have been on a disk that the worker has since lost.
 func (s *session) releaseLocked(key string, j *cluster.Job) {
-	// Do not reword the reasons: workers of release 0.8 parse them.
 	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job", Ended: true}
 	if j != nil {
 		s.dropMemoryLocked(key)

@@ -209,7 +209,7 @@ func (t *Table) AskWorkers() error {
 }
 
 // ReportWorkers adds the workers' part to a recovery report. It lists the workers that have not returned their recovery
-// data yet, the workers that are too old to store any, and the models on workers that belong to no known job.
+// data yet, and the models on workers that belong to no known job.
 func (t *Table) ReportWorkers(state *cluster.State, out *pb.ReportResponse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -219,9 +219,6 @@ func (t *Table) ReportWorkers(state *cluster.State, out *pb.ReportResponse) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.sessions)) {
-		if !t.sessions[id].hello.Remembers {
-			out.OldWorkers = append(out.OldWorkers, id)
-		}
 		for _, h := range t.sessions[id].hello.Held {
 			if isOrphan(state, h) && !t.sessions[id].recalling {
 				out.Orphans = append(out.Orphans, &pb.OrphanedModel{WorkerId: id, Path: h.ModelPath})

@@ -11,10 +11,6 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// followsVersion is the version of the Raft log format that lets a job continue the training of an earlier job
-// (cluster.Follows).
-const followsVersion = 7
-
 // describeCall copies the request's information about its client into op, such as the owner and the callbacks. During a
 // rolling upgrade, it clears any fields that some coordinators cannot decode yet, and the client runs without those
 // features.
@@ -54,6 +50,6 @@ func (s *Service) accepted(ctx context.Context, op *cluster.Submit, id string, a
 	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
 	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
 	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
-	s.State.Read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
+	answer.KnowsFollows = true // Commands of release 0.11 warn of an outdated cluster without it.
 	return answer, nil
 }

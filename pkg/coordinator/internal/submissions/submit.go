@@ -3,6 +3,10 @@ package submissions
 import (
 	"context"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -61,6 +65,11 @@ func (s *Service) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.S
 	}
 	if err := calls.CheckStepCallbacks(r.StepCallbacks); err != nil {
 		return nil, err
+	}
+	// Without a lease, the cluster keeps no optimizer state, so such a client can get it only in its callbacks.
+	if r.WithOptimizer && !r.WantsLease && !r.Supervised {
+		return nil, status.Errorf(codes.FailedPrecondition, "the request asks for the optimizer's state without a lease, as clients of release 0.8 and older do. "+
+			"Upgrade the client to lockstep %s, or set wants_lease in your own program", buildinfo.Number)
 	}
 	defer func() { s.noteRefusal(ctx, r, err) }()
 

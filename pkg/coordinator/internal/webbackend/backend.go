@@ -148,9 +148,6 @@ func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb
 		return nil, err
 	}
 	found, err := pb.NewUploadsClient(conn).Describe(ctx, r)
-	if status.Code(err) == codes.Unimplemented {
-		return nil, errors.New("the leader runs an earlier release, which cannot describe uploads: write a job file, or use `lockstep submit`")
-	}
 	for _, detail := range status.Convert(err).Details() {
 		if _, missing := detail.(*pb.DataMissing); missing {
 			return nil, &web.MissingFiles{Message: withoutStatus(err).Error()}

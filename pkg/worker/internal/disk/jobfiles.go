@@ -15,7 +15,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -117,7 +116,7 @@ func (d *outputs) Released(r *pb.Release) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
-		j.ended, j.succeeded = oldtext.Outcome(r)
+		j.ended, j.succeeded = r.Ended, r.Succeeded
 	}
 }
 
