@@ -3,13 +3,10 @@ package dataset
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/text"
 )
-
-//go:generate go run ../../gen/aliasgen internal/arrays:Arrays internal/core:Count,Error,Errors,Files,Forecast,Options,Part,PartColumn,PartPictures,PartText,Piece,Record,Sentence,Skipped,Tokenizer,Tokens,Warning,WarningLog,Window,Word internal/idx:IDX internal/images:ImageFile,Images,Pixels internal/interactions:Interactions internal/language:Language,Prompter internal/series:Series,SeriesProfile,SeriesTargets internal/tables:CSV,Output internal/tagged:Tagged internal/text:Coder,Text
 
 const (
 	// FirstText is the lowest token id that a [Coder] uses for ordinary text. Lower ids are special tokens.
@@ -23,9 +20,6 @@ const (
 
 // ErrGenerates means that a language model was asked to predict a target. Give it prompts instead.
 var ErrGenerates = language.ErrGenerates
-
-// IsJSONLines reports whether format language reads a file of this name as JSON Lines.
-func IsJSONLines(name string) bool { return filekind.Holds(name, filekind.AnyJSON) }
 
 // HasExamples reports whether format language reads a file with this name as separate documents or conversations,
 // regardless of its options. For CSV files the answer depends on the options, so use Language.HasExamples.
