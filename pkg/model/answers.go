@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -35,7 +34,7 @@ func (m *Model) Writes() bool { return m.parts.decodes() }
 // ScoreAnswers generates the answers of labeled conversations, and compares them with the expected answers. Decoding is
 // greedy, and each answer is conditioned on the true earlier turns. ScoreAnswers reads the stream twice. It returns nil
 // if the records contain no answers.
-func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) (*Answers, error) {
+func (m *Model) ScoreAnswers(ctx context.Context, s *Stream, o Scoring) (*Answers, error) {
 	if !m.Writes() {
 		return nil, fmt.Errorf("%s is not a pretrained language model, so it writes no answers", m.Name())
 	}

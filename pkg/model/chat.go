@@ -14,16 +14,19 @@ import (
 // Message is one turn of a conversation.
 type Message = tokenizer.Message
 
+// JSON is the text of a JSON value, such as the list of tools in [ChatOptions].
+type JSON = tokenizer.JSON
+
 // ErrNoChat means that the model has no chat template. Use [Model.Complete] with raw text instead.
 var ErrNoChat = errors.New("has no chat template, so it takes no system message or conversation")
 
 // ChatOptions holds optional inputs of the chat template, besides the messages.
 type ChatOptions struct {
 	// Tools lists the functions that the model may call, as in OpenAI's API.
-	Tools tokenizer.JSON
+	Tools JSON
 	// TemplateArguments is a JSON object of template variables, such as {"enable_thinking": false}. It defaults to the
 	// arguments that were used in training.
-	TemplateArguments tokenizer.JSON
+	TemplateArguments JSON
 }
 
 // Chats reports whether the model expects its prompts to be formatted with a chat template. That is the case if it was

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -47,7 +46,7 @@ func trainOnColumns(t *testing.T, text string) (*model.Model, string) {
 // explainRow explains a row of a table, and checks that the effects add up.
 func explainRow(t *testing.T, m *model.Model, table string, row int64, class string) model.Explanation {
 	t.Helper()
-	for x, err := range m.Explain(t.Context(), checked(dataset.StreamRecords(m.Job().Data, table, m.Data()))(t), class) {
+	for x, err := range m.Explain(t.Context(), checked(m.StreamFile(table))(t), class) {
 		if err != nil {
 			t.Fatal(err)
 		}

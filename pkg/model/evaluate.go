@@ -30,7 +30,7 @@ type Evaluation struct {
 
 // EvaluateFiles evaluates the model on labeled records, in files with the same format as the training data. Paths are
 // relative to the working directory.
-func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Evaluation, err error) {
+func (m *Model) EvaluateFiles(ctx context.Context, files Files) (e *Evaluation, err error) {
 	m = cmp.Or(m.pairs, m)
 	set, err := dataset.OpenLabelled(ctx, m.parts.Job.Data, files, m.parts.Data)
 	if err != nil {

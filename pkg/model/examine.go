@@ -89,7 +89,7 @@ type Field struct {
 // Examine applies the model to a stream of labeled records, and generates samples if the model can. The third argument
 // is the total number of records in the stream, and the last is a deadline. When the deadline passes, Examine stops and
 // returns what it has found so far.
-func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
+func (m *Model) Examine(ctx context.Context, s *Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
 	// Skip the records if the model has no per-record prediction to examine. That applies to language models, GANs,
@@ -111,7 +111,7 @@ func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, u
 // worst predictions.
 type examiner struct {
 	m         *Model
-	s         *dataset.Stream
+	s         *Stream
 	until     time.Time
 	stride    int64 // only every stride-th record is examined
 	seen      int64

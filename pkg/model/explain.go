@@ -59,13 +59,13 @@ type EffectMap struct {
 // Explain yields an explanation of the prediction for each record in s. class is the class to explain. If it is empty,
 // each record is explained for its most likely class. As with [Model.PredictStream], iteration may continue after a
 // *RecordError, and any other error ends it.
-func (m *Model) Explain(ctx context.Context, s *dataset.Stream, class string) iter.Seq2[Explanation, error] {
+func (m *Model) Explain(ctx context.Context, s *Stream, class string) iter.Seq2[Explanation, error] {
 	return m.ExplainOutput(ctx, s, "", class)
 }
 
 // ExplainOutput is like [Model.Explain], but explains the output with the given name. The name "" selects the first
 // output.
-func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, class string) iter.Seq2[Explanation, error] {
+func (m *Model) ExplainOutput(ctx context.Context, s *Stream, output, class string) iter.Seq2[Explanation, error] {
 	return func(yield func(Explanation, error) bool) {
 		e, err := m.explainer(output, class)
 		if err == nil {
@@ -160,7 +160,7 @@ func (m *Model) findOutput(name string) (int, error) {
 }
 
 // explain predicts the record r, and stores both the prediction and its explanation in x.
-func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
+func (e *explainer) explain(ctx context.Context, x *Explanation, s *Stream, r *dataset.Record, cells []dataset.Cell) error {
 	b := s.NewBatch(1)
 	s.Put(b, 0, r)
 	answers := []task.Pending{{Prediction: x.Prediction}}

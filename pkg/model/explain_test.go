@@ -22,7 +22,7 @@ func TestEffectsAddUp(t *testing.T) {
 	if err := os.WriteFile(file, []byte("area,city,age\n50,Bern,10\n120,Basel,3\n25,Bern,80\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := dataset.StreamRecords(m.Job().Data, file, m.Data())
+	s, err := m.StreamFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestImportances(t *testing.T) {
 	if columns[0].Loss < 2*as.Loss || columns[2].Metrics["mae"] != as.Metrics["mae"] {
 		t.Errorf("as they are %+v, shuffled %+v", as, columns)
 	}
-	unlabelled, err := dataset.StreamRecords(m.Job().Data, filepath.Join(dir, "flats.csv"), m.Data())
+	unlabelled, err := m.StreamFile(filepath.Join(dir, "flats.csv"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestEffectsShowCells(t *testing.T) {
 				}
 			}
 			m := untrainedModel(t, dir, "data: {train: t.csv, target: y, missing: mean, unknown: zero, "+c.data+"}\nmodel: ["+c.model+", {dense: 4}, tanh, {dense: 2}]")
-			file, err := dataset.StreamRecords(m.Job().Data, filepath.Join(dir, "new.csv"), m.Data())
+			file, err := m.StreamFile(filepath.Join(dir, "new.csv"))
 			if err != nil {
 				t.Fatal(err)
 			}

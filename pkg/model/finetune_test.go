@@ -159,7 +159,7 @@ func TestPublishedLabelsKeepTheirOrder(t *testing.T) {
 	if err := json.Unmarshal(checked(os.ReadFile(filepath.Join(dir, "golden.json")))(t), &golden); err != nil {
 		t.Fatal(err)
 	}
-	m := checked(model.OpenPretrained(t.Context(), prepare.Use{Model: dir}, model.Options{Threads: 1}))(t)
+	m := checked(model.OpenPretrained(t.Context(), model.Pretrained{Model: dir}, model.Options{Threads: 1}))(t)
 	defer m.Close()
 	named, numbered, loss := "label,text\n", "label,text\n", 0.0
 	for r, ids := range golden.IDs {
@@ -178,9 +178,9 @@ func TestPublishedLabelsKeepTheirOrder(t *testing.T) {
 	file := filepath.Join(dir, "labeled.csv")
 	for _, table := range []string{named, numbered} {
 		hubtest.Write(t, dir, "labeled.csv", table)
-		m := checked(model.OpenPretrained(t.Context(), prepare.Use{Model: dir, Labeled: file}, model.Options{Threads: 1}))(t)
+		m := checked(model.OpenPretrained(t.Context(), model.Pretrained{Model: dir, Labeled: file}, model.Options{Threads: 1}))(t)
 		defer m.Close()
-		if e := checked(m.EvaluateFiles(t.Context(), dataset.Files{Path: file}))(t); math.Abs(e.Loss-loss) > 1e-5 {
+		if e := checked(m.EvaluateFiles(t.Context(), model.Files{Path: file}))(t); math.Abs(e.Loss-loss) > 1e-5 {
 			t.Errorf("loss %v, want %v, for\n%s", e.Loss, loss, table)
 		}
 	}
@@ -194,7 +194,7 @@ func TestEmbeddingsHaveTheModelsPoolingAndLength(t *testing.T) {
 	dir := hubtest.Folder(t, "bert")
 	hubtest.Edit(t, dir, "config.json", map[string]any{"architectures": []string{"BertModel"}})
 	embed := func(text string, overrides ...string) model.Prediction {
-		m := checked(model.OpenPretrained(t.Context(), prepare.Use{Model: dir, Overrides: overrides}, model.Options{Threads: 1}))(t)
+		m := checked(model.OpenPretrained(t.Context(), model.Pretrained{Model: dir, Overrides: overrides}, model.Options{Threads: 1}))(t)
 		defer m.Close()
 		return checked(m.Predict(text))(t)[0]
 	}
@@ -222,7 +222,7 @@ func TestHubMiniLMEmbedsAsSentenceTransformers(t *testing.T) {
 	if err := json.Unmarshal(checked(os.ReadFile("testdata/minilm.json"))(t), &golden); err != nil {
 		t.Fatal(err)
 	}
-	m := checked(model.OpenPretrained(t.Context(), prepare.Use{Model: golden.Model}, model.Options{}))(t)
+	m := checked(model.OpenPretrained(t.Context(), model.Pretrained{Model: golden.Model}, model.Options{}))(t)
 	defer m.Close()
 	for i, p := range checked(m.Predict(golden.Texts...))(t) {
 		tolerance := 1e-4 * slices.Max(golden.Embeddings[i])

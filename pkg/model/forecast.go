@@ -5,8 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-
-	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 )
 
 // SeriesError holds the forecast errors for one target column of one time series, in the units of the data.
@@ -60,7 +58,7 @@ func (m *Model) Season() int {
 
 // SeriesErrors evaluates a forecaster on labeled records, and returns the errors of each series and target column. The
 // results are sorted by [SeriesError.Ratio], worst first. [Model.ForecastsNumbers] must be true.
-func (m *Model) SeriesErrors(ctx context.Context, s *dataset.Stream) ([]SeriesError, error) {
+func (m *Model) SeriesErrors(ctx context.Context, s *Stream) ([]SeriesError, error) {
 	var all []SeriesError
 	first, columns := map[string]int{}, m.heads[0].Columns // first maps a series to the index of its first entry in all.
 	for p, err := range m.PredictStream(ctx, s) {

@@ -26,7 +26,7 @@ type Importance struct {
 // Importances computes the permutation importance of each column of a table. It evaluates the model on the first 4096
 // labeled records, first unchanged and then once with each column shuffled. The first result is the evaluation of the
 // unchanged records.
-func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (baseline Importance, columns []Importance, err error) {
+func (m *Model) Importances(ctx context.Context, s *Stream) (baseline Importance, columns []Importance, err error) {
 	other := func(f nn.Feature) bool { return len(f.Shape) != 1 || f.Tokens > 0 }
 	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return baseline, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)

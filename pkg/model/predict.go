@@ -86,7 +86,7 @@ func (m *Model) borrowValues() (*dataset.Values, error) {
 // Any other error ends the iteration.
 func (m *Model) PredictFile(ctx context.Context, file string, keep ...string) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
-		s, err := dataset.StreamRecords(m.parts.Job.Data, file, m.parts.Data)
+		s, err := m.StreamFile(file)
 		if err != nil {
 			yield(Prediction{}, err)
 			return
@@ -113,7 +113,7 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 // PredictStream is like [Model.PredictFile], for any stream of records that are encoded like the training data. If a
 // pretrained language model gets tokenized training or evaluation records instead of prompts, each prediction's Values
 // hold the logits.
-func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
+func (m *Model) PredictStream(ctx context.Context, s *Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		var err error
 		if m.Writes() {
@@ -129,7 +129,7 @@ func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[
 
 // each predicts the records of s in batches of at most batchSize, and calls f with each prediction in order. It stops
 // when f returns false.
-func (m *Model) each(ctx context.Context, s *dataset.Stream, batchSize int, f func(Prediction, error) bool) error {
+func (m *Model) each(ctx context.Context, s *Stream, batchSize int, f func(Prediction, error) bool) error {
 	batchSize = max(min(batchSize, m.parts.Job.GlobalBatch, m.rows), 1)
 	batch, rows := s.NewBatch(batchSize), 0
 	var waiting []task.Pending

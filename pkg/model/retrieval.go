@@ -71,7 +71,7 @@ func (m *Model) RankFile(ctx context.Context, path string) (*Retrieval, error) {
 //
 // RankStream returns nil for other models. For a reranker, it also returns nil unless most queries have both relevant
 // and irrelevant documents.
-func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, error) {
+func (m *Model) RankStream(ctx context.Context, s *Stream) (*Retrieval, error) {
 	if m.scoresPairs() {
 		return m.rerankPairs(ctx, s)
 	}
@@ -124,7 +124,7 @@ func corpusOf(texts map[string]string) documentSource {
 	}
 }
 
-func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval, error) {
+func (m *Model) rerankPairs(ctx context.Context, s *Stream) (*Retrieval, error) {
 	var pairs queryPairs
 	var count int64
 	s.Keep = m.parts.Data.Input.Features[0].Columns

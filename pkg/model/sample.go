@@ -58,7 +58,7 @@ type Reconstruction struct {
 
 // Reconstruct applies an image autoencoder to the records of s. Iteration may continue after a *RecordError. Any other
 // error ends it.
-func (m *Model) Reconstruct(ctx context.Context, s *dataset.Stream) iter.Seq2[Reconstruction, error] {
+func (m *Model) Reconstruct(ctx context.Context, s *Stream) iter.Seq2[Reconstruction, error] {
 	return func(yield func(Reconstruction, error) bool) {
 		if err := m.reconstruct(ctx, s, yield); err != nil {
 			yield(Reconstruction{}, err)
@@ -66,7 +66,7 @@ func (m *Model) Reconstruct(ctx context.Context, s *dataset.Stream) iter.Seq2[Re
 	}
 }
 
-func (m *Model) reconstruct(ctx context.Context, s *dataset.Stream, f func(Reconstruction, error) bool) error {
+func (m *Model) reconstruct(ctx context.Context, s *Stream, f func(Reconstruction, error) bool) error {
 	size, err := m.Picture()
 	if err != nil {
 		return err

@@ -15,8 +15,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-//go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,ToolCall,UnusualColumn
-
 // MaxItems is the maximum number of recommended items in a Prediction.
 const MaxItems = recommend.MaxItems
 
@@ -49,7 +47,7 @@ func ParseToolCalls(answer string) (text string, calls []ToolCall) {
 // ParseToolCallsOf is like [ParseToolCalls], but also takes the tool schemas that were passed in ChatOptions.Tools.
 // Qwen3.5 writes string arguments without quotes, so only the schemas can distinguish the string "12" from the number
 // 12.
-func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
+func ParseToolCallsOf(answer string, tools JSON) (text string, calls []ToolCall) {
 	return language.ParseToolCallsOf(answer, tools)
 }
 
@@ -72,7 +70,7 @@ func nextText(t *tokenizer.Tokenizer, s *tokenizer.Stream, token int32) string {
 
 // answerEach generates an answer to each prompt in s with a pretrained language model, and calls f with each result
 // until f returns false.
-func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Prediction, error) bool) error {
+func (m *Model) answerEach(ctx context.Context, s *Stream, f func(Prediction, error) bool) error {
 	w, err := m.writer()
 	if err != nil {
 		return err
