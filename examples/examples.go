@@ -50,11 +50,3 @@ func List() ([]Example, error) {
 // Files returns the files of an example: job.yaml, README.md, images, and data if it
 // includes them.
 func Files(name string) (fs.FS, error) { return fs.Sub(files, name) }
-
-// Digits returns the example of handwritten digits: job file, data and licence.
-//
-// Deprecated: use Files("digits").
-func Digits() fs.FS {
-	digits, _ := Files("digits") // Files fails only if the name is not a valid path.
-	return digits
-}

@@ -149,8 +149,3 @@ func (j *Job) HoldsRecords() bool {
 	var m shard.Manifest
 	return j.Recommender || json.Unmarshal(j.TrainManifest, &m) == nil && m.Fit.HoldsRecords()
 }
-
-// IsRecommender is the former name of [Job.HoldsRecords].
-//
-// Deprecated: use HoldsRecords.
-func (j *Job) IsRecommender() bool { return j.HoldsRecords() }

@@ -16,7 +16,7 @@ func TestIDs(t *testing.T) {
 		return s
 	}
 	restored := func(backup *State, into string) *State {
-		backup.KeepAccess(after(&SetID{into}))
+		backup.ids = after(&SetID{into}).ids.inherit(backup.ids)
 		return backup
 	}
 	token := &PutToken{Token: Token{ID: "t", Hash: "h"}}

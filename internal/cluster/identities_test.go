@@ -97,12 +97,11 @@ func TestRestoreRevokesWorkersThatReturnedMeanwhile(t *testing.T) {
 	applyOn(t, fresh, 2, &PutToken{Token: token}, joinedOn(0, "gpu", "worker", "a"), &UseToken{"a", JoinedWorker{"thief", "2"}}, joinedOn(2, "thief", "worker", "a"))
 	token.Revoked = true
 	applyOn(t, backup, 1, &PutToken{Token: token})
-	if returned := backup.ReturnedWorkers(backup); len(returned) > 0 {
-		t.Errorf("a restore into the same cluster revokes %q", returned)
+	if same := backup.withAccessOf(backup); !same.RevokedAt("gpu").IsZero() {
+		t.Errorf("a restore into the same cluster revokes a worker: %+v", same.Identities())
 	}
-	returned := backup.ReturnedWorkers(fresh)
-	if backup.KeepAccess(fresh); !slices.Equal(returned, []string{"thief"}) || backup.RevokedAt("thief").IsZero() || !backup.RevokedAt("gpu").IsZero() {
-		t.Errorf("revoked %q: %+v", returned, backup.Identities())
+	if restored := fresh.withAccessOf(backup); restored.RevokedAt("thief").IsZero() || !restored.RevokedAt("gpu").IsZero() {
+		t.Errorf("want only thief revoked: %+v", restored.Identities())
 	}
 }
 
@@ -135,4 +134,11 @@ func TestAccessStaysBounded(t *testing.T) {
 	if n := len(s.Identities()); n > 70 || !s.reserves("gpu") {
 		t.Errorf("a month after most certificates have expired: %d identities", n)
 	}
+}
+
+// withAccessOf returns a copy of s into which the revocations, tokens and identities of other have been merged.
+func (s *State) withAccessOf(other *State) *State {
+	m := &merger{State: s.Clone(), op: &Reconcile{State: other.access()}}
+	m.mergeAccess()
+	return m.State
 }

@@ -141,35 +141,3 @@ func (m *merger) revokeToken(i int, own []Identity) {
 		}
 	}
 }
-
-// ReturnedWorkers is called on the state of a backup that is being restored. Its argument is the cluster's current
-// state, which the backup replaces. It lists the workers that joined the current cluster with a token that is revoked
-// in the backup.
-//
-// Deprecated: use Merge, whose operations list these workers in the Recovery.
-func (s *State) ReturnedWorkers(replaced *State) (names []string) {
-	merged := replaced.withAccessOf(s)
-	for _, w := range replaced.joined {
-		if at := merged.RevokedAt(w.Name); at.After(s.RevokedAt(w.Name)) && replaced.RevokedAt(w.Name).IsZero() {
-			names = append(names, w.Name)
-		}
-	}
-	return names
-}
-
-// KeepAccess copies the revocations, tokens and identities of the replaced state into s, the state of a backup that is
-// being restored. Anything that either state has revoked stays revoked, and the workers that ReturnedWorkers lists are
-// revoked too. The cluster keeps its id, and also admits the users and workers of the backup's cluster.
-//
-// Deprecated: use Merge.
-func (s *State) KeepAccess(replaced *State) {
-	merged := s.withAccessOf(replaced.withAccessOf(s))
-	s.ids = replaced.ids.inherit(s.ids)
-	s.revoked, s.tokens, s.joined, s.identities = merged.revoked, merged.tokens, merged.joined, merged.identities
-}
-
-func (s *State) withAccessOf(other *State) *State {
-	m := &merger{State: s.Clone(), op: &Reconcile{State: other.access()}}
-	m.mergeAccess()
-	return m.State
-}

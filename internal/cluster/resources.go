@@ -62,16 +62,3 @@ func (j *Job) spans(machines map[string]bool) bool {
 	}
 	return len(seen) == len(machines)
 }
-
-// Resources returns the number of workers that have the required labels, their median number of threads, and the
-// network bandwidth that the scheduler would assume for a new job. All results are 0 unless the workers are on several
-// machines.
-//
-// Deprecated: use UsableBy.
-func Resources(s *State, v View, required string) (workers, threads int, bitsPerSecond float64) {
-	u := UsableBy(s, v, "", required)
-	if len(u.Machines) < 2 {
-		return 0, 0, 0
-	}
-	return len(u.Workers), u.Threads, u.AssumedBitsPerSecond
-}

@@ -49,10 +49,10 @@ func TestTokensAndNames(t *testing.T) {
 	}
 }
 
-func TestKeepAccess(t *testing.T) {
+func TestMergeAccess(t *testing.T) {
 	at := func(name string, second int64) Revocation { return Revocation{Name: name, At: time.Unix(second, 0)} }
 	s := &State{tokens: []Token{{ID: "a", Revoked: true}, {ID: "b"}}, joined: []JoinedWorker{{"gpu", "1"}}, revoked: []Revocation{at("ben", 1), at("cy", 4)}}
-	s.KeepAccess(&State{tokens: []Token{{ID: "a"}, {ID: "b", Revoked: true}, {ID: "c"}}, joined: []JoinedWorker{{"gpu", "2"}, {"cpu", "3"}},
+	s = s.withAccessOf(&State{tokens: []Token{{ID: "a"}, {ID: "b", Revoked: true}, {ID: "c"}}, joined: []JoinedWorker{{"gpu", "2"}, {"cpu", "3"}},
 		revoked: []Revocation{at("ada", 2), at("ben", 3), at("cy", 3)}})
 	tokens, joined := []Token{{ID: "a", Revoked: true}, {ID: "b", Revoked: true}, {ID: "c"}}, []JoinedWorker{{"gpu", "1"}, {"cpu", "3"}}
 	if diff := cmp.Diff(tokens, s.tokens) + cmp.Diff(joined, s.joined) + cmp.Diff([]Revocation{at("ada", 2), at("ben", 3), at("cy", 4)}, s.revoked); diff != "" {

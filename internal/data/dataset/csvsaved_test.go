@@ -100,7 +100,7 @@ func TestNewTablesAsSaved(t *testing.T) {
 	for name, file := range flatsSaved(t) {
 		t.Run(name, func(t *testing.T) {
 			root := writeFiles(t, map[string][]byte{"new.csv": []byte(file)})
-			set, err := OpenRecords(t.Context(), spec, filepath.Join(root, "new.csv"), fitOf(m))
+			set, err := openRecords(t.Context(), spec, filepath.Join(root, "new.csv"), fitOf(m))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -211,7 +211,7 @@ func TestNewPicturesAreReadAsThoseOfTheTraining(t *testing.T) {
 	released.Fit.Decoder = 0
 	sum := map[*shard.Manifest]string{}
 	for _, m := range []*shard.Manifest{given, &released} {
-		set, err := OpenRecords(t.Context(), spec, filepath.Join(root, "new"), m)
+		set, err := openRecords(t.Context(), spec, filepath.Join(root, "new"), m)
 		if err != nil {
 			t.Fatal(err)
 		}

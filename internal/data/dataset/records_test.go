@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"context"
 	"image/color"
 	"path/filepath"
 	"strings"
@@ -45,7 +46,7 @@ func TestOpenRecords(t *testing.T) {
 			root := writeFiles(t, map[string][]byte{"houses.csv": []byte(c.train), "new": []byte(c.new)})
 			spec, train, _ := build(t, c.section, root)
 			want := all(t, open(t, spec, root, train, ""))
-			set, err := OpenRecords(t.Context(), spec, filepath.Join(root, "new"), fitOf(train))
+			set, err := openRecords(t.Context(), spec, filepath.Join(root, "new"), fitOf(train))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -89,7 +90,7 @@ func TestOpenPictures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			spec, train, _ := build(t, c.section, root)
 			want := all(t, open(t, spec, root, train, ""))
-			set, err := OpenRecords(t.Context(), spec, filepath.Join(root, c.file), fitOf(train))
+			set, err := openRecords(t.Context(), spec, filepath.Join(root, c.file), fitOf(train))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -141,11 +142,11 @@ func TestBadRecords(t *testing.T) {
 				"plain.csv": []byte("1,2,3\n4,5,6\n"), "new": []byte(c.new), "pets": archive(t, pets(t)), "images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3)})
 			spec, train, _ := build(t, c.section, root)
 			t.Chdir(root)
-			_, err := OpenRecords(t.Context(), spec, "new", fitOf(train))
+			_, err := openRecords(t.Context(), spec, "new", fitOf(train))
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
-			if _, err = OpenRecords(t.Context(), spec, "none", fitOf(train)); name != "running text" && (err == nil || err.Error() != "none: "+oserr.MissingData) {
+			if _, err = openRecords(t.Context(), spec, "none", fitOf(train)); name != "running text" && (err == nil || err.Error() != "none: "+oserr.MissingData) {
 				t.Errorf("no file: %v", err)
 			}
 		})
@@ -177,10 +178,15 @@ func TestRecordsOfAnotherFit(t *testing.T) {
 			if c.section["format"] == "idx" {
 				file = filepath.Join(root, "images")
 			}
-			_, err := OpenRecords(t.Context(), decodeSpec(t, c.other), file, m)
+			_, err := openRecords(t.Context(), decodeSpec(t, c.other), file, m)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
 		})
 	}
+}
+
+// openRecords reads a file of records without targets into a Set.
+func openRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
+	return openNew(ctx, spec, unlabelled(spec, file), fitted)
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/internal/data/offload"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -206,7 +207,7 @@ func TestJobsShareACacheAtOnce(t *testing.T) {
 			if diff := want.diff(s.inspect(t.Context(), t, cached)); diff != "" {
 				t.Errorf("(-without cache +with cache):\n%s", diff)
 			}
-			_ = Tidy(cached.Cache, 20<<10, time.Now()) // on Windows, open files stay
+			_ = datacache.Dir(cached.Cache).Trim(20<<10, time.Now(), nil) // on Windows, open files stay
 		})
 	}
 	jobs.Wait()
@@ -227,7 +228,7 @@ func TestOpenStoresShards(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := Tidy(cache, 0, time.Now(), open(t, s.spec, s.root, m, cache)); err != nil {
+	if err := datacache.Dir(cache).Trim(0, time.Now(), recordstore.Names(open(t, s.spec, s.root, m, cache).m)); err != nil {
 		t.Error(err)
 	}
 	open(t, s.spec, "nowhere", m, cache)

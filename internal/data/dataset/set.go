@@ -3,7 +3,6 @@ package dataset
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
@@ -121,16 +120,6 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 		r.decodes[i](b, row, raw)
 	}
 	return nil
-}
-
-// Tidy limits the size of a cache directory. The shards of the sets in inUse are kept, and are marked as used at the
-// time now. Other files are deleted, least recently used first, until they take at most limit bytes.
-func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
-	var keep []string
-	for _, s := range inUse {
-		keep = append(keep, recordstore.Names(s.m)...)
-	}
-	return datacache.Dir(cacheDir).Trim(limit, now, keep)
 }
 
 // Augmentations lists the data augmentations that a job can use, in the order of the documentation.

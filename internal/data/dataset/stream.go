@@ -58,7 +58,9 @@ func (s *Set) Stream() *Stream {
 	})
 }
 
-// StreamRecords is like [OpenRecords], but returns a Stream instead of a Set.
+// StreamRecords returns a Stream over a file of records for prediction. The file has the format of spec, and its path
+// is relative to the working directory. The records are encoded like the model's training records, using the Input and
+// the Fit of the given manifest. The file need not contain targets, and they are not read.
 func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -209,17 +211,8 @@ func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 	}
 }
 
-// OpenRecords opens a file of records for prediction. The file has the format of spec, and its path is relative to the
-// working directory. The records are encoded like the model's training records, using the Input and the Fit of the
-// given manifest. The file need not contain targets, and they are not read. The caller must close the Set.
-//
-// An invalid record is an error, except that an empty row that cannot be encoded is skipped with a warning. Use
-// StreamRecords to get an entry for every record, including invalid records and empty rows.
-func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
-	return openNew(ctx, spec, unlabelled(spec, file), fitted)
-}
-
-// OpenLabelled is like [OpenRecords], but also reads the targets, so that a model can be evaluated on the records.
+// OpenLabelled reads new records and their targets, so that a model can be evaluated on them. The records are encoded
+// as by [StreamRecords], but an invalid record is an error. The caller must close the Set.
 func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Manifest) (*Set, error) {
 	return openNew(ctx, spec, labelled(files), fitted)
 }

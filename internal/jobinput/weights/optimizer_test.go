@@ -12,7 +12,7 @@ func TestOptimizerIsLoadedOnlyOnRequest(t *testing.T) {
 
 	for start, want := range map[string]bool{"": false, ", optimizer: true": true} {
 		spec, plan := network(t, start)
-		_, report, err := Load(&spec.Start, root, plan, nil)
+		_, report, err := load(&spec.Start, root, plan)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +24,7 @@ func TestOptimizerIsLoadedOnlyOnRequest(t *testing.T) {
 
 func TestOptimizerIsMissing(t *testing.T) {
 	spec, plan := network(t, ", optimizer: true")
-	_, _, err := Load(&spec.Start, writeFile(t, ramp("head.bias", 1, 3)), plan, nil)
+	_, _, err := load(&spec.Start, writeFile(t, ramp("head.bias", 1, 3)), plan)
 	if err == nil || !strings.Contains(err.Error(), "has no state of this optimizer") {
 		t.Errorf("error %v", err)
 	}

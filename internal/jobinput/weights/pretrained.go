@@ -16,8 +16,11 @@ import (
 )
 
 // Initial loads the initial tensors of a job's network, to be passed to Plan.StartFrom. They come from the job's
-// pretrained models and from the file in start.weights, which takes precedence. The report describes that file, as it
-// does for [Load].
+// pretrained models and from the file in start.weights, which takes precedence. The report describes that file, and is
+// nil if there is none.
+//
+// data is the manifest of the training data, and may be nil. It is needed to extend tensors for words and classes that
+// the file was not trained on. Errors have the type *Error, to which job.Spec.Explain can add line and column numbers.
 //
 // The tensors listed in Plan.Int8Tensors are not loaded into memory. They have a Stream that reads them from their file
 // on demand.

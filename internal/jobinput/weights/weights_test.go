@@ -86,7 +86,7 @@ const renamed = `, rename: [{from: '^module\.', to: body.}], skip: 'head\..*'`
 func TestStart(t *testing.T) {
 	root := writeFile(t, trunk()...)
 	spec, plan := network(t, renamed)
-	started, r, err := Start(&spec.Start, root, plan)
+	started, r, err := load(&spec.Start, root, plan)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,14 +127,14 @@ func TestStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := Start(&again.Start, root, plan); err != nil || again.Start.SHA256 != r.SHA256 {
+	if _, _, err := load(&again.Start, root, plan); err != nil || again.Start.SHA256 != r.SHA256 {
 		t.Errorf("the canonical job: %v", err)
 	}
 }
 
 func TestWithoutStart(t *testing.T) {
 	_, plan := network(t, "")
-	if out, r, err := Start(&job.Start{}, "", plan); out != plan || r != nil || err != nil {
+	if out, r, err := load(&job.Start{}, "", plan); out != plan || r != nil || err != nil {
 		t.Errorf("%v %v %v, want the plan as it was", out, r, err)
 	}
 }
@@ -157,7 +157,7 @@ func TestStartRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec, plan := network(t, c.start)
-			_, _, err := Start(&spec.Start, writeFile(t, c.tensors...), plan)
+			_, _, err := load(&spec.Start, writeFile(t, c.tensors...), plan)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Fatalf("error %v, want %q", err, c.want)
 			}
@@ -178,7 +178,7 @@ func TestBadFiles(t *testing.T) {
 	for file, want := range map[string]string{
 		"none.safetensors": oserr.NotExist(), "torn.safetensors": "not a valid safetensors file", "model.pt": "model.pt is neither a .safetensors nor an .onnx file",
 	} {
-		if _, _, err := Start(&job.Start{Weights: file}, root, plan); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := load(&job.Start{Weights: file}, root, plan); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", file, err, want)
 		}
 	}
@@ -200,7 +200,7 @@ func TestStartFromONNX(t *testing.T) {
 	}
 	spec, plan := network(t, `, rename: [{from: '^head/gamma$', to: body.norm.weight}]`)
 	spec.Start.Weights = "w.onnx"
-	_, r, err := Start(&spec.Start, root, plan)
+	_, r, err := load(&spec.Start, root, plan)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +234,17 @@ func TestNamesOfAdaptersAreNotReserved(t *testing.T) {
 		t.Fatal(err)
 	}
 	root := writeFile(t, ramp("fc.weight", 0, 4, 4), ramp("fc.lora_A.weight", 0, 1, 4), ramp("fc.lora_B.weight", 0, 4, 1))
-	if _, r, err := Start(&spec.Start, root, plan); err != nil || len(r.Started) != 3 {
+	if _, r, err := load(&spec.Start, root, plan); err != nil || len(r.Started) != 3 {
 		t.Errorf("report %+v, error %v", r, err)
 	}
+}
+
+// load returns a plan that starts from the weight file of a start section. Without such a file, it returns plan itself.
+func load(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) {
+	used, r, err := fromStart(&job.Spec{Start: *s}, root, plan, nil, depthFor(plan))
+	if err != nil || r == nil {
+		return plan, nil, err
+	}
+	started, err := plan.StartFrom(used)
+	return started, r, err
 }

@@ -128,10 +128,3 @@ func (j *Job) Unplanned() (*Job, error) {
 	// Both jobs start from the same files. Verifying their checksums again would take long for a large model.
 	return unplanned, unplanned.outlineShapes()
 }
-
-// SuggestScale returns a message that suggests a value for the job's "scale" field, if that would make the job finish
-// much sooner on a cluster. Otherwise it returns nil. The first argument is the job as the user wrote it, before
-// defaults were filled in. cluster may be nil.
-func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
-	return j.fitted().SuggestScale(given, cluster)
-}

@@ -27,7 +27,6 @@ const (
 	LocalSteps  = localSteps
 	MinRounds   = minRounds
 	NormRecords = normRecords
-	MuchSooner  = muchSooner
 )
 
 func (p *planner) Variant(lanes, growth int) (*Fitted, bool) {

@@ -3,7 +3,6 @@ package resolve
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -192,40 +190,4 @@ func machines(n int) string {
 		return "1 machine"
 	}
 	return fmt.Sprint(n, " machines")
-}
-
-// SuggestScale returns a note that suggests adding a "scale" section to the job, if adapting the job to the cluster
-// would finish it much sooner. Otherwise it returns nil. The first argument is the job as the user wrote it. The
-// cluster may be nil.
-func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
-	if cluster == nil || j.Spec.Scale != nil {
-		return nil
-	}
-	s := *cluster
-	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), cmp.Or(s.Latency, job.DefaultLatency), openSettings(given)
-	if given.Has("workers.max") {
-		s.Machines = min(s.Machines, given.Workers.Max)
-	}
-
-	p, now := newPlanner(j, s), math.Inf(1)
-	for n := 1; n <= min(s.Machines, j.Spec.Workers.Max); n++ {
-		now = min(now, p.variantSeconds(j, n))
-	}
-	if now < minSuggestedSeconds {
-		return nil
-	}
-	c, adjust := p.search(), []string(nil)
-	if c.adjusted != nil {
-		c, adjust = *c.adjusted, c.named
-	}
-	if now < muchSooner*c.seconds {
-		return nil
-	}
-	effect := "changes the result"
-	if c.qualityRisk() != "" {
-		effect += " and may lose quality"
-	}
-	s.Machines, s.Adjust = c.machines, adjust
-	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with %s, which %s",
-		now/c.seconds, remedy.Set("scale", remedy.Verbatim(formatScale(s))), effect)}
 }

@@ -116,18 +116,6 @@ func TestOlderPlansWarnOfFineTuningWithALargerBatch(t *testing.T) {
 	}
 }
 
-func TestSuggestedScaleNamesItsRisk(t *testing.T) {
-	tier.From(t, tier.CI)
-	root := scaleRoot(t)
-	for text, risky := range map[string]bool{"version: '0.8'\n" + tunedLayers: true, "version: '0.9'\n" + tunedLayers: false} {
-		spec := decode(t, text, "epochs=100", "model[0].dense=1024", "model[3].dense=1024")
-		notes := resolveScaled(t, root, spec).SuggestScale(spec, &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 10e9})
-		if len(notes) != 1 || strings.Contains(notes[0], "may lose quality") != risky {
-			t.Errorf("want a risk: %t; got %q for\n%s", risky, notes, text)
-		}
-	}
-}
-
 func TestScaleNoteWritesOutManyEpochs(t *testing.T) {
 	note := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll)).ScaleNote()
 	if !regexp.MustCompile(`\(\d{4} epochs\)`).MatchString(note) {
@@ -201,25 +189,6 @@ func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 		if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned >= 8 || !strings.Contains(notes, want) {
 			t.Errorf("%v: %d machines, and no %q in:\n%s", set, j.Spec.Scale.Planned, want, notes)
 		}
-	}
-}
-
-func TestSuggestScale(t *testing.T) {
-	tier.From(t, tier.CI)
-	root, cluster := scaleRoot(t), &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e9}
-	suggest := func(cluster *job.Scale, set ...string) string {
-		spec := decode(t, tunedLayers, set...)
-		return strings.Join(resolveScaled(t, root, spec).SuggestScale(spec, cluster), "")
-	}
-	value := regexp.MustCompile(`--set '(.*)'`).FindStringSubmatch(suggest(cluster))
-	if value == nil {
-		t.Fatalf("no value in %q", suggest(cluster))
-	}
-	if j := resolveScaled(t, root, decode(t, tunedLayers, value[1])); j.Spec.Scale.Planned != 8 || speedup(t, j) < resolve.MuchSooner {
-		t.Errorf("%s gives: %s", value[1], j.ScaleNote())
-	}
-	if got := suggest(nil) + suggest(cluster, "epochs=2") + suggest(cluster, eight) + suggest(cluster, "workers.max=1"); got != "" {
-		t.Errorf("for one machine, a short job or one with scale: %s", got)
 	}
 }
 

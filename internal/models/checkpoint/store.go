@@ -3,8 +3,6 @@ package checkpoint
 import (
 	"bufio"
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -176,30 +174,6 @@ func LoadWith(path string, decode Decoder) (*State, error) {
 		return nil, fmt.Errorf("checkpoint %s: %w", path, err)
 	}
 	return s, nil
-}
-
-// Adopt verifies the checkpoint file at path, which was typically copied from another machine, and moves it into the
-// job's checkpoint directory.
-func Adopt(dir, job, path string) (Entry, error) {
-	if err := checkJob(job); err != nil {
-		return Entry{}, err
-	}
-	f, err := atomicfile.Open(path)
-	if err != nil {
-		return Entry{}, fmt.Errorf("checkpoint: %w", err)
-	}
-	h := &hashWriter{w: io.Discard, hash: sha256.New()}
-	s, err := Verify(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h))
-	err = errors.Join(err, f.Close())
-	if err != nil {
-		return Entry{}, fmt.Errorf("checkpoint %s: %w", path, err)
-	}
-	home := filepath.Join(dir, job)
-	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor, SHA256: hex.EncodeToString(h.hash.Sum(nil)), Bytes: h.size}
-	if err := errors.Join(makeDir(dir, home), atomicfile.Rename(path, e.Path), atomicfile.SyncDir(home)); err != nil {
-		return Entry{}, fmt.Errorf("checkpoint of %s: %w", job, err)
-	}
-	return e, nil
 }
 
 // Latest loads the newest intact checkpoint of a job. It also returns the newer files that it had to skip because they

@@ -275,31 +275,3 @@ func TestModel(t *testing.T) {
 		t.Errorf("a cut model: error %v, want one that names the file", err)
 	}
 }
-
-// A checkpoint from elsewhere becomes one of the job only if it is complete.
-func TestAdopt(t *testing.T) {
-	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "copy")
-	text := encoded(t, sample(1, 2))
-	for _, bad := range [][]byte{nil, text[:len(text)-1]} {
-		if err := os.WriteFile(file, bad, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := Adopt(dir, "j", file); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%d of %d bytes: %v", len(bad), len(text), err)
-		}
-	}
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	e, err := Adopt(dir, "j", file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, newest, skipped, err := Latest(dir, "j")
-	if err != nil || s == nil || newest.Path != e.Path || e.Cursor != s.Cursor || e.Bytes != int64(len(text)) || len(e.SHA256) != 64 || len(skipped) > 0 {
-		t.Errorf("adopted %+v, the newest is %+v, %v, %v", e, newest, skipped, err)
-	}
-	if _, err := Adopt(dir, "../j", file); err == nil {
-		t.Error("adopted by a job that lies elsewhere")
-	}
-}

@@ -85,7 +85,11 @@ func threeSteps(t *testing.T, spec *job.Spec) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plan, _, err = weights.Load(&spec.Start, root, plan, manifest); err != nil {
+	initial, report, err := weights.Initial(&job.Spec{Start: spec.Start}, root, plan, manifest)
+	if err == nil && report != nil {
+		plan, err = plan.StartFrom(initial)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	engine, err := tensor.New(tensor.Config{Threads: 1})
