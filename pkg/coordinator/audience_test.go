@@ -27,7 +27,7 @@ func TestEveryMethodHasAnAudience(t *testing.T) {
 				service, name := string(s.Name()), string(s.Name()+"."+method)
 				want := "users"
 				full := "/" + string(s.FullName()) + "/" + string(method)
-				if requiredRole(full) == secure.Machine && full != pb.Admission_Join_FullMethodName { // which needs no certificate
+				if rpcPolicies[full].role == secure.Machine && full != pb.Admission_Join_FullMethodName { // which needs no certificate
 					want = "internal"
 				}
 

@@ -20,35 +20,6 @@ import (
 // This file logs every RPC with which a user changes the cluster. The interceptors run after those that forward an RPC,
 // so each change is logged once, by the coordinator that makes it. The web UI makes its changes through the same RPCs.
 
-// auditedFields reports whether an RPC is logged, and lists the fields of its request or response that go into the log.
-// Only listed fields are logged, because others may hold secrets, such as a token's hash or the URLs in a job file.
-func auditedFields(method string) (fields []protoreflect.Name, audited bool) {
-	switch method {
-	case pb.Jobs_Submit_FullMethodName:
-		fields = []protoreflect.Name{"job_id", "file_name", "attached"}
-	case pb.Jobs_Cancel_FullMethodName, pb.Jobs_Resume_FullMethodName, pb.History_Delete_FullMethodName:
-		fields = []protoreflect.Name{"job_id"}
-	case pb.Searches_Submit_FullMethodName, pb.Searches_Cancel_FullMethodName:
-		fields = []protoreflect.Name{"search_id"}
-	case pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName:
-		fields = []protoreflect.Name{"name", "version", "labels"}
-	case pb.Group_Limit_FullMethodName:
-		fields = []protoreflect.Name{"user", "workers", "jobs", "priority", "remove"}
-	case pb.Group_Add_FullMethodName, pb.Group_Remove_FullMethodName:
-		fields = []protoreflect.Name{"id", "address"}
-	case pb.Maintenance_Drain_FullMethodName:
-		fields = []protoreflect.Name{"worker_ids", "undo"}
-	case pb.Tokens_Create_FullMethodName, pb.Tokens_Revoke_FullMethodName:
-		fields = []protoreflect.Name{"id", "role", "user", "valid_seconds"}
-	case pb.Certificates_Revoke_FullMethodName:
-		fields = []protoreflect.Name{"name", "keep_serial", "token_ids"}
-	case pb.Renewal_Renew_FullMethodName, pb.Group_Restore_FullMethodName:
-	default:
-		return nil, false
-	}
-	return fields, true
-}
-
 // changesNothing reports whether a call that has ended only asked a question, although its RPC can also make changes.
 func changesNothing(req, reply any, err error) bool {
 	// Clients first try without their files, and upload them only after this refusal.
@@ -91,8 +62,8 @@ func (c *Coordinator) auditStream(srv any, stream grpc.ServerStream, info *grpc.
 // audit logs an RPC that has ended, if it is one that changes the cluster. A failed RPC is logged too, because it may
 // have taken effect before it failed.
 func (c *Coordinator) audit(ctx context.Context, method string, err error, messages ...any) {
-	names, audited := auditedFields(method)
-	if !audited {
+	names := rpcPolicies[method].audit
+	if names == nil {
 		return
 	}
 

@@ -19,7 +19,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// notAudited lists the RPCs that are left out of the log of changes, apart from those in onlyReads.
+// notAudited lists the RPCs that are left out of the log of changes, apart from the read-only ones.
 // RPCs that only machines may call are never logged.
 var notAudited = []string{
 	// These change nothing.
@@ -38,11 +38,11 @@ func TestEveryMethodIsAuditedOrExempt(t *testing.T) {
 			service := file.Services().Get(i)
 			for k := range service.Methods().Len() {
 				name := fmt.Sprintf("%s/%s", service.Name(), service.Methods().Get(k).Name())
-				method := "/lockstep.v1." + name
-				fields, audited := auditedFields(method)
-				exempt := onlyReads(method) || slices.Contains(notAudited, name) || requiredRole(method) == secure.Machine
+				policy := rpcPolicies["/lockstep.v1."+name]
+				fields, audited := policy.audit, policy.audit != nil
+				exempt := policy.readOnly || slices.Contains(notAudited, name) || policy.role == secure.Machine
 				if audited == exempt {
-					t.Errorf("%s must be in exactly one of auditedFields (if it changes the cluster), onlyReads and notAudited", name)
+					t.Errorf("%s must be exactly one of these: audited (if it changes the cluster), read-only, or listed in notAudited", name)
 				}
 				if audited {
 					audits++

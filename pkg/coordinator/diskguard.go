@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -61,20 +60,7 @@ func (c *Coordinator) logHangs(ctx context.Context) {
 // handles only read-only RPCs.
 func (c *Coordinator) handlesAsLeader(method string) bool {
 	l := c.leading.Load()
-	return l != nil && (onlyReads(method) || !l.readOnly && c.raft.Disk().Err() == nil)
-}
-
-// onlyReads reports whether the given leader-only RPC leaves the replicated state unchanged.
-func onlyReads(method string) bool {
-	switch method {
-	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Logs_FullMethodName, pb.Jobs_Nodes_FullMethodName,
-		pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.RunFiles_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName,
-		pb.DataSets_List_FullMethodName, pb.Group_Backup_FullMethodName, pb.Tokens_List_FullMethodName, pb.Submissions_Progress_FullMethodName,
-		pb.Certificates_ListRevocations_FullMethodName, pb.Identities_ListIdentities_FullMethodName, pb.Recovery_Report_FullMethodName,
-		pb.Jobs_Watch_FullMethodName, pb.Searches_Watch_FullMethodName, pb.Pending_List_FullMethodName, pb.NodeLogs_NodeLog_FullMethodName:
-		return true
-	}
-	return false
+	return l != nil && (rpcPolicies[method].readOnly || !l.readOnly && c.raft.Disk().Err() == nil)
 }
 
 // diskGuard provides the gRPC interceptors that keep clients from blocking on a hung disk.
@@ -109,7 +95,7 @@ func (g *diskGuard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 // call runs an RPC handler. If the disk hangs and other coordinators can take over, call returns Unavailable without
 // waiting for the handler, so that the client tries another coordinator.
 func (g *diskGuard) call(method string, handle func() (any, error)) (any, error) {
-	if g.c.raft.Alone() || stateless(method) {
+	if g.c.raft.Alone() || rpcPolicies[method].stateless {
 		return handle()
 	}
 	var reply any
@@ -130,12 +116,6 @@ func (g *diskGuard) call(method string, handle func() (any, error)) (any, error)
 		}
 	}
 	return nil, status.Error(codes.Unavailable, cannotWrite(g.c.conf.ID, hung))
-}
-
-// stateless reports whether an RPC needs neither the disk nor the replicated state. That is true of health checks,
-// reflection and tunnels between workers.
-func stateless(method string) bool {
-	return strings.HasPrefix(method, "/grpc.") || strings.HasPrefix(method, "/"+pb.Tunnels_ServiceDesc.ServiceName+"/")
 }
 
 func cannotWrite(id string, cause error) string {

@@ -112,12 +112,9 @@
 //  2. Write the handler on the type that implements the service, such as jobs in jobs.go. Register a new service in
 //     openServer (coordinator.go). A handler that runs on the leader usually begins with jobs.leader, and returns its
 //     errors through toStatus (errors.go).
-//  3. If the leader must handle the RPC, check that forwards in forward.go covers it. Followers retry such RPCs, so
-//     they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go. If users
-//     change something with it, add it to auditedFields in audit.go, so that it is logged.
-//  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only
-//     machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that
-//     changes a job must also call jobs.checkOwner, or any user could change any job.
+//  3. Add the RPC to the table in rpcs.go, which says who may call it, whether the leader must handle it, and what is
+//     logged. An RPC that is missing there is denied. Record the same answers in testdata/rpcs.txt, or a test fails.
+//  4. If the handler changes a job, it must also call jobs.checkOwner, or any user could change any job.
 //  5. If the RPC changes the replicated state, add an operation to internal/cluster (for example in ops_user.go), list it in
 //     command.go there, and commit it with propose (propose.go).
 //  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file

@@ -89,29 +89,10 @@ func (f *forwarder) leaderless() string {
 	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(f.raft.Voters()))
 }
 
-// forwards reports whether the given RPC must be handled by the leader.
-func forwards(method string) bool {
-	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName || method == pb.Recovery_Report_FullMethodName ||
-		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
-		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
-		method == pb.Planning_Survey_FullMethodName || method == pb.Calls_Collect_FullMethodName ||
-		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Supervision_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Uploads_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Pending_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Feed_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") || method == pb.RunFiles_Runs_FullMethodName ||
-		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Identities_ServiceDesc.ServiceName+"/") ||
-		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
-}
-
 // unary handles a unary RPC locally or forwards it to the leader. Forwarded RPCs are safe to repeat, so if the leader
 // fails before it responds, unary retries with the next leader.
 func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	if !forwards(info.FullMethod) {
+	if !rpcPolicies[info.FullMethod].forward {
 		return handler(ctx, req)
 	}
 	if why := f.raft.NotMember(); why != "" {
@@ -184,7 +165,7 @@ func (f *forwarder) whileLeads(ctx context.Context, address string, call func(co
 // stream handles a streaming RPC locally or forwards it to the leader. Unlike unary, it never retries. If the stream
 // breaks, the client must repeat the RPC, because only the client knows where to resume.
 func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	if !forwards(info.FullMethod) {
+	if !rpcPolicies[info.FullMethod].forward {
 		return handler(srv, stream)
 	}
 	return f.toLeader(srv, stream, info, handler)

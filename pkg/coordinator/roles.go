@@ -6,11 +6,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -21,53 +19,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// This file defines which RPCs each certificate role may call. Permissions are checked on the node that first receives
-// an RPC. A follower forwards only permitted RPCs, and authenticates to the leader with its own machine certificate.
-
-// requiredRole returns the minimum role for calling an RPC. An RPC that is not listed by name requires the role of its
-// service. A service that is not listed requires the highest role, Machine, so that a forgotten entry is safe.
-func requiredRole(method string) secure.Role {
-	switch method {
-	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
-		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
-		pb.RunFiles_Runs_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
-		// The Limit handler itself rejects changes by users who are not administrators.
-		pb.Pending_List_FullMethodName, pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName:
-		return secure.View
-	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
-		pb.Submissions_Progress_FullMethodName, pb.Supervision_Poll_FullMethodName, pb.Supervision_Weights_FullMethodName,
-		pb.Feed_Poll_FullMethodName, pb.Feed_Append_FullMethodName, pb.Planning_Survey_FullMethodName, pb.Calls_Collect_FullMethodName,
-		pb.Uploads_CheckRoom_FullMethodName, pb.Uploads_Describe_FullMethodName, pb.Pending_Announce_FullMethodName, pb.Pending_Withdraw_FullMethodName:
-		return secure.Submit
-	// Administrators call Storage.Commit to restore the models of a backup.
-	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName:
-		return secure.Admin
-	case pb.Group_State_FullMethodName, pb.Identities_RecordIdentity_FullMethodName:
-		return secure.Machine
-	}
-	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {
-	case strings.HasPrefix(service, "grpc."): // These are gRPC's health and reflection services.
-		return secure.View
-	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
-		return secure.Submit
-	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName,
-		service == pb.Maintenance_ServiceDesc.ServiceName, service == pb.NodeLogs_ServiceDesc.ServiceName, service == pb.Identities_ServiceDesc.ServiceName:
-		return secure.Admin
-	}
-	return secure.Machine
-}
-
-// forWorkers reports whether a worker that joined with a token, and so has only the Worker role, may call the given
-// RPC.
-func forWorkers(method string) bool {
-	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
-	case pb.Sessions_ServiceDesc.ServiceName, pb.Files_ServiceDesc.ServiceName, pb.Tunnels_ServiceDesc.ServiceName, pb.Renewal_ServiceDesc.ServiceName,
-		grpc_health_v1.Health_ServiceDesc.ServiceName:
-		return true
-	}
-	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
-		method == pb.Feed_Await_FullMethodName || method == pb.Feed_Read_FullMethodName
-}
+// This file enforces the roles that rpcs.go requires. Permissions are checked on the node that first receives an RPC. A
+// follower forwards only permitted RPCs, and authenticates to the leader with its own machine certificate.
 
 // checkOwner returns an error if the job, search or submission with the given id belongs to another user, and the
 // caller's role only allows modifying the caller's own jobs.
@@ -115,6 +68,11 @@ func (g gate) serves(cert *x509.Certificate) error {
 
 // allow returns an error if the caller may not call the method.
 func (g gate) allow(ctx context.Context, method string) error {
+	policy, listed := rpcPolicies[method]
+	if !listed {
+		return status.Errorf(codes.PermissionDenied, "nobody may call %s, because the coordinator has no policy for it: this is a bug in lockstep, so please report it", method)
+	}
+
 	who, admit := auth.CertifiedOf(ctx), g.identity.Admit
 	if method == pb.Group_Restore_FullMethodName {
 		admit = g.identity.AdmitToRestore
@@ -122,11 +80,11 @@ func (g gate) allow(ctx context.Context, method string) error {
 	if err := admit(ctx, who.Cert); err != nil {
 		return err
 	}
-	if err := g.serves(who.Cert); err != nil && !stateless(method) {
+	if err := g.serves(who.Cert); err != nil && !policy.stateless {
 		return err
 	}
-	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {
-		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, need)
+	if who.Role < policy.role && !(who.Role == secure.Worker && policy.workers) {
+		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, policy.role)
 	}
 	return nil
 }

@@ -2,12 +2,15 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
@@ -31,21 +34,22 @@ func declaredRPCs() (methods []string) {
 
 // describeRPC returns the line of testdata/rpcs.txt for an RPC.
 func describeRPC(method string) string {
-	words := []string{method, requiredRole(method).String()}
-	if forWorkers(method) {
+	policy := rpcPolicies[method]
+	words := []string{method, policy.role.String()}
+	if policy.workers {
 		words = append(words, "workers")
 	}
-	if forwards(method) {
+	if policy.forward {
 		words = append(words, "forward")
 	}
-	if onlyReads(method) {
+	if policy.readOnly {
 		words = append(words, "readOnly")
 	}
-	if stateless(method) {
+	if policy.stateless {
 		words = append(words, "stateless")
 	}
-	if fields, audited := auditedFields(method); audited {
-		words = append(words, fmt.Sprint("audit", fields))
+	if policy.audit != nil {
+		words = append(words, fmt.Sprint("audit", policy.audit))
 	}
 	return strings.Join(words, " ")
 }
@@ -64,5 +68,20 @@ func TestRPCsAreHandledAsRecorded(t *testing.T) {
 	}
 	if diff := cmp.Diff(strings.Split(strings.TrimSpace(string(recorded)), "\n"), got); diff != "" {
 		t.Errorf("testdata/rpcs.txt differs from the code (-recorded +code):\n%s", diff)
+	}
+}
+
+func TestEveryRPCHasAPolicy(t *testing.T) {
+	if diff := cmp.Diff(declaredRPCs(), slices.Sorted(maps.Keys(rpcPolicies))); diff != "" {
+		t.Errorf("the table in rpcs.go must list every RPC (-declared +listed):\n%s", diff)
+	}
+}
+
+// A new RPC does not inherit the permissions of its service.
+func TestRPCWithoutAPolicyIsDenied(t *testing.T) {
+	for _, method := range []string{"/lockstep.v1.Jobs/New", "/lockstep.v1.New/Get", "/grpc.health.v1.Health/New"} {
+		if err := (gate{}).allow(t.Context(), method); status.Code(err) != codes.PermissionDenied {
+			t.Errorf("%s: got %v, want PermissionDenied", method, err)
+		}
 	}
 }

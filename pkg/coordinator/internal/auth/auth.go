@@ -9,7 +9,7 @@
 //     the web UI makes an RPC for a visitor. The coordinator then puts the user in the RPC's metadata, which is trusted only from
 //     peers with the Machine role.
 //
-// Without TLS, callers have no name. The role that each RPC requires is listed in roles.go of package coordinator.
+// Without TLS, callers have no name. The role that each RPC requires is listed in rpcs.go of package coordinator.
 package auth
 
 import (
