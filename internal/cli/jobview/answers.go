@@ -25,12 +25,12 @@ func changeLines(c heldout.Change, width int) []string {
 
 	prompt := flattened(answeringRole.ReplaceAllString(askingRole.ReplaceAllString(c.Prompt, ""), "$1"))
 	if wrap.Columns.Width(prompt) > room { // Keep the end of a long prompt, because that is where the question is.
-		prompt = "…" + wrap.Columns.Tail(prompt, room-1)
+		prompt = "…" + wrap.Tail(prompt, room-1)
 	}
 	start, model := flattened(c.Start), flattened(c.Model)
 	// Skip most of a long common prefix. Otherwise the two answers could look identical after truncation.
 	if same := commonPrefix(start, model); wrap.Columns.Width(same) >= room-2 {
-		skipped := len(same) - len(wrap.Columns.Tail(same, room/2))
+		skipped := len(same) - len(wrap.Tail(same, room/2))
 		start, model = "…"+start[skipped:], "…"+model[skipped:]
 	}
 

@@ -27,7 +27,7 @@ func TestLettersHaveTheirEastAsianWidth(t *testing.T) {
 
 func TestLayoutOfWideCharacters(t *testing.T) {
 	for _, c := range []struct{ got, want []string }{
-		{[]string{Columns.Head("银行名称", 5), Columns.Tail("银行名称", 5), Columns.Head("e\u0301e", 1)}, []string{"银行", "名称", "e\u0301"}},
+		{[]string{Columns.Head("银行名称", 5), Tail("银行名称", 5), Columns.Head("e\u0301e", 1)}, []string{"银行", "名称", "e\u0301"}},
 		{[]string{Columns.Shorten("银行名称", 4), Runes.Shorten("银行名称", 4)}, []string{"银…", "银行名称"}},
 		{Table([][]string{{"银行", "a"}, {"x", "b"}}, 80), []string{"银行  a", "x     b"}},
 		{Paragraph("", 0, "银行 名称", 8), []string{"银行", "名称"}},

@@ -1,6 +1,9 @@
 // Package wrap lays out text for a terminal: paragraphs with a hanging indent, tables, and the help of commands. Widths
 // are measured in terminal columns. A word that is longer than a line is not broken, so that paths, hashes and settings
 // can be copied.
+//
+// The widths come from go-runewidth. The line breaks are chosen here, because libraries for word wrapping either count
+// runes instead of columns, or break paths and flags at their hyphens.
 package wrap
 
 import (
