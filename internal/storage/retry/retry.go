@@ -7,9 +7,10 @@ package retry
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 )
 
 // Policy configures when and how often a request is retried.
@@ -27,11 +28,17 @@ type Policy struct {
 }
 
 // Do calls try until it succeeds or the policy gives up. An attempt that made progress resets the count of failures.
+// That lets a large download survive any number of interruptions, and is the reason why Do cannot use [backoff.Retry].
 func (p Policy) Do(ctx context.Context, try func() (progress bool, err error)) error {
+	// The jitter is symmetric, so these values give a first pause of 1 to 1.5 times p.Backoff.
+	mean := p.Backoff * 5 / 4
+	pauses := backoff.ExponentialBackOff{InitialInterval: mean, RandomizationFactor: 0.2, Multiplier: 2, MaxInterval: 64 * mean}
+
 	for failures := 1; ; failures++ {
 		progress, err := try()
 		if progress {
 			failures = 1
+			pauses.Reset()
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -41,8 +48,7 @@ func (p Policy) Do(ctx context.Context, try func() (progress bool, err error)) e
 		case failures >= p.Attempts:
 			return fmt.Errorf("%w (tried %d times)", err, failures)
 		}
-		backoff := p.Backoff << min(failures-1, 6)
-		if err := p.Wait(ctx, err, backoff+rand.N(backoff/2+1)); err != nil {
+		if err := p.Wait(ctx, err, pauses.NextBackOff()); err != nil {
 			return err
 		}
 	}
