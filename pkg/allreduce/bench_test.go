@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 )
 
 // BenchmarkSum measures all links in one process; bytes are those of the vector.

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

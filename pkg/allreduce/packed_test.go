@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 )
 
 // terms returns the vector of every rank, and their sum rounded to a width. The second half is zero.

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 )
 
 // rings makes the rings over links; opts must be valid.

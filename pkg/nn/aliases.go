@@ -3,13 +3,13 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
 // Batch holds the records that a worker computes together in one step. It concatenates the micro-batches of one or more

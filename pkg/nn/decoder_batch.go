@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 )
 
 // With a cache, in buffers that other layers have used, every token has the output of a pass over the

@@ -1,7 +1,7 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // notGolden lists the layers, losses, optimizers and schedules that no golden file

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
 // Padding at the end of a sequence changes nothing: the last position has the same output

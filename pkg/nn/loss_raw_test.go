@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
 
 // rawSpec returns a job with an output (2, 3) and a loss like raw, which has further fields.

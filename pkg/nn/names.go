@@ -1,12 +1,12 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
 //go:generate go run ../../internal/gen/aliasgen internal/record:Batch,Column,Feature,Input,Padding,Target,TargetKind,Value internal/schema:Args,Entry,Error,Errors,Field,Group,Node,Output internal/exec:Choice,Targets internal/graph:ClassRates,Confusion,NetworkSpec,Stream,Tensor internal/training:Bucket,Verdict internal/layer:Buffer,CommitPass,Committer,Fitted,Init,Layer,LayerKind,Param,Pass,SequenceMode,Site internal/objective:Loss,LossPass,LossSite

@@ -3,7 +3,7 @@ package nn
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

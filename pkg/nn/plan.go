@@ -3,9 +3,9 @@ package nn
 import (
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
 // Plan is a network whose shapes have been fitted to a dataset. A Plan is immutable, so several trainers may share it.

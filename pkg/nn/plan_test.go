@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 func TestPlanTable(t *testing.T) {

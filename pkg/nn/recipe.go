@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // Recipe defines what a training step does with a batch: which network runs on which input, and what the loss compares.

@@ -1,9 +1,9 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
 // autoencoder is the recipe that compares the model's output for a record with the record itself. If noise or mask is

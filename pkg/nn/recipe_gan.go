@@ -3,7 +3,7 @@ package nn
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // gan is the recipe that trains the model, a generator, against a discriminator:

@@ -3,9 +3,9 @@ package nn
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
 // Network is the handle through which a recipe runs one of its networks during a step.

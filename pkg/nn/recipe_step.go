@@ -1,10 +1,10 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+import "github.com/lockstep-ml/lockstep/internal/engine/schema"
 
 // supervised is the recipe that compares the model's output for a record with the record's target. The dataset
 // determines what the target is, such as a class, some numbers, the next token or a rating.

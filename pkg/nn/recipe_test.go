@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // A gan updates both networks in a step, each by its own optimizer, and reports both

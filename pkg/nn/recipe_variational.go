@@ -1,8 +1,8 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // variational is the recipe for a variational autoencoder. A gaussian_sample layer draws the latent code, both in

@@ -1,9 +1,9 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
 
 // Spec describes the network of a job, and how it is trained.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 )
 
 // linearHead returns the index of the model's last layer if it is a linear head, and otherwise -1. A linear head

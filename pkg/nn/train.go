@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

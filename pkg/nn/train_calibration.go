@@ -1,8 +1,8 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
 // calibration keeps separate running statistics, such as those of batch_norm, for the moving average of the parameters.

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+import "github.com/lockstep-ml/lockstep/internal/engine/graph"
 
 // Executor returns the trainer's executor, for inference. If the job keeps a moving average of the parameters, the
 // executor uses that average outside of Gradient.

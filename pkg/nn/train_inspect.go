@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 )
 
 // Inspection holds the losses, gradients and buffers of one step, for a comparison with another framework.

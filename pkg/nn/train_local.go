@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/quant"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

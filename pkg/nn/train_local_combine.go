@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/quant"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

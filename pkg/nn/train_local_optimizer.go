@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

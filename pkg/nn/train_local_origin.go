@@ -1,7 +1,7 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
 // restartingSpec gives a job rounds of three steps, in each of which the optimizers restart.

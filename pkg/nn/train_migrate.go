@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 )
 
 // migrate converts a training state of edition 4 or earlier to the current format. (The edition is the version of the

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

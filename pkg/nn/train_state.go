@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
 // Init resets the trainer to the start of training. Parameters that were given to Plan.StartFrom get those values. The

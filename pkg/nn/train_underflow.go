@@ -7,9 +7,9 @@ import (
 	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/quant"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

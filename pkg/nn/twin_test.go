@@ -4,10 +4,10 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

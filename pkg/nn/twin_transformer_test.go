@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 )
 
 // transformerNetworks returns networks with the layers of pretrained transformers.

@@ -1,0 +1,36 @@
+package objective
+
+import "github.com/lockstep-ml/lockstep/internal/engine/metric"
+
+// microF1 is the F1 score over all labels of a multi-label target. It has two statistics: the weighted count of true
+// positives, and the weighted count of predicted labels plus true labels.
+type microF1 struct{}
+
+func microF1Kind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry("micro_f1", "micro-averaged F1 for a multi-label target. A label counts as predicted if its probability is above 0.5"),
+		Fit: func(s *LossSite, loss Loss) metric.Metric {
+			if l, ok := loss.(composedLoss); !ok || !l.labels {
+				s.Fail("micro_f1 needs labels as target, and binary_cross_entropy; for classes use f1")
+			}
+			return microF1{}
+		},
+	}
+}
+
+func (microF1) Size() int { return 2 }
+
+func (microF1) Add(stats []float64, b *metric.Batch, from, to int) {
+	for i := from * b.Cols; i < to*b.Cols; i++ {
+		switch w, predicted, actual := float64(b.Weight[i/b.Cols]), b.Logits[i] > 0, b.Y[i] > 0.5; {
+		case predicted && actual:
+			stats[0] += w
+			stats[1] += w + w
+		case predicted || actual:
+			stats[1] += w
+		}
+	}
+}
+
+func (microF1) Value(stats []float64) float64 { return 2 * stats[0] / stats[1] }
