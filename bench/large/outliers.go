@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -152,4 +153,4 @@ func commonChannels(a, b *nn.Trainer) float64 {
 	return float64(common) / float64(len(ofA.F32))
 }
 
-func isOutlierTensor(t nn.Tensor) bool { return t.Name == nn.OutlierTensor }
+func isOutlierTensor(t nn.Tensor) bool { return t.Name == graph.OutlierTensor }

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
@@ -76,7 +77,7 @@ func (s *sample) peerJob() (p peerJob, err error) {
 		}
 		return p, nil
 	}
-	p.Layers, err = nn.Expand(j.Spec.Net.Model)
+	p.Layers, err = schema.Expand(j.Spec.Net.Model)
 	return p, err
 }
 

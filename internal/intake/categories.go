@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -54,11 +54,11 @@ func decidedColumns(spec *job.Spec) []string {
 	regressions := []string{"mse", "mae", "huber", "quantile"}
 	for i, o := range spec.Net.Outputs {
 		fields = append(fields, fmt.Sprintf("outputs[%d].mask", i))
-		if slices.Contains(regressions, nn.BaseLoss(o.Loss)) {
+		if slices.Contains(regressions, objective.BaseLoss(o.Loss)) {
 			fields = append(fields, fmt.Sprintf("outputs[%d].target", i))
 		}
 	}
-	if slices.Contains(regressions, nn.BaseLoss(spec.Net.Loss)) {
+	if slices.Contains(regressions, objective.BaseLoss(spec.Net.Loss)) {
 		fields = append(fields, "data.target")
 	}
 	for _, field := range fields {

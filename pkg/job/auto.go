@@ -3,6 +3,7 @@ package job
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -84,7 +85,7 @@ func autoFormat(root *node) {
 func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	model, _ := fields["model"].(map[string]any)
 	delete(fields, "model")
-	args, wrong := nn.Check("model", model, autoFields(), nil)
+	args, wrong := schema.Check("model", model, autoFields(), nil)
 	data, _ := fields["data"].(map[string]any)
 	if data != nil && data["train"] != nil && !hasDefaultModel(root.field("data")) {
 		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format table, series, images or interactions; list the layers"})

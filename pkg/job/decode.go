@@ -10,6 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -67,10 +70,10 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	}
 
 	// Jobs for which package prepare chooses defaults may omit some fields that are otherwise required.
-	r, root, schema := s.reader, s.root, Schema()
-	for i, f := range schema {
+	r, root, known := s.reader, s.root, Schema()
+	for i, f := range known {
 		if hasDefaults(root) && f.Name == "model" || hasTrainingDefaults(root) && isDefaulted(f.Name) {
-			schema[i].Required = false
+			known[i].Required = false
 		}
 	}
 	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
@@ -86,7 +89,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		d.auto, wrong = splitAuto(root, fields)
 		explain(wrong, root, ps)
 	}
-	d.Args, wrong = nn.Check("", fields, schema, r.sharedCatalogue())
+	d.Args, wrong = schema.Check("", fields, known, r.sharedCatalogue())
 	explain(wrong, root, ps)
 	spec := d.spec()
 	if err := ps.err(); err != nil {
@@ -230,7 +233,7 @@ func (d *decoder) data() dataset.Spec {
 
 // needsUnscaled reports whether the loss needs its numeric targets as they are, without normalization.
 func needsUnscaled(loss nn.Node) bool {
-	return nn.BaseLoss(loss) == "binary_cross_entropy" || nn.BaseLoss(loss) == "raw" || loss.Kind == "kl_divergence"
+	return objective.BaseLoss(loss) == "binary_cross_entropy" || objective.BaseLoss(loss) == "raw" || loss.Kind == "kl_divergence"
 }
 
 func (d *decoder) outputs() []nn.Output {
@@ -254,7 +257,7 @@ func (d *decoder) groups() []nn.Group {
 
 // groupSettings returns the optimizer settings that a parameter group overrides, or nil if it overrides none.
 func groupSettings(group nn.Args) (own map[string]float64) {
-	for _, f := range nn.GroupFields() {
+	for _, f := range graph.GroupFields() {
 		if value, given := group[f.Name].(float64); given && f.Default == nil {
 			if own == nil {
 				own = map[string]float64{}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shortname"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -92,7 +93,7 @@ func isRefinement(path []seg) bool {
 	case "data.test", "data.validation":
 		return slices.Contains([]string{"stratify", "seed", "group", "time", "copies"}, field)
 	case "local_steps":
-		return field != "steps" && slices.ContainsFunc(nn.LocalStepsFields(), func(f nn.Field) bool { return f.Name == field })
+		return field != "steps" && slices.ContainsFunc(graph.LocalStepsFields(), func(f nn.Field) bool { return f.Name == field })
 	}
 	return false
 }

@@ -23,7 +23,7 @@
 // Each node of the tree records its position in the file or in an override, so every later stage can report where a
 // problem comes from. Decode does not stop at the first problem. It reports all problems, sorted by position.
 //
-// Schema describes the fields of a job file, and nn.Check validates files against that schema. Layers, losses,
+// Schema describes the fields of a job file, and schema.Check validates files against that schema. Layers, losses,
 // optimizers and formats are entries in the catalogues of packages nn and dataset, so adding one needs no change in
 // this package.
 //

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
 // markFinite records which inputs of the data format "arrays" must not contain -inf.
@@ -17,7 +17,7 @@ func markFinite(s *Spec) {
 	if !ok {
 		return
 	}
-	model, _ := nn.Expand(s.Net.Model) // Ignore the error: it is reported later, when the network is planned.
+	model, _ := schema.Expand(s.Net.Model) // Ignore the error: it is reported later, when the network is planned.
 	named, last := map[string][]string{}, []string{"input"}
 	for _, n := range model {
 		var inputs []string // the model inputs whose -inf values would reach this layer

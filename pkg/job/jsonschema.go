@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -58,7 +59,7 @@ func searchField() nn.Field {
 	}}
 }
 
-// schemaGenerator translates field descriptions into JSON Schema. It handles the same field types as nn.Check.
+// schemaGenerator translates field descriptions into JSON Schema. It handles the same field types as schema.Check.
 type schemaGenerator struct {
 	catalogue []nn.Entry
 	// definitions holds the shared schemas that $ref points to. Its keys are catalogue classes, such as "layer", and
@@ -219,7 +220,7 @@ func (g *schemaGenerator) class(class string) jsonSchema {
 	for _, e := range g.entries(class) {
 		fields, value := e.Fields, g.value
 		if class == "layer" {
-			fields, value = slices.Concat(fields, nn.LayerFields()), g.layerValue
+			fields, value = slices.Concat(fields, schema.LayerFields()), g.layerValue
 		}
 		forms := g.forms(fields, value)
 		if len(requiredNames(fields)) == 0 {
@@ -238,7 +239,7 @@ func (g *schemaGenerator) class(class string) jsonSchema {
 
 // model returns the schema of a job's "model" field. That field holds a list of layers, "auto", or a pretrained model.
 func (g *schemaGenerator) model() jsonSchema {
-	fields := slices.Concat(pretrainedEntry().Fields, nn.LayerFields())
+	fields := slices.Concat(pretrainedEntry().Fields, schema.LayerFields())
 	// inline describes the form "model: {pretrained: NAME, mode: lora}", in which the options stand next to the name.
 	inline := slices.Clone(fields)
 	inline[slices.IndexFunc(inline, func(f nn.Field) bool { return f.Short })].Name = kindPretrained

@@ -64,7 +64,7 @@ func (z normalizer) aliases(root *node) {
 	}
 }
 
-// value normalizes the value of a field. It handles the same types as nn.Check.
+// value normalizes the value of a field. It handles the same types as schema.Check.
 func (z normalizer) value(path string, n *node, f nn.Field) {
 	switch f.Type {
 	case nn.TypeMapping:

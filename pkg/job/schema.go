@@ -7,6 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -71,7 +73,7 @@ func Schema() []nn.Field {
 			"let lockstep choose one (the default for tables and image folders)"},
 		{Name: "start", Type: nn.TypeMapping, Fields: startFields(), Summary: "loads the initial weights from a file, to fine-tune a model or to continue its training"},
 		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the training method, such as an autoencoder or a GAN. The default is supervised learning"},
-		{Name: "groups", Type: nn.TypeMappings, Fields: nn.GroupFields(),
+		{Name: "groups", Type: nn.TypeMappings, Fields: graph.GroupFields(),
 			Summary: "parameter groups, which give some parameters their own learning rate, weight decay or optimizer settings, or freeze them"},
 		{Name: "loss", Type: nn.TypeLoss, Summary: "the function that training minimizes"},
 		{Name: "outputs", Type: nn.TypeMappings, Fields: outputFields(),
@@ -79,10 +81,10 @@ func Schema() []nn.Field {
 				"`metrics`. Training minimizes the weighted sum of the outputs' mean losses"},
 		{Name: "optimizer", Type: nn.TypeOptimizer, Required: true, Summary: "the rule that updates the parameters from their gradients"},
 		{Name: "schedule", Type: nn.TypeSchedule, Summary: "how the learning rate changes during training. By default, it is constant"},
-		{Name: "local_steps", Type: nn.TypeMapping, Fields: nn.LocalStepsFields(),
+		{Name: "local_steps", Type: nn.TypeMapping, Fields: graph.LocalStepsFields(),
 			Summary: "reduces communication on slow networks, as in DiLoCo. Each lane (slice of the batch) trains its own copy of the model for a " +
 				"round of several steps, and then the copies are combined. Without this field, workers all-reduce the gradients in every step"},
-		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
+		{Name: "early_stop", Type: nn.TypeMapping, Fields: graph.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
 		{Name: "shared_prefix", Type: nn.TypeMapping, Fields: prefixFields(),
 			Summary: "speeds up the training of a language model whose records begin with the same tokens, such as a system prompt. Each step computes " +
@@ -162,7 +164,7 @@ func (r Reader) Catalogue() []nn.Entry {
 }
 
 func builtInEntries() []nn.Entry {
-	return slices.Concat(nn.Catalogue(), nn.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
+	return slices.Concat(nn.Catalogue(), schema.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
 }
 
 // sharedEntries caches the built-in catalogue, which callers must not modify. Building the catalogue takes longer than

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -97,7 +98,7 @@ func entryField(catalogue []nn.Entry, fieldType, name string) nn.Field {
 	var common []nn.Field
 	if fieldType == nn.TypeLayers {
 		classes = append(classes, "activation", "block")
-		common = nn.LayerFields()
+		common = schema.LayerFields()
 	}
 
 	for _, e := range catalogue {

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 )
 
 func TestCompareLogits(t *testing.T) {
@@ -41,7 +41,7 @@ func TestExportingAClassifierWithOutlierChannels(t *testing.T) {
 
 	var file bytes.Buffer
 	noError(t, m.WriteSafetensors(&file))
-	for _, want := range []string{nn.OutlierTensor, `reader":"0.8"`, "edition: 10"} {
+	for _, want := range []string{graph.OutlierTensor, `reader":"0.8"`, "edition: 10"} {
 		if !bytes.Contains(file.Bytes(), []byte(want)) {
 			t.Errorf("the model file lacks %s", want)
 		}

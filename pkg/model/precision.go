@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
@@ -85,7 +86,7 @@ func declaresInt8(f *delta.File) bool {
 
 // withoutOutliers returns tensors without the list of outlier channels, which only int8 computation uses.
 func withoutOutliers(tensors []nn.Tensor) []nn.Tensor {
-	return slices.DeleteFunc(slices.Clone(tensors), func(t nn.Tensor) bool { return t.Name == nn.OutlierTensor })
+	return slices.DeleteFunc(slices.Clone(tensors), func(t nn.Tensor) bool { return t.Name == graph.OutlierTensor })
 }
 
 // weights returns the parameters and buffers of the model.

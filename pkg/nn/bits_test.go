@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -96,7 +97,7 @@ func digests(t *testing.T, isa string) string {
 		}
 		tr.Init()
 		steps := []*Batch{makeBatch(n.in, 0, 5, 3), makeBatch(n.in, 1, 5, 3), makeBatch(n.in, 2, 5, 3)}
-		if n.in.Features[0].Name != InputName {
+		if n.in.Features[0].Name != record.InputName {
 			steps = []*Batch{taggerBatch(0, 0, 1), taggerBatch(1, 0, 1), taggerBatch(2, 0, 1)}
 		}
 		if n.spec.LocalSteps != nil {

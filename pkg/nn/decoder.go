@@ -12,14 +12,14 @@ import (
 // Decoder generates text token by token. The result depends only on the model, the initial text and the [Choice]. Any
 // number of decoders may share the same Parameters, but each decoder must be used by one goroutine at a time.
 //
-// A model that reads texts of variable length must be accepted by NewKVCache. A model that reads a window of fixed
-// length sees only the end of the text. If its layers allow it, such a model also uses a KVCache until the window is
+// A model that reads texts of variable length must be accepted by Plan.NewKVCache. A model that reads a window of fixed
+// length sees only the end of the text. If its layers allow it, such a model also uses a KV cache until the window is
 // full. After that, every new token shifts all positions, and so costs a pass over the whole window.
 type Decoder struct {
 	sampler exec.Sampler
 	exec    *Executor
 	// cache is nil if decoding cannot use a KV cache. The model then rereads its whole input for every new token.
-	cache *KVCache
+	cache *exec.KVCache
 	text  []int32 // the tokens that the model sees
 	// window is the number of tokens that a model with a fixed input length reads. It is 0 if the length is variable.
 	window int
@@ -49,7 +49,7 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 		return nil, err
 	}
 	plan := params.of
-	cache, err := NewKVCache(plan)
+	cache, err := plan.NewKVCache()
 	if err = errors.Join(err, exec.CheckChoice(c, plan.g.Features[0].Tokens)); err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	return float64(4*values) + p.cacheBytes() + p.ThreadMemory(), nil
 }
 
-// cacheBytes returns the size of a KVCache for this plan, in bytes.
+// cacheBytes returns the size of a KV cache for this plan, in bytes.
 func (p *Plan) cacheBytes() float64 {
 	values := 0.0
 	for _, n := range p.g.Nodes {
@@ -118,10 +118,10 @@ func (p *Plan) withLength(n int) (*Plan, error) {
 // returns false once the rest of the text is short enough to be left to Next. Calling Prefill is optional, and does not
 // change the result.
 func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
-	long := func() bool { return d.cache != nil && len(d.text)-d.cache.Len() > exec.PrefillChunk }
+	long := func() bool { return d.cache != nil && len(d.text)-d.cache.Length > exec.PrefillChunk }
 	if long() {
 		d.exec.run.Eng = eng
-		_, err = d.exec.Extend(d.cache, d.text[d.cache.Len():][:exec.PrefillChunk])
+		_, err = d.exec.Extend(d.cache, d.text[d.cache.Length:][:exec.PrefillChunk])
 	}
 	return err == nil && long(), err
 }
@@ -143,7 +143,7 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	if len(d.text) == d.window {
 		d.text = slices.Delete(d.text, 0, 1)
 		if d.cache != nil {
-			d.cache.cache.Length = 0
+			d.cache.Length = 0
 		}
 	}
 	d.text = append(d.text, token)
@@ -153,7 +153,7 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 // scores returns the model's output for the last token.
 func (d *Decoder) scores() ([]float32, error) {
 	if d.cache != nil {
-		return d.exec.Extend(d.cache, d.text[d.cache.Len():])
+		return d.exec.Extend(d.cache, d.text[d.cache.Length:])
 	}
 	y, err := d.pass()
 	return y[len(y)-len(y)/len(d.text):], err

@@ -30,7 +30,7 @@ type Prompt struct {
 
 // DecodeAll continues each prompt with greedy decoding, and returns the new tokens of each. A text ends when it reaches
 // its Prompt.Limit or one of the given end tokens, which is included in the result. The tokens are the same as a
-// Decoder would choose. The model must be accepted by NewKVCache.
+// Decoder would choose. The model must be accepted by Plan.NewKVCache.
 //
 // DecodeAll uses continuous batching: each forward pass computes the next token of every active text, and fills the
 // remaining positions with tokens of prompts. A prefix that all prompts share is processed only once. The argument

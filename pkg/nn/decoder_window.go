@@ -100,7 +100,7 @@ func (d *Decoder) tryCache() {
 		return
 	}
 	params, err := packed.parameters(d.exec.run.Params.For(packed.g))
-	cache, refused := NewKVCache(packed)
+	cache, refused := packed.NewKVCache()
 	if err != nil || refused != nil {
 		return
 	}
@@ -110,6 +110,6 @@ func (d *Decoder) tryCache() {
 	}
 	got, err := e.Extend(cache, d.text)
 	if want, failed := d.pass(); err == nil && failed == nil && slices.Equal(got, want[len(want)-f.Tokens:]) {
-		d.exec, d.cache, cache.cache.Length = e, cache, 0
+		d.exec, d.cache, cache.Length = e, cache, 0
 	}
 }

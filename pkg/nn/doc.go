@@ -65,7 +65,7 @@
 // all ranks. Before the first step, a trial run on a few records estimates it (see [Trainer.Probing]). Afterwards it
 // rises at once when the largest |g| of a step grows, and normally falls by at most one in 16 steps. If the largest |q|
 // of all lanes add up to nearly 2^31, the sum may have overflowed. All ranks then notice that, raise e and repeat the
-// step, which is rare. The file internal/training/gradient.go explains all this with an example.
+// step, which is rare. The file internal/engine/training/gradient.go explains all this with an example.
 //
 // Third, every rank holds the whole training state, and everything after the all-reduce is deterministic, so the
 // replicas stay identical. Only the orthogonalized updates of the Muon optimizer are divided among the ranks (see
@@ -95,8 +95,8 @@
 //
 // With Spec.OutlierChannels, the largest input channels of pretrained layers stay in float32. From edition 10 of the
 // numerics on, it is set for jobs that start from existing weights and use int8 or mixed precision. Every trainer
-// chooses the same channels by running the model on fixed random records. Checkpoints and model files list them in the
-// [OutlierTensor].
+// chooses the same channels by running the model on fixed random records. Checkpoints and model files list them in a
+// tensor of their own.
 //
 // # Metrics and evaluations
 //
@@ -126,14 +126,14 @@
 //
 // # Packages
 //
-// Each of these packages imports only those above it. Package nn adds the recipes and the Trainer, and has aliases for
-// the internal types that programs need.
+// Package nn adds the recipes and the Trainer to the packages in internal/engine. Each of those imports only the ones
+// above it.
 //
-//	internal/schema     the fields that job files may contain, and their validation; blocks; errors
-//	internal/record     records and batches
-//	internal/layer      the layers, and their view of a batch
-//	internal/objective  losses and metrics; internal/metric has their statistics
-//	internal/graph      turns a Spec into a plan: shapes, outputs, fused layers, memory
-//	internal/training   integer gradients and the optimizer, built on internal/optim and internal/quant
-//	internal/exec       forward and backward passes
+//	schema     the fields that job files may contain, and their validation; blocks; errors
+//	record     records and batches
+//	layer      the layers, and their view of a batch
+//	objective  losses and metrics; package metric has their statistics
+//	graph      turns a Spec into a plan: shapes, outputs, fused layers, memory
+//	training   integer gradients and the optimizer, built on packages optim and quant
+//	exec       forward and backward passes
 package nn

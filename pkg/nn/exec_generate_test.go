@@ -35,13 +35,13 @@ func writers() map[string]checkedNetwork {
 // written returns the tokens that a model adds to a text.
 func written(t *testing.T, tr *Trainer, c Choice, n int, text ...int32) []int32 {
 	t.Helper()
-	g, err := NewGenerator(tr, c, text)
+	g, err := newWindowDecoder(tr.opt.Eng, tr.Parameters(), c, text)
 	if err != nil {
 		t.Fatal(err)
 	}
 	added := make([]int32, n)
 	for i := range added {
-		if added[i], err = g.Next(); err != nil {
+		if added[i], err = g.Next(tr.opt.Eng); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,7 +50,7 @@ func written(t *testing.T, tr *Trainer, c Choice, n int, text ...int32) []int32 
 
 // The likeliest token is that of a forward pass over the end of the text, whatever
 // follows it in the window, even if the text is longer than the window.
-func TestGeneratorTakesTheLikeliest(t *testing.T) {
+func TestDecoderTakesTheLikeliest(t *testing.T) {
 	for name, w := range writers() {
 		tr := newTrainer(t, mustPlan(t, w.spec, w.in), 1, 1)
 		text := []int32{3, 1}
@@ -88,7 +88,7 @@ func TestDecoderCachesWindows(t *testing.T) {
 			t.Fatalf("%s: %v, with the decoder %+v", name, err, d)
 		}
 		for i, want := range written(t, tr, Choice{}, 9, 3, 1) {
-			if got, err := d.Next(tr.exec.run.Eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
+			if got, err := d.Next(tr.exec.run.Eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Length != 2+i {
 				t.Errorf("%s: token %d is %d, want %d; %v", name, i, got, want, err)
 			}
 		}
@@ -96,7 +96,7 @@ func TestDecoderCachesWindows(t *testing.T) {
 }
 
 // The drawn tokens are the same on every processor and depend on the seed.
-func TestGeneratorDrawsAlikeEverywhere(t *testing.T) {
+func TestDecoderDrawsAlikeEverywhere(t *testing.T) {
 	want := map[string][]int32{
 		"attention":     {4, 2, 1, 1, 2, 5, 4, 1, 5, 6, 5, 0, 3, 1, 1, 1, 2, 1, 3, 2, 3, 5, 1, 4},
 		"lstm":          {1, 0, 1, 0, 0, 6, 2, 5, 6, 4, 6, 3, 5, 5, 0, 1, 1, 0, 5, 0, 5, 6, 6, 4},
@@ -127,7 +127,7 @@ func TestGeneratorDrawsAlikeEverywhere(t *testing.T) {
 }
 
 // Tokens are drawn with the probabilities that follow from the temperature.
-func TestGeneratorDrawsFairly(t *testing.T) {
+func TestDecoderDrawsFairly(t *testing.T) {
 	w := writers()["lstm"]
 	tr := newTrainer(t, mustPlan(t, w.spec, w.in), 1, 1)
 	y := []float32{50, 1, float32(math.Inf(-1)), 2, 1, 0, -1}
@@ -145,7 +145,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		{Choice{Temperature: 1, First: 1, TopP: 0.6, TopK: 2}, []int{3}},
 		{Choice{Temperature: 1, First: 1, TopP: 1e-9}, []int{3}},
 	} {
-		g, err := NewGenerator(tr, c.choice, []int32{0})
+		g, err := newWindowDecoder(tr.opt.Eng, tr.Parameters(), c.choice, []int32{0})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -156,7 +156,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		const draws = 20000
 		var count [writerTokens]float64
 		for range draws {
-			token, err := g.decoder.sampler.Choose(y)
+			token, err := g.sampler.Choose(y)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -176,7 +176,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 	}
 }
 
-func TestGeneratorRefuses(t *testing.T) {
+func TestDecoderRefuses(t *testing.T) {
 	class := checkedNetwork{classSpec(2, layers(l("embedding", "dim", 6), l("lstm", "units", 5, "output", "last"), l("dense", "units", 3))),
 		inputOf(Value{Shape: []int{5}, Tokens: 7}, Target{Kind: TargetClass, Classes: 3})}
 	good := writers()["lstm"]
@@ -204,30 +204,30 @@ func TestGeneratorRefuses(t *testing.T) {
 		"nothing to choose":          {good, Choice{First: 7}, []int32{1}, bad},
 	} {
 		tr := newTrainer(t, mustPlan(t, c.network.spec, c.network.in), 1, 1)
-		if _, err := NewGenerator(tr, c.choice, c.text); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := newWindowDecoder(tr.opt.Eng, tr.Parameters(), c.choice, c.text); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want %q", name, err, c.want)
 		}
 	}
 }
 
 // Weights that training has ruined are reported instead of used.
-func TestGeneratorOfRuinedWeights(t *testing.T) {
+func TestDecoderOfRuinedWeights(t *testing.T) {
 	w := writers()["attention"]
 	tr := newTrainer(t, mustPlan(t, w.spec, w.in), 1, 1)
-	g, err := NewGenerator(tr, Choice{Temperature: 1}, []int32{1})
+	g, err := newWindowDecoder(tr.opt.Eng, tr.Parameters(), Choice{Temperature: 1}, []int32{1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	nan, inf := float32(math.NaN()), float32(math.Inf(1))
 	for _, y := range [][]float32{{0, nan, 2}, {nan, 1, 2}, {0, inf, 2}, {-inf, -inf, -inf}} {
-		if token, err := g.decoder.sampler.Choose(y); err == nil {
+		if token, err := g.sampler.Choose(y); err == nil {
 			t.Errorf("token %d of %v", token, y)
 		}
 	}
 	for i := range tr.params.Flat {
 		tr.params.Flat[i] = nan
 	}
-	if token, err := g.Next(); err == nil {
+	if token, err := g.Next(tr.opt.Eng); err == nil {
 		t.Errorf("token %d of nothing but NaN", token)
 	}
 }

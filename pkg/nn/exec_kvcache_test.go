@@ -43,7 +43,7 @@ func TestKVCacheChangesNoBit(t *testing.T) {
 		d.exec.run.Eng = eng
 		for n := prompt; n <= end; n++ {
 			poison(d.exec)
-			got, err := d.exec.Extend(d.cache, text[d.cache.Len():n])
+			got, err := d.exec.Extend(d.cache, text[d.cache.Length:n])
 			if want := whole[(n-1)*tokens:][:tokens]; err != nil || !slices.Equal(got, want) {
 				t.Fatalf("prompt of %d, token %d: output %v, want %v; error %v", prompt, n, got, want, err)
 			}

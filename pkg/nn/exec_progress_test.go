@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -21,7 +22,7 @@ func TestInterruptedGradientLeavesNoTrace(t *testing.T) {
 			calm, interrupted := newTrainer(t, plan, 8, 2), newTrainer(t, plan, 8, 2)
 			interrupted.KeepFeatures(1<<20, 16, 16)
 			b := taggerBatch(0, 0, 1)
-			if n.in.Features[0].Name == InputName {
+			if n.in.Features[0].Name == record.InputName {
 				b = makeBatch(n.in, 0, 5, 3)
 			}
 			b.Records = make([]int64, b.Len())

@@ -34,8 +34,8 @@ func executorOf(eng *tensor.Engine, params *Parameters, mem exec.Workspace, maxR
 
 // Extend appends one or more tokens to the text in cache c, and returns the model's output for the last token. The
 // result belongs to the executor, and is valid until its next computation.
-func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
-	return e.run.Extend(c.cache, tokens)
+func (e *Executor) Extend(c *exec.KVCache, tokens []int32) ([]float32, error) {
+	return e.run.Extend(c, tokens)
 }
 
 // Sample generates records, such as images, from normally distributed random numbers. The result has the shape (rows,
@@ -67,22 +67,8 @@ func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) { return e.run
 // Output returns output i of Plan.Outputs for the records of the last Predict.
 func (e *Executor) Output(i int) Column { return e.run.Output(i) }
 
-// KVCache holds the keys and values of the tokens that a causal language model has read, so that each further token
-// costs a forward pass over only one position. The outputs are bit-identical to those of a pass over the whole text.
-type KVCache struct{ cache *exec.KVCache }
-
-// NewKVCache returns an empty cache. The model must be causal, read a single token sequence of variable length, and
-// return a sequence of the same length.
-func NewKVCache(p *Plan) (*KVCache, error) {
-	c, err := exec.NewKVCache(p.g)
-	if err != nil {
-		return nil, err
-	}
-	return &KVCache{c}, nil
-}
-
-// Len returns the number of tokens in the cache.
-func (c *KVCache) Len() int { return c.cache.Length }
-
-// Cap returns the maximum length of the model's input.
-func (c *KVCache) Cap() int { return c.cache.Plan.Features[0].Shape[0] }
+// NewKVCache returns an empty cache for the keys and values of the tokens that a language model has read. With it, each
+// further token costs a forward pass over only one position, and the outputs are bit-identical to those of a pass over
+// the whole text. The model must be causal, read a single token sequence of variable length, and return a sequence of
+// the same length.
+func (p *Plan) NewKVCache() (*exec.KVCache, error) { return exec.NewKVCache(p.g) }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
@@ -111,9 +112,9 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 		spec.Model = append(spec.Model, goldenNode(n))
 	}
 	in := inputOf(Value{Shape: g.Input, Tokens: g.Tokens},
-		Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed})
+		Target{Kind: record.TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed})
 	if g.layout == "padded" {
-		in.Features[0].Padding = PaddedTokens(g.Input[0])
+		in.Features[0].Padding = record.PaddedTokens(g.Input[0])
 	} else if g.layout == "packed" {
 		in.Features = []Feature{{Name: "words", Value: Value{Shape: g.Input, Tokens: g.Tokens, Variable: true}}}
 	}

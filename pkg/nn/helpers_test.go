@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -60,7 +61,7 @@ func classSpec(lanes int, model []Node) Spec {
 
 // inputOf describes records with one input and one target.
 func inputOf(v Value, t Target) Input {
-	return Input{Features: []Feature{{Name: InputName, Value: v}}, Targets: []Target{t}}
+	return Input{Features: []Feature{{Name: record.InputName, Value: v}}, Targets: []Target{t}}
 }
 
 func classInput(classes int, shape ...int) Input {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
@@ -74,7 +75,7 @@ func TestAttentionMemoryIsLinear(t *testing.T) {
 }
 
 func paddedInput(length int) Input {
-	return inputOf(Value{Shape: []int{length}, Tokens: 8, Padding: PaddedTokens(length)}, Target{Kind: TargetClass, Classes: 3})
+	return inputOf(Value{Shape: []int{length}, Tokens: 8, Padding: record.PaddedTokens(length)}, Target{Kind: TargetClass, Classes: 3})
 }
 
 // textModels returns classifiers whose layers do not name the padding of their input.
@@ -136,7 +137,7 @@ func TestTruncateDoesNotCountPadding(t *testing.T) {
 
 // Models whose data were not marked as padded keep averaging the padding.
 func TestUnmarkedPaddingIsPooled(t *testing.T) {
-	for padding, want := range map[*Padding]float32{PaddedTokens(2): 4, nil: 2.5} {
+	for padding, want := range map[*record.Padding]float32{record.PaddedTokens(2): 4, nil: 2.5} {
 		in := inputOf(Value{Shape: []int{2}, Tokens: 2, Padding: padding}, Target{Kind: TargetValue})
 		spec := classSpec(1, layers(l("embedding", "dim", 1), l("transpose"), l("global_avg_pool")))
 		spec.Loss, spec.Metrics = makeNode("mse"), nil

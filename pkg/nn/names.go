@@ -1,19 +1,97 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/engine/layer"
-	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
-//go:generate go run ../../internal/gen/aliasgen internal/record:Batch,Column,Feature,Input,Padding,Target,TargetKind,Value internal/schema:Args,Entry,Error,Errors,Field,Group,Node,Output internal/exec:Choice,Targets internal/graph:ClassRates,Confusion,NetworkSpec,Stream,Tensor internal/training:Bucket,Verdict internal/layer:Buffer,CommitPass,Committer,Fitted,Init,Layer,LayerKind,Param,Pass,SequenceMode,Site internal/objective:Loss,LossPass,LossSite
+// The types in this file are defined in the packages of internal/engine, which document their fields and methods. For
+// example, "go doc github.com/lockstep-ml/lockstep/internal/engine/record Batch" describes Batch.
 
-// InputName is the default name of a record's input. If the input has no other name, a layer reads it by listing
-// InputName in its "from" field.
-const InputName = record.InputName
+// Input describes the features and targets of a dataset's records.
+type Input = record.Input
+
+// Feature is a named input of a record.
+type Feature = record.Feature
+
+// Target describes what a network predicts for one record.
+type Target = record.Target
+
+// Value describes the shape of an input or of a layer's output, for one record.
+type Value = record.Value
+
+// Batch holds the records that a worker computes together in one step.
+type Batch = record.Batch
+
+// Column holds one input or target for all records of a Batch.
+type Column = record.Column
+
+// Node selects a layer, a loss or another entry of the Catalogue, and sets its fields.
+type Node = schema.Node
+
+// Group gives a set of parameters its own learning rate and weight decay.
+type Group = schema.Group
+
+// Output gives one output of a model its target, loss and metrics.
+type Output = schema.Output
+
+// Error is a mistake in a job, together with its location.
+type Error = schema.Error
+
+// Errors lists all mistakes that were found in a job.
+type Errors = schema.Errors
+
+// Tensor is a named array of a model or of a training state.
+type Tensor = graph.Tensor
+
+// Bucket is a part of the gradient that is passed to the all-reduce in one piece.
+type Bucket = training.Bucket
+
+// Confusion counts how often each class was predicted for the records of each class.
+type Confusion = graph.Confusion
+
+// Choice specifies how a Decoder samples the next token.
+type Choice = exec.Choice
+
+// Entry describes a layer, a recipe or another item of the Catalogue: its name and its fields.
+type Entry = schema.Entry
+
+// Field describes one setting of an Entry, with its type, default and bounds.
+type Field = schema.Field
+
+// Args holds the validated fields of a Node, with defaults filled in.
+type Args = schema.Args
+
+// LayerKind describes a custom layer: the fields that a job can set, and how the layer is fitted to its inputs.
+type LayerKind = layer.LayerKind
+
+// Site gives a LayerKind the fields and input shapes of one layer, and collects the mistakes that it finds.
+type Site = layer.Site
+
+// Fitted is a Layer together with the shape of its output and its parameters.
+type Fitted = layer.Fitted
+
+// Layer computes the forward and the backward pass of one node of a network.
+type Layer = layer.Layer
+
+// Pass gives a Layer its inputs, outputs, parameters and gradients for one batch.
+type Pass = layer.Pass
+
+// Param describes a trainable tensor of a Layer.
+type Param = layer.Param
+
+// Init specifies the initial values of a Param.
+type Init = layer.Init
+
+// NetworkSpec describes a network that a Recipe trains in addition to the model.
+type NetworkSpec = graph.NetworkSpec
+
+// Targets holds the values with which a Recipe's loss compares a network's output.
+type Targets = exec.Targets
 
 // The kinds of targets.
 const (
@@ -21,9 +99,6 @@ const (
 	TargetClass = record.TargetClass // integers below Classes
 	TargetValue = record.TargetValue // float32 numbers
 )
-
-// PaddedTokens returns the Padding that describes a network input whose texts are padded to the given number of tokens.
-func PaddedTokens(steps int) *Padding { return record.PaddedTokens(steps) }
 
 // The types of fields.
 const (
@@ -51,68 +126,6 @@ const (
 	TypeAugmentations = schema.TypeAugmentations
 )
 
-// Check validates a mapping of a job file against its fields, and fills in defaults. It reports all unknown keys,
-// missing or empty fields, wrong types and values out of bounds at once. A key that looks like a misspelling of a field
-// is also checked as if it were that field.
-//
-// Values must have the types that YAML and JSON decode to: int, int64, uint64, float64, bool, string, []any and
-// map[string]any. path is the location of the mapping in the job, for error messages. catalogue lists the entries, such
-// as layers, that the fields may refer to.
-func Check(path string, given map[string]any, fields []Field, catalogue []Entry) (Args, Errors) {
-	return schema.Check(path, given, fields, catalogue)
-}
-
-// Blocks lists the kinds of blocks, such as residual. A block is an entry of a model that stands for several layers.
-// Blocks are not part of the Catalogue, because they are expanded before the layers are fitted to the data.
-func Blocks() []Entry { return schema.Blocks() }
-
-// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks is returned unchanged.
-// Mistakes are returned as Errors.
-//
-// Every layer of an expanded model has a name. A layer without a name of its own is named after its kind, with a
-// counter if needed, as in dense and dense_1. Each repetition and each named residual block forms a scope, whose name
-// is the prefix of the names inside it. The fields from and tie look up names from the innermost scope outwards. The
-// name of a block refers to the block's output.
-func Expand(model []Node) ([]Node, error) {
-	layers, errs := schema.Expand(model)
-	if len(errs) > 0 {
-		return nil, errs
-	}
-	return layers, nil
-}
-
-// Repeat returns a block that repeats layers. The names in repetition i begin with "name.i.".
-func Repeat(name string, times int, layers ...Node) Node {
-	return schema.Repeat(name, times, layers...)
-}
-
-// Residual returns a block that adds its input to the output of layers. The shortcut, if
-// any, is applied to the input first.
-func Residual(layers []Node, shortcut ...Node) Node { return schema.Residual(layers, shortcut...) }
-
-// LayerFields returns the fields that all layers have.
-func LayerFields() []Field { return schema.LayerFields() }
-
-// FormatNumber formats a bound or a value of a field for messages and documentation.
-func FormatNumber(v float64) string { return schema.FormatNumber(v) }
-
-// EarlyStopFields returns the fields of Spec.EarlyStop.
-func EarlyStopFields() []Field { return graph.EarlyStopFields() }
-
-// GroupFields returns the fields of a Group in a job file.
-func GroupFields() []Field { return graph.GroupFields() }
-
-// LocalStepsFields returns the fields of Spec.LocalSteps.
-func LocalStepsFields() []Field { return graph.LocalStepsFields() }
-
-// BaseLoss returns the name of the built-in loss that takes outputs and targets of the same form as the given loss. A
-// built-in loss is its own base loss. A custom loss, which is composed of primitive operations, names its base loss in
-// its field "like".
-func BaseLoss(loss Node) string { return objective.BaseLoss(loss) }
-
-// HigherIsBetter reports whether a higher value of the metric with this name is better.
-func HigherIsBetter(name string) bool { return objective.HigherIsBetter(name) }
-
 // ErrNotFinite means that the loss or a gradient is NaN or infinite. Training is deterministic, so a retry on any
 // worker would fail in the same way, and the job must end.
 var ErrNotFinite = training.ErrNotFinite
@@ -128,27 +141,3 @@ const (
 // Positionwise returns a variant of the layer kind k that also accepts sequences of variable length. It applies the
 // layer to each position as if that position were a record, so it suits layers that never mix positions.
 func Positionwise(k LayerKind) LayerKind { return layer.Positionwise(k) }
-
-// FitLayer builds a single layer of the Catalogue for the given input shapes. The argument in describes the layer's own
-// inputs, of which there must be at least one. The argument input describes the input of the whole network. Only the
-// Kind, Fields and Path of the node are read.
-//
-// FitLayer returns the layer's fields with defaults filled in, and the built layer. Mistakes are returned as Errors.
-func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
-	args, f, errs := layer.Fit(n, input, in)
-	if len(errs) > 0 {
-		return nil, Fitted{}, errs
-	}
-	return args, f, nil
-}
-
-// MergeLoRA returns the weight w of a dense layer with its LoRA adapter, the matrices a and b, merged into it. fields
-// holds the layer's fields.
-func MergeLoRA(fields Args, w, a, b []float32) []float32 { return layer.MergeLoRA(fields, w, a, b) }
-
-// RoPEFrequencies returns the frequencies of the rotary position embeddings of an attention layer with the given fields
-// and head width. It returns nil if the layer has no rotary embeddings.
-func RoPEFrequencies(fields Args, width int) []float32 { return layer.RoPEFrequencies(fields, width) }
-
-// Sinusoids returns the table of sinusoidal position encodings, with the shape (steps, dim).
-func Sinusoids(steps, dim int) []float32 { return layer.Sinusoids(steps, dim) }

@@ -6,11 +6,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// OutlierTensor is the name of the last tensor of a model that was trained with Spec.OutlierChannels. The tensor lists
-// the input channels that int8 layers compute in float32. It is not a weight, so Plan.Tensors leaves it out, and
-// converters to other formats should leave it out too.
-const OutlierTensor = graph.OutlierTensor
-
 // randomRecords is the number of random records on which the outlier channels are measured. Random records are used
 // because every worker can generate the same ones by itself. Changing this number would change the results of training.
 const randomRecords = 2

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -122,7 +123,7 @@ func TestWeightsMoveBetweenEditions(t *testing.T) {
 
 		for _, trainer := range []*Trainer{started, loaded} {
 			got := trainer.ParamTensors()
-			if last := got[len(got)-1].Name; got[0].F32[0] != 0.125 || (last == OutlierTensor) != (plans[1] == with) {
+			if last := got[len(got)-1].Name; got[0].F32[0] != 0.125 || (last == graph.OutlierTensor) != (plans[1] == with) {
 				t.Errorf("the first weight is %g, and the last tensor %s", got[0].F32[0], last)
 			}
 		}
@@ -197,7 +198,7 @@ func TestDamagedOutlierChannelsAreRefused(t *testing.T) {
 	tr := newTrainer(t, plan, 8, 2)
 	for _, last := range []float32{-1, 5, 254.5, 256, float32(math.NaN()), float32(math.Inf(1))} {
 		damaged := func(all []Tensor) []Tensor {
-			all[slices.IndexFunc(all, func(t Tensor) bool { return t.Name == OutlierTensor })].F32[15] = last
+			all[slices.IndexFunc(all, func(t Tensor) bool { return t.Name == graph.OutlierTensor })].F32[15] = last
 			return all
 		}
 		_, opening := NewParameters(plan, damaged(tr.ParamTensors()))

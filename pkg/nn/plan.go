@@ -22,13 +22,13 @@ type Plan struct {
 // all mistakes at once as Errors, each with the path of the offending node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	var errs Errors
-	spec.Model, errs = schema.Expand(spec.Model)
+	spec.Model, errs = schema.ExpandBlocks(spec.Model)
 	if len(errs) > 0 {
 		return nil, errs
 	}
 	s := spec.forGraph()
 	graph.CheckInput(&s, in, &errs)
-	recipe := fitRecipe(spec, graph.WithTarget(in), &errs)
+	recipe := fitRecipe(spec, in, &errs)
 	if len(errs) > 0 {
 		return nil, errs
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
 
@@ -104,7 +105,7 @@ type GraphNode struct {
 	Out int
 	// Params and Buffers are the layer's tensors.
 	Params  []Param
-	Buffers []Buffer
+	Buffers []layer.Buffer
 	// ParamNames and BufferNames are the names of the layer's tensors in a model file. A shared parameter has the same
 	// name in all layers that use it.
 	ParamNames, BufferNames []string
@@ -165,7 +166,7 @@ func (p *Plan) Outputs() []ModelOutput {
 	all := make([]ModelOutput, len(p.g.Heads))
 	for i, h := range p.g.Heads {
 		v := &p.g.Values[p.g.OutputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Layer: h.Layer, Value: v.Value, Kind: p.g.Nodes[v.Node].Kind, Loss: objective.LossName(h.Loss), BaseLoss: BaseLoss(h.Loss),
+		all[i] = ModelOutput{Name: h.From, Layer: h.Layer, Value: v.Value, Kind: p.g.Nodes[v.Node].Kind, Loss: objective.LossName(h.Loss), BaseLoss: objective.BaseLoss(h.Loss),
 			InLoss: h.Logits != h.Value, Quantiles: objective.Quantiles(h.Loss), Mean: objective.PredictsMean(h.Loss)}
 		if l, ok := h.Objective.(objective.Wide); ok {
 			all[i].Predicts = slices.Clone(l.Predicts)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -50,7 +51,7 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 		trainers := []*Trainer{withMemory(t, plan, false, 0), withMemory(t, plan, true, 60), withMemory(t, plan, true, math.MaxInt)}
 		var b *Batch
 		for s := range 2 {
-			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features[0].Name != InputName {
+			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features[0].Name != record.InputName {
 				b = taggerBatch(s, 0, 1)
 			}
 			for i, tr := range trainers {

@@ -131,7 +131,7 @@ func TestCatalogue(t *testing.T) {
 				short++
 			}
 			if f.Default != nil {
-				if _, err := Check("", map[string]any{f.Name: f.Default}, []Field{f}, nil); err != nil {
+				if _, err := schema.Check("", map[string]any{f.Name: f.Default}, []Field{f}, nil); err != nil {
 					t.Errorf("%s: the default of %s %v", e.Name, f.Name, err)
 				}
 			}

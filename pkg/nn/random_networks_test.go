@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -170,7 +171,7 @@ func (d *drawing) add(s []any) {
 		i := d.r.IntN(len(d.values))
 		in, n.From = append(in, d.values[i]), []string{fmt.Sprint("n", len(d.model)-1), fmt.Sprint("n", i)}
 	}
-	if _, f, err := FitLayer(n, d.input, in...); err == nil && shapes.Size(f.Out) <= 1<<14 {
+	if _, f, err := layer.FitOne(n, d.input, in...); err == nil && shapes.Size(f.Out) <= 1<<14 {
 		d.model, d.values = append(d.model, n), append(d.values, Value{Shape: f.Out})
 	}
 }

@@ -123,11 +123,6 @@ type FittedRecipe struct {
 	Keep []int
 }
 
-// Net is the former name of NetworkSpec.
-//
-// Deprecated: use NetworkSpec.
-type Net = NetworkSpec
-
 // recipeKinds lists the built-in recipes.
 func recipeKinds() []RecipeKind {
 	return []RecipeKind{supervisedKind(), autoencoderKind(), denoisingKind(), variationalKind(), ganKind()}

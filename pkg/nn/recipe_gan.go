@@ -3,6 +3,7 @@ package nn
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 )
 
@@ -74,7 +75,7 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 		s.Fail(m.Path, "gan has no target for a metric; it reports discriminator_loss, generator_loss and told_apart")
 	}
 	g := gan{real: float32(1 - s.Float("smoothing")), boundary: 0.5}
-	if BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {
+	if objective.BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {
 		g.boundary = 0 // This loss reads logits, so the decision boundary is 0.
 	}
 	discriminator := NetworkSpec{Name: "discriminator", Model: s.Nodes("discriminator"), Input: Value{Shape: shape},

@@ -23,12 +23,12 @@ type Spec struct {
 	Metrics []Node
 	// Groups give sets of parameters their own learning rate and weight decay.
 	Groups []Group
-	// EarlyStop configures early stopping, with the fields that EarlyStopFields lists. If it is nil, training runs to
+	// EarlyStop configures early stopping, with the fields of early_stop in a job file. If it is nil, training runs to
 	// the end.
 	EarlyStop *Node
 	// LocalSteps lets each lane (a slice of the batch) train on its own for several steps before the lanes are
-	// combined, as described at [Replicas]. LocalStepsFields lists its fields. If it is nil, the lanes are combined in
-	// every step.
+	// combined, as described at [Replicas]. It has the fields of local_steps in a job file. If it is nil, the lanes are
+	// combined in every step.
 	LocalSteps *Node
 	// Tested declares that the caller will call Trainer.Evaluated after every epoch. Early stopping and the plateau
 	// schedule require that.

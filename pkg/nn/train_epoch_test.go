@@ -252,7 +252,7 @@ func TestUndefinedMetricDecidesNothing(t *testing.T) {
 	spec := watched(map[string]any{"metric": "accuracy", "patience": 1}, makeNode("plateau", "metric", "accuracy", "patience", 1))
 	tr := newTrainer(t, mustPlan(t, spec, classInput(3, 2, 5, 5)), 8, 2)
 	for range 3 {
-		if v := tr.Evaluated(1, []float64{math.NaN()}); v != (Verdict{}) || tr.monitor.Slowdown() != 1 || tr.monitor.Restored() != nil {
+		if v := tr.Evaluated(1, []float64{math.NaN()}); v != (training.Verdict{}) || tr.monitor.Slowdown() != 1 || tr.monitor.Restored() != nil {
 			t.Errorf("verdict %+v, learning rate times %v", v, tr.monitor.Slowdown())
 		}
 	}

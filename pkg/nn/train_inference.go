@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/engine/graph"
+import (
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
+)
 
 // Executor returns the trainer's executor, for inference. If the job keeps a moving average of the parameters, the
 // executor uses that average outside of Gradient.
@@ -56,7 +59,7 @@ func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }
 
 // Evaluated records the result of the evaluation after an epoch, for early stopping and for the plateau schedule. It
 // changes the State, so all ranks must call it at the same point, with the numbers that EvalResult returned.
-func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
+func (t *Trainer) Evaluated(loss float64, metrics []float64) training.Verdict {
 	return t.monitor.Record(loss, metrics, t.opt.Model())
 }
 

@@ -3,6 +3,7 @@ package nn
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"math"
 	"os"
 	"slices"
@@ -17,6 +18,29 @@ type releasedJob struct {
 	Input              Input
 	State, Next, Exact []Tensor
 	Batches            [][]*Batch
+}
+
+// UnmarshalJSON also reads the fields in which the release kept the only input and the only target.
+func (j *releasedJob) UnmarshalJSON(line []byte) error {
+	type fields releasedJob
+	var unnamed struct {
+		Input struct {
+			Shape  []int
+			Target Target
+		}
+		Batches [][]struct{ X, Y []float32 }
+	}
+	if err := errors.Join(json.Unmarshal(line, (*fields)(j)), json.Unmarshal(line, &unnamed)); err != nil {
+		return err
+	}
+	j.Input = inputOf(Value{Shape: unnamed.Input.Shape}, unnamed.Input.Target)
+	for step, batches := range unnamed.Batches {
+		for i, old := range batches {
+			b := j.Batches[step][i]
+			b.Inputs, b.Targets = []Column{{F32: old.X}}, []Column{{F32: old.Y}}
+		}
+	}
+	return nil
 }
 
 // A state that a release wrote continues as it did there, up to the rounding of the optimizer's state.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
 // watched returns a classifier whose job depends on evaluations.
@@ -56,7 +58,7 @@ func TestEarlyStop(t *testing.T) {
 func TestEarlyStopSaysWhy(t *testing.T) {
 	in := classInput(3, 2, 5, 5)
 	tr := newTrainer(t, mustPlan(t, watched(map[string]any{"patience": 2, "metric": "accuracy", "min_delta": 0.01}, Node{}), in), 8, 2)
-	var v Verdict
+	var v training.Verdict
 	for range 3 {
 		v = tr.Evaluated(1, []float64{0.75})
 	}

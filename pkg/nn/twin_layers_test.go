@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -79,7 +80,7 @@ func (l *layer64) refit() Layer {
 	for _, v := range l.n.In {
 		in = append(in, p.g.Values[v].Value)
 	}
-	_, f, err := FitLayer(Node{Kind: l.n.Kind, Fields: l.n.Args}, p.g.Recipe.Input, in...)
+	_, f, err := layer.FitOne(Node{Kind: l.n.Kind, Fields: l.n.Args}, p.g.Recipe.Input, in...)
 	if err != nil {
 		panic(err)
 	}

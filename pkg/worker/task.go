@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -38,7 +39,7 @@ type learner interface {
 	Predict(b *nn.Batch, rows int) ([]float32, error)
 	// Evaluated records an evaluation result in the training state. The returned Verdict states whether the current
 	// parameters are kept as the best so far, and whether training should stop.
-	Evaluated(loss float64, metrics []float64) nn.Verdict
+	Evaluated(loss float64, metrics []float64) training.Verdict
 	// OnModel calls the given function. During the call, evaluations use the parameters of the final model, which with
 	// early stopping may be older than the current ones.
 	OnModel(do func() error) error

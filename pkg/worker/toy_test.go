@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -210,7 +211,7 @@ func (t *toy) EvalResult() (float64, []float64, error) {
 	return loss / float64(rows), []float64{float64(rows)}, nil
 }
 
-func (t *toy) Evaluated(loss float64, metrics []float64) (v nn.Verdict) {
+func (t *toy) Evaluated(loss float64, metrics []float64) (v training.Verdict) {
 	t.evaluated[0]++
 	t.evaluated[1] = int32(mix(uint64(t.evaluated[1]), math.Float64bits(loss+metrics[0])))
 	v.Kept = t.evaluated[1]&1 == 0

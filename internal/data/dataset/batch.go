@@ -238,7 +238,6 @@ func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 			*s.f32(b) = make([]float32, rows*d.counts[i])
 		}
 	}
-	aliasUnnamed(d.m, b)
 	return b
 }
 
@@ -256,5 +255,4 @@ func (d *batcher) resize(b *nn.Batch, rows int) {
 			*s.f32(b) = (*s.f32(b))[:rows*d.counts[i]]
 		}
 	}
-	aliasUnnamed(d.m, b)
 }

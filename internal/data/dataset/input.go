@@ -5,13 +5,22 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // InputOf returns the description of a manifest's inputs and targets that is needed to build a network for them.
 func InputOf(m *shard.Manifest) nn.Input {
-	in := unnamedInput(m)
+	// A manifest stores a single unnamed input or target in different fields than named ones.
+	var in nn.Input
+	if len(m.Input.Features) == 0 {
+		in.Features = []nn.Feature{unnamedFeature(m)}
+	}
+	if len(m.Input.Targets) == 0 {
+		in.Targets = []nn.Target{networkTarget(m, m.Input.Target)}
+	}
+
 	for _, f := range m.Input.Features {
 		in.Features = append(in.Features, nn.Feature{Name: f.Name, Value: nn.Value{Shape: f.Shape, Tokens: f.Tokens, Variable: f.Variable},
 			Unpooled: f.Unpooled, Unknown: unknownTokens(m.Fit, f)})
@@ -20,6 +29,15 @@ func InputOf(m *shard.Manifest) nn.Input {
 		in.Targets = append(in.Targets, networkTarget(m, t))
 	}
 	return in
+}
+
+// unnamedFeature describes the input of a dataset that does not name its inputs.
+func unnamedFeature(m *shard.Manifest) nn.Feature {
+	v := nn.Value{Shape: m.Input.Shape, Tokens: m.Input.Tokens}
+	if m.Fit.Padded && v.Tokens > 0 && len(v.Shape) == 1 && v.Shape[0] > 0 {
+		v.Padding = record.PaddedTokens(v.Shape[0])
+	}
+	return nn.Feature{Name: record.InputName, Value: v}
 }
 
 // unknownTokens returns the id of the unknown token, which replaces text outside the vocabulary of input f. It returns
@@ -52,7 +70,7 @@ func withLabels(target []shard.Column) []shard.Column {
 
 func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
 	numbers, classes := targetFit(m, t.Name)
-	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along,
+	out := nn.Target{Name: t.Name, Kind: record.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along,
 		Scaled: t.Scaled, Incomplete: t.Incomplete}
 	low, high := math.Inf(1), math.Inf(-1)
 	for _, c := range numbers { // All columns of a target have the same scale.
@@ -96,4 +114,20 @@ func (d TargetDecoder) Values(y []float32) []float64 {
 		}
 	}
 	return out
+}
+
+// targetFit returns the fitted encoding of the named target: its columns if the target is numeric, or its class names
+// otherwise.
+func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes []string) {
+	if len(m.Input.Targets) == 0 {
+		return withLabels(m.Fit.Target), m.Fit.Classes
+	}
+	for _, c := range m.Fit.Target {
+		if c.Name == name && c.Type == core.ColCategory {
+			return nil, c.Categories
+		} else if c.Name == name {
+			return withLabels([]shard.Column{c}), nil
+		}
+	}
+	return nil, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -91,7 +92,7 @@ func TestCSVText(t *testing.T) {
 	section := map[string]any{"format": "csv", "train": "train.csv", "test": "test.csv", "target": "kind",
 		"columns": map[string]any{"text": "text", "kind": "category"}, "length": 5, "vocabulary": 6}
 	spec, m, test := build(t, section, root)
-	want := records.Input(nn.Value{Shape: []int{5}, Tokens: 6, Padding: nn.PaddedTokens(5)}, nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}})
+	want := records.Input(nn.Value{Shape: []int{5}, Tokens: 6, Padding: record.PaddedTokens(5)}, nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}})
 	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}

@@ -53,7 +53,7 @@ func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 // build implements New. Unlike New, it does not complain if the spec asks for int8 or mixed precision and no layer can
 // use it. If trainedInInt8 is set, trained weights are quantized as well as frozen ones.
 func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan, error) {
-	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
+	p := &Plan{Spec: spec, Recipe: recipe, In: in, Features: in.AllFeatures(), Targets: in.AllTargets()}
 	var errs schema.Errors
 	layers, heads, training := layerFitter{fitter{p, &errs}, map[string]int{}, map[string]int{}}, headFitter{p, &errs}, trainingFitter{p, &errs}
 	heads.findTowers()

@@ -29,7 +29,7 @@ func (p layerFitter) fitNetworks() {
 	}
 	for _, net := range p.Recipe.Networks {
 		var wrong schema.Errors
-		net.Model, wrong = schema.Expand(net.Model)
+		net.Model, wrong = schema.ExpandBlocks(net.Model)
 		*p.errs = append(*p.errs, wrong...)
 		if len(*p.errs) == before {
 			p.fitNetwork(net)

@@ -120,15 +120,6 @@ func (p *Plan) CheckTargets(b *record.Batch) (row int, err error) {
 // that store probabilities with two decimals.
 const distributionTolerance = 0.05
 
-// WithTarget copies a single unnamed target to the deprecated field Input.Target, where older recipes expect it.
-func WithTarget(in record.Input) record.Input {
-	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
-		//lint:ignore SA1019 released recipes read it
-		in.Target = in.Targets[0]
-	}
-	return in
-}
-
 // Single returns the first feature, and whether it is the only one and has a fixed size.
 func Single(features []record.Feature) (record.Feature, bool) {
 	return features[0], len(features) == 1 && !features[0].Variable

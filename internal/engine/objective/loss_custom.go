@@ -130,7 +130,7 @@ func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 			return nil
 		}
 	}
-	layers, errs := schema.Expand(layers)
+	layers, errs := schema.ExpandBlocks(layers)
 	*s.at.Errs = append(*s.at.Errs, errs...)
 	if len(errs) > 0 {
 		return nil

@@ -9,7 +9,4 @@
 // A text that has no name in data.inputs is not packed, but padded to a fixed length. Layers such as flatten and
 // batch_norm see that padding. [Padding] records which positions are real, so that pooling and recurrent layers can
 // skip the others.
-//
-// [Input] and [Batch] also have deprecated fields for records with a single unnamed input and target. The code in
-// unnamed.go translates those fields.
 package record

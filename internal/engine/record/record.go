@@ -2,31 +2,32 @@ package record
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 
-// Input describes the named features and targets of a dataset's records, as a network sees them. Read them with
-// AllFeatures and AllTargets, which also translate the deprecated fields.
+// Input describes the named features and targets of a dataset's records, as a network sees them.
 type Input struct {
-	// Shape is the shape of a single, unnamed input.
-	//
-	// Deprecated: use Features, which replace it.
-	Shape []int
-	// Tokens is the vocabulary size of the unnamed input, or 0 if the input is float32.
-	//
-	// Deprecated: use Features.
-	Tokens int
-	// Padded means that records shorter than Shape are padded at the end with token 0.
-	//
-	// Deprecated: use a feature of variable length, or one with PaddedTokens as its Padding.
-	Padded bool
-	// Target describes a single, unnamed target.
-	//
-	// Deprecated: use Targets, which replace it.
-	Target Target
-
 	// Features describes the inputs of the network. Their data are in Batch.Inputs.
 	Features []Feature
 	// Targets describes what the network predicts. Their data are in Batch.Targets. If there is only one target, it
 	// needs no name.
 	Targets []Target
+}
+
+// InputName is the name of the only input of a dataset that does not name its inputs.
+const InputName = "input"
+
+// AllFeatures returns Features. If that is empty, it returns one feature, named InputName, that holds a single number.
+func (in Input) AllFeatures() []Feature {
+	if len(in.Features) > 0 {
+		return in.Features
+	}
+	return []Feature{{Name: InputName}}
+}
+
+// AllTargets returns Targets. If that is empty, it returns one target of the kind TargetNone.
+func (in Input) AllTargets() []Target {
+	if len(in.Targets) > 0 {
+		return in.Targets
+	}
+	return []Target{{}}
 }
 
 // Feature is a named input of a record. A layer reads it by listing the name in its "from" field.
@@ -127,26 +128,6 @@ type Batch struct {
 	// Rows holds the boundaries of the lanes (slices) in the batch, and has len(Lanes)+1 entries. The records of
 	// Lanes[i] are those in the range [Rows[i], Rows[i+1]). Rows[0] is 0. A lane may have no records.
 	Rows []int
-	// X holds a second reference to the numbers of an unnamed input. If it is set, networks read it instead of
-	// Inputs[0].
-	//
-	// Deprecated: use Inputs[0].F32.
-	X []float32
-	// Tokens holds a second reference to the token ids of an unnamed input. If it is set, networks read it instead of
-	// Inputs[0].
-	//
-	// Deprecated: use Inputs[0].I32.
-	Tokens []int32
-	// Classes holds a second reference to the classes of an unnamed target. If it is set, losses read it instead of
-	// Targets[0].
-	//
-	// Deprecated: use Targets[0].I32.
-	Classes []int32
-	// Y holds a second reference to the values of an unnamed regression target. If it is set, losses read it instead of
-	// Targets[0].
-	//
-	// Deprecated: use Targets[0].F32.
-	Y []float32
 	// Shares and Others are set if every record is a mixture of two records, as in mixup. Targets[0] holds the classes
 	// of the first record of each pair, and Others, which has the same shape, holds the classes of the second. Shares
 	// holds the first record's fraction of the mixture, from 0 to 1.
@@ -174,6 +155,23 @@ func (b *Batch) Len() int {
 	return b.Rows[len(b.Rows)-1]
 }
 
+// Columns returns the number of inputs and of targets in a batch. Like Input.AllFeatures and Input.AllTargets, it
+// counts at least one of each.
+func (b *Batch) Columns() (inputs, targets int) { return max(len(b.Inputs), 1), max(len(b.Targets), 1) }
+
+// Input returns the column of feature i, or an empty column if the batch lacks it.
+func (b *Batch) Input(i int) Column { return column(b.Inputs, i) }
+
+// Target returns the column of target i, or an empty column if the batch lacks it.
+func (b *Batch) Target(i int) Column { return column(b.Targets, i) }
+
+func column(all []Column, i int) Column {
+	if i < len(all) {
+		return all[i]
+	}
+	return Column{}
+}
+
 // Value describes a tensor that flows through a network: an input feature or the output of a layer.
 type Value struct {
 	// Shape is the shape of one record.
@@ -186,8 +184,8 @@ type Value struct {
 	Padding *Padding
 }
 
-// Padding describes which positions of a fixed-size value hold real data when the records are padded (see
-// Input.Padded). The real positions always come before the padding.
+// Padding describes which positions of a fixed-size value hold real data when the records are padded. The
+// real positions always come before the padding.
 type Padding struct {
 	// Axis is the axis along which the positions run. It is -1 if a layer has mixed the padding with the real
 	// positions.

@@ -43,7 +43,7 @@ func (c *checker) layers(path string, items []any) []Node {
 	if c.depth > 0 || len(c.errs) > before {
 		return nodes
 	}
-	nodes, errs := Expand(nodes)
+	nodes, errs := ExpandBlocks(nodes)
 	c.errs = append(c.errs, errs...)
 	return nodes
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
@@ -205,7 +207,7 @@ func sequenceNetworks() []network {
 // paddedNetworks returns networks whose input says that it is padded.
 func paddedNetworks() (list []network) {
 	add := func(name string, model ...nn.Node) {
-		list = append(list, network{"padded " + name, records.Input(nn.Value{Shape: []int{9}, Tokens: 6, Padding: nn.PaddedTokens(9)}, nn.Target{}), append([]nn.Node{l("embedding", "dim", 4)}, model...)})
+		list = append(list, network{"padded " + name, records.Input(nn.Value{Shape: []int{9}, Tokens: 6, Padding: record.PaddedTokens(9)}, nn.Target{}), append([]nn.Node{l("embedding", "dim", 4)}, model...)})
 	}
 	for _, kind := range []string{"mean", "max", "first", "last"} {
 		add(kind, l("attention", "heads", 2, "causal", kind == "last"), l("sequence_pool", "kind", kind))
@@ -268,7 +270,7 @@ func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node)
 		if ins == nil {
 			ins = []nn.Value{last}
 		}
-		_, f, err := nn.FitLayer(n, shapes["input"], ins...)
+		_, f, err := layer.FitOne(n, shapes["input"], ins...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -29,7 +30,7 @@ func pages() map[string][]block {
 		"../data.md":    {{"files", list(rows("", splitFields()))}},
 		"formats.md":    {{"formats", entries("format")}, {"mappings", list(mappingRows())}},
 		"augment.md":    {{"augmentations", entries("augmentation")}},
-		"model.md":      {{"every layer", list(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
+		"model.md":      {{"every layer", list(rows("", schema.LayerFields()))}, {"blocks", entries("block")}},
 		"layers.md":     {{"layers", entries("layer")}, {"activations", entries("activation")}},
 		"loss.md":       {{"losses", entries("loss")}},
 		"optimizer.md":  {{"optimizers", entries("optimizer")}},
@@ -218,7 +219,7 @@ func bounds(f nn.Field) string {
 		value *float64
 	}{{"≥", f.Min}, {">", f.Above}, {"≤", f.Max}, {"<", f.Below}} {
 		if x.value != nil {
-			fmt.Fprintf(&b, ", %s %s", x.sign, nn.FormatNumber(*x.value))
+			fmt.Fprintf(&b, ", %s %s", x.sign, schema.FormatNumber(*x.value))
 		}
 	}
 	return b.String()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -91,7 +92,7 @@ func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error
 		if len(t.F32) == 0 { // The tensor was read without its values, so there is nothing to merge.
 			return t.F32
 		}
-		return nn.MergeLoRA(fields, t.F32, a.F32, b.F32)
+		return layer.MergeLoRA(fields, t.F32, a.F32, b.F32)
 	})
 	return cmp.Or(errA, errB)
 }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -92,7 +92,7 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil {
 			return nil, err
 		}
-	case nn.BaseLoss(spec.Net.Loss) == "cross_entropy":
+	case objective.BaseLoss(spec.Net.Loss) == "cross_entropy":
 		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(names)}, names
 	default:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(names)}}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
@@ -272,7 +273,7 @@ func (h *heir) adoptTraining(from *job.Spec) {
 	if from != nil {
 		h.copy(from, "augment")
 		// Temperature scaling would undo label smoothing, so a job with a modified cross-entropy loss does not get it.
-		if h.MinimizesLogLoss() || nn.BaseLoss(from.Net.Loss) != "cross_entropy" {
+		if h.MinimizesLogLoss() || objective.BaseLoss(from.Net.Loss) != "cross_entropy" {
 			h.copy(from, "calibrate")
 		}
 		h.copy(from, "drop_last")

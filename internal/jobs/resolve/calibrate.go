@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // calibrate turns on temperature calibration for a classifier that consists of a pretrained model and a new head.
@@ -27,7 +27,7 @@ func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 // calibration would undo its effect.
 func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
 	old := draft.Draft{Spec: h.old.Job}
-	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {
+	if h.Has("loss") || old.MinimizesLogLoss() || objective.BaseLoss(completed.Net.Loss) != "cross_entropy" {
 		return completed, nil
 	}
 	return completed.With(h.Copy("calibrate"))

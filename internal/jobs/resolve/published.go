@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // Published returns a job that runs a pretrained model as it was published, without fine-tuning. It opens the model to
@@ -43,7 +43,7 @@ func Published(ctx context.Context, u finetune.Use, overrides []string, download
 	}
 	spec, err := job.Decode(u.Model, []byte(text), overrides)
 	switch {
-	case err != nil || nn.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
+	case err != nil || objective.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
 		return spec, err
 	// An override has asked for a classifier's embeddings, to which cross_entropy does not apply.
 	case spec.Pretrained[0].Output == pretrained.Embedding:

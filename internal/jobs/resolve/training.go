@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // The stages in this file choose the training settings for jobs with pretrained models. They also apply to jobs with
@@ -33,7 +33,7 @@ func (r *resolver) objective(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if !d.Has("outputs") {
 		d.Set("loss", o.Loss)
-		if !d.Has("loss") || nn.BaseLoss(d.Net.Loss) == o.Loss {
+		if !d.Has("loss") || objective.BaseLoss(d.Net.Loss) == o.Loss {
 			d.Set("metrics", o.Metrics)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	nnlayer "github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -146,7 +147,7 @@ func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[s
 		if len(wide) == 0 { // The tensor was read without its values, so there is nothing to merge.
 			return []float32{}
 		}
-		return nn.MergeLoRA(nn.Args{"lora_rank": rank, "lora_alpha": alpha}, wide, down.F32, up.F32)
+		return nnlayer.MergeLoRA(nn.Args{"lora_rank": rank, "lora_alpha": alpha}, wide, down.F32, up.F32)
 	})
 	return nil
 }

@@ -213,11 +213,11 @@ func TestKVCacheGivesTheBitsOfAFullPass(t *testing.T) {
 		tr, b := g.trainer(t, "", Options{Mode: Frozen}), g.batch()
 		const vocabulary = 40
 		want := slices.Clone(must(tr.Predict(b, 4))[b.Inputs[0].Offsets[2]*vocabulary:])
-		cache, text := must(nn.NewKVCache(tr.Plan())), g.IDs[2]
+		cache, text := must(tr.Plan().NewKVCache()), g.IDs[2]
 		for _, n := range slices.Concat([]int{1, 1, 20}, slices.Repeat([]int{1}, 45), []int{3}) {
-			got := must(tr.Executor().Extend(cache, text[cache.Len():][:n]))
-			if !slices.Equal(got, want[(cache.Len()-1)*vocabulary:][:vocabulary]) {
-				t.Fatalf("%s: other scores after %d tokens", name, cache.Len())
+			got := must(tr.Executor().Extend(cache, text[cache.Length:][:n]))
+			if !slices.Equal(got, want[(cache.Length-1)*vocabulary:][:vocabulary]) {
+				t.Fatalf("%s: other scores after %d tokens", name, cache.Length)
 			}
 		}
 		if _, err := tr.Executor().Extend(cache, text); err == nil {
@@ -230,7 +230,7 @@ func TestGenerationFollowsTransformers(t *testing.T) {
 	for _, name := range languageModels() {
 		g := readGolden(t, name)
 		tr := g.trainer(t, "", Options{Mode: Frozen})
-		cache, unread := must(nn.NewKVCache(tr.Plan())), g.IDs[0]
+		cache, unread := must(tr.Plan().NewKVCache()), g.IDs[0]
 		var scores []float32
 		for i, want := range g.Generated.Tokens {
 			y := must(tr.Executor().Extend(cache, unread))

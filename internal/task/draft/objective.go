@@ -3,6 +3,7 @@ package draft
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -41,7 +42,7 @@ func (g Goal) Objective() Objective {
 
 // IsNumericLoss reports whether a loss is a regression loss.
 func IsNumericLoss(loss nn.Node) bool {
-	return slices.Contains([]string{"mse", "mae", "huber", "quantile"}, nn.BaseLoss(loss))
+	return slices.Contains([]string{"mse", "mae", "huber", "quantile"}, objective.BaseLoss(loss))
 }
 
 // MinimizesLogLoss reports whether a classifier uses plain cross-entropy, which is the default loss. Only then is

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -24,7 +24,7 @@ func objectiveOf(spec *job.Spec, train *shard.Manifest) draft.Objective {
 // same holds for targets between 0 and 1, unless the model's configuration declares a regression.
 func goalOf(spec *job.Spec, train *shard.Manifest) draft.Goal {
 	head, keepsHead := publishedHead(spec)
-	binary := nn.BaseLoss(spec.Net.Loss) == draft.BinaryLoss
+	binary := objective.BaseLoss(spec.Net.Loss) == draft.BinaryLoss
 	switch target := train.Fit.Target; {
 	case train.Input.Target.Kind == shard.Class && (binary || keepsHead && len(head.labels) == 1):
 		return draft.Logit

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/data/inventory"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -239,7 +240,7 @@ func (a *auto) chooseTypes(targets []profile.Column) {
 	for i := range a.Table.Columns {
 		switch c := &a.Table.Columns[i]; {
 		case given.Columns[c.Name] != "":
-		case c.Task != "" && c.Type == profile.Number && nn.BaseLoss(a.Net.Loss) == "cross_entropy":
+		case c.Task != "" && c.Type == profile.Number && objective.BaseLoss(a.Net.Loss) == "cross_entropy":
 			c.Type, c.Task, c.Reason = profile.Category, profile.Multiclass, "classes, by the loss"
 		case c.Task != "" && c.Type == profile.Category && numeric, c.Name == given.Weight && c.Name != "":
 			c.Type, c.Reason = profile.Number, "numbers"

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -158,7 +159,7 @@ func (a *auto) nothingToFinetune(kind string) error {
 // models.
 func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Column) list {
 	if len(inputs) == 1 && n.hasOneHead(targets) {
-		if _, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss)); len(metrics) > 0 {
+		if _, metrics := autoObjective(targets[0].Task, objective.BaseLoss(n.Net.Loss)); len(metrics) > 0 {
 			n.Set("metrics", metrics)
 		}
 		n.add("pretrained", object{"model": n.Auto.Finetune, "from": slices.Collect(maps.Keys(inputs))[0]})

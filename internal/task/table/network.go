@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/images"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // tableNet builds the default network for a table. Each input is encoded as a vector, and an ensemble of MLPs reads all
@@ -163,7 +163,7 @@ func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 	}
 
 	if n.hasOneHead(targets) {
-		loss, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss))
+		loss, metrics := autoObjective(targets[0].Task, objective.BaseLoss(n.Net.Loss))
 		if n.linear {
 			n.add(kind, head)
 		} else {

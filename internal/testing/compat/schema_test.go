@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -35,7 +36,7 @@ func jobFields() map[string]nn.Field {
 	}
 
 	add("", job.Schema())
-	add("every layer: ", nn.LayerFields())
+	add("every layer: ", schema.LayerFields())
 	for _, entry := range (job.Reader{}).Catalogue() {
 		add(entry.Class+" "+entry.Name+": ", entry.Fields)
 	}

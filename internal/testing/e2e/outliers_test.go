@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // writeOutlierJob writes a job for LoRA on a model that is wide enough for outlier channels, and returns its folder.
@@ -81,7 +81,7 @@ func TestUsingAModelWithOutlierChannels(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]bool{"whole.safetensors": true, "more.safetensors": true, "old.safetensors": false, "merged/model.safetensors": false, "tiny.onnx": false} {
-		if got := strings.Contains(readFile(t, filepath.Join(dir, file)), nn.OutlierTensor); got != want {
+		if got := strings.Contains(readFile(t, filepath.Join(dir, file)), graph.OutlierTensor); got != want {
 			t.Errorf("%s lists outlier channels: %t", file, got)
 		}
 	}

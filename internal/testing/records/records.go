@@ -2,9 +2,12 @@
 // its records. It holds no data, and only tests import it.
 package records
 
-import "github.com/lockstep-ml/lockstep/pkg/nn"
+import (
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
 
 // Input describes records with one input, which has the default name, and one target.
 func Input(v nn.Value, t nn.Target) nn.Input {
-	return nn.Input{Features: []nn.Feature{{Name: nn.InputName, Value: v}}, Targets: []nn.Target{t}}
+	return nn.Input{Features: []nn.Feature{{Name: record.InputName, Value: v}}, Targets: []nn.Target{t}}
 }

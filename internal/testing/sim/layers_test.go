@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -27,7 +28,7 @@ func kinds(on *machine, in *process) nn.Kinds {
 		Fit: func(s *nn.Site) nn.Fitted {
 			return nn.Fitted{Layer: ballastLayer{s.Bool("noise")}, Out: s.In[0].Shape,
 				Params:  []nn.Param{{Name: "weight", Shape: []int{max(s.Int("gradient")/4, 1)}, Init: nn.Init{Kind: "constant", Value: 1}}},
-				Buffers: []nn.Buffer{{Name: "state", Shape: []int{max(s.Int("state")/4, 1)}, Value: 1}}}
+				Buffers: []layer.Buffer{{Name: "state", Shape: []int{max(s.Int("state")/4, 1)}, Value: 1}}}
 		},
 	}
 	return nn.Kinds{Layers: []nn.LayerKind{nn.Positionwise(work), nn.Positionwise(ballast)}}

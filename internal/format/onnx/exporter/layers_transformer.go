@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	nnlayer "github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
@@ -47,7 +47,7 @@ func (l *layer) positions() {
 	steps, dim, offset := l.shape[0], l.shape[1], l.Int("offset")
 	table := ""
 	if l.Text("kind") == "sinusoidal" {
-		table = l.numbers("table", l.shape, nn.Sinusoids(offset+steps, dim)[offset*dim:])
+		table = l.numbers("table", l.shape, nnlayer.Sinusoids(offset+steps, dim)[offset*dim:])
 	} else if w := l.tensor("weight"); w.Shape[0] > steps {
 		table = l.numbers("table", l.shape, w.F32[offset*dim:][:steps*dim])
 	} else {
@@ -93,7 +93,7 @@ func (l *layer) denseWeight() string {
 	w, a, b := l.tensor("weight"), l.tensor("lora_A.weight"), l.tensor("lora_B.weight")
 	sources := fmt.Sprintln(w.Name, a.Name, b.Name, l.Float("lora_alpha"))
 	if l.g.packed[sources] == "" {
-		l.g.packed[sources] = l.g.constant(onnx.Tensor{Name: l.name + ".merged_weight", Shape: w.Shape, F32: nn.MergeLoRA(l.Args, w.F32, a.F32, b.F32)})
+		l.g.packed[sources] = l.g.constant(onnx.Tensor{Name: l.name + ".merged_weight", Shape: w.Shape, F32: nnlayer.MergeLoRA(l.Args, w.F32, a.F32, b.F32)})
 	}
 	return l.g.packed[sources]
 }
@@ -114,7 +114,7 @@ func (l *layer) dotProductAttention() {
 	for i, shape := range [][]int{{l.shape[0], kvHeads, heads / kvHeads, width}, {keys, kvHeads, 1, width}, {keys, kvHeads, 1, width}} {
 		x[i] = l.reshapePositions(x[i], l.inner("qkv"[i:i+1]), shape)
 	}
-	if frequencies := nn.RoPEFrequencies(l.Args, width); frequencies != nil {
+	if frequencies := nnlayer.RoPEFrequencies(l.Args, width); frequencies != nil {
 		l.rotate(x[:2], frequencies, width)
 	}
 	q := l.step("Transpose", "q heads", x[0:1], onnx.AttrInts("perm", 0, 2, 3, 1, 4))

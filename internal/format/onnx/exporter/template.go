@@ -24,7 +24,7 @@ type Template struct {
 // templateName is the placeholder that a Template uses as the layer's name.
 const templateName = "layer"
 
-// NewTemplate returns the ONNX subgraph for a layer whose shapes nn.FitLayer has inferred from its inputs. The kind of
+// NewTemplate returns the ONNX subgraph for a layer whose shapes layer.FitOne has inferred from its inputs. The kind of
 // layer must be one that Write supports.
 func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template {
 	l := &layer{Args: args, g: newGraph(), name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, params: f.Params, program: programOf(f.Layer),

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	nnlayer "github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -146,7 +147,7 @@ func tensorName(n nn.GraphNode, name string) string {
 	if i := slices.IndexFunc(n.Params, func(p nn.Param) bool { return p.Name == name }); i >= 0 {
 		return n.ParamNames[i]
 	}
-	if i := slices.IndexFunc(n.Buffers, func(b nn.Buffer) bool { return b.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(n.Buffers, func(b nnlayer.Buffer) bool { return b.Name == name }); i >= 0 {
 		return n.BufferNames[i]
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -39,7 +40,7 @@ func (im *importer) matchTemplate(i int) (int, error) {
 		}
 		// Export the guessed layer, and compare its operators with the file's. A guess that does not fit is not an
 		// error.
-		args, fitted, err := nn.FitLayer(g.node, im.net.Input, values...)
+		args, fitted, err := layer.FitOne(g.node, im.net.Input, values...)
 		if err != nil {
 			continue
 		}

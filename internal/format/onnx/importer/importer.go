@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
@@ -250,7 +251,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 		values[i] = f.value
 	}
 	n.Path = n.Kind
-	_, fitted, err := nn.FitLayer(n, im.net.Input, values...)
+	_, fitted, err := layer.FitOne(n, im.net.Input, values...)
 	if err != nil {
 		return variable{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -17,7 +18,7 @@ import (
 var ErrDynamicShape = errors.New("the file leaves the size of a record open")
 
 // findInput finds the input of the network, and the shape and type of its records.
-func (im *importer) findInput(record []int) error {
+func (im *importer) findInput(recordShape []int) error {
 	var inputs []*pb.ValueInfoProto
 	for _, in := range im.m.Graph.GetInput() {
 		// Old files also list their initializers as inputs, so skip those.
@@ -38,7 +39,7 @@ func (im *importer) findInput(record []int) error {
 	if len(dims) > 0 && dims[0].GetDimValue() > 0 && dims[0].GetDimValue() <= maxRecord {
 		im.batchSize, im.dynamicBatch = int(dims[0].GetDimValue()), false
 	}
-	shape, err := im.recordShape(dims, record)
+	shape, err := im.recordShape(dims, recordShape)
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,7 @@ func (im *importer) findInput(record []int) error {
 	}
 	// A file that lockstep exported marks a padded token input with a special constant.
 	if _, padded := im.constant[exporter.PaddingConstant]; padded && v.Tokens > 0 && len(shape) == 1 {
-		v.Padding = nn.PaddedTokens(shape[0])
+		v.Padding = record.PaddedTokens(shape[0])
 	}
 	f := variable{layer: -1, value: v, layerShape: v.Shape, column: -1}
 	if im.isImage(shape) {

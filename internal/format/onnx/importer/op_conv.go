@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -233,7 +234,7 @@ func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string
 	})
 	for _, ceil := range []bool{false, true} {
 		fields["ceil_mode"] = ceil
-		_, f, err := nn.FitLayer(nn.Node{Kind: kind, Fields: fields}, o.im.net.Input, x.value)
+		_, f, err := layer.FitOne(nn.Node{Kind: kind, Fields: fields}, o.im.net.Input, x.value)
 		if err == nil && slices.Equal(f.Out[1:], want) {
 			delete(fields, "ceil_mode")
 			return ceil

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -55,7 +56,7 @@ func (n *network) plan(layers []nn.Node) (*nn.Plan, error) {
 	spec.Model = append(spec.Model, custom(nn.Node{}, randomGradient{}.fit), nn.Node{Kind: "sequence_pool"})
 
 	return nn.NewPlan(spec, nn.Input{
-		Features: []nn.Feature{{Name: nn.InputName, Value: n.input}},
+		Features: []nn.Feature{{Name: record.InputName, Value: n.input}},
 		Targets:  []nn.Target{{Kind: nn.TargetValue, Shape: []int{1}}},
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -28,7 +30,7 @@ type network struct {
 func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 	plan, err := nn.NewPlan(spec, in)
 	if err == nil {
-		spec.Model, err = nn.Expand(spec.Model)
+		spec.Model, err = schema.Expand(spec.Model)
 	}
 	if err != nil {
 		return nil, err
@@ -43,7 +45,7 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 			n.From = []string{previous}
 		}
 		for j, from := range n.From {
-			if from == nn.InputName && len(in.AllFeatures()) == 1 && net.layer(from) == nil {
+			if from == record.InputName && len(in.AllFeatures()) == 1 && net.layer(from) == nil {
 				n.From[j] = in.AllFeatures()[0].Name
 			}
 		}

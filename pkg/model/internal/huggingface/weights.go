@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	nnlayer "github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -117,7 +118,7 @@ func (e *export) merge(tensors []nn.Tensor) (merged []nn.Tensor) {
 	for _, t := range tensors {
 		if layer, ok := strings.CutSuffix(t.Name, weight); ok && values[layer+loraA] != nil {
 			t = t.Widen()
-			t.F32 = nn.MergeLoRA(nn.Args{"lora_rank": e.entry.Rank, "lora_alpha": e.entry.Alpha}, t.F32, values[layer+loraA], values[layer+loraB])
+			t.F32 = nnlayer.MergeLoRA(nn.Args{"lora_rank": e.entry.Rank, "lora_alpha": e.entry.Alpha}, t.F32, values[layer+loraA], values[layer+loraB])
 		}
 		if !isAdapter(t.Name) {
 			merged = append(merged, t)

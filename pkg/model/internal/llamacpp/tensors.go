@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	nnlayer "github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/format/gguf"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -105,7 +106,7 @@ func (f *File) rows(t nn.Tensor, layer string) func(each func([]float32) error) 
 			}
 			copyRow(row, loaded, from)
 			if a != nil {
-				row = nn.MergeLoRA(lora, row, a, b[from*rank:][:rank])
+				row = nnlayer.MergeLoRA(lora, row, a, b[from*rank:][:rank])
 			} else if f.arch.centeredNorms && strings.HasSuffix(layer, "_norm") && layer != "ssm_norm" {
 				row[0]++
 			}
