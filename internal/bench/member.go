@@ -16,19 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// member is the gRPC server through which a benchmark rank accepts ring connections, as a real worker does.
-type member struct {
-	lockstepv1.UnimplementedPeerServer
-	hub *allreduce.Hub
-}
-
-// Ring passes the incoming stream from the previous rank to the all-reduce hub.
-func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Frame]) error {
-	return m.hub.ServeRing(s)
-}
 
 // transport describes the links between ranks.
 type transport struct {
@@ -61,8 +49,7 @@ func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines 
 		return err
 	}
 	hub, creds := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: link.network()}), insecure.NewCredentials()
-	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(creds)))...)
-	lockstepv1.RegisterPeerServer(server, &member{hub: hub})
+	server := grpc.NewServer(grpc.Creds(hub.ServerCredentials(creds)))
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	defer func() {

@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // ringSecondsPerByte measures the CPU time that an all-reduce costs a worker for each byte that it sends. This covers
@@ -82,8 +81,7 @@ func ringOfTwo(ctx context.Context, dir string) (rings [2]*allreduce.Ring, stop 
 			return rings, stop, err
 		}
 		hub := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: true})
-		server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
-		lockstepv1.RegisterPeerServer(server, &member{hub: hub})
+		server := grpc.NewServer(grpc.Creds(hub.ServerCredentials(serverCreds)))
 		go func() { _ = server.Serve(l) }() // Serve returns when the server is stopped.
 		hubs, members, stops = append(hubs, hub), append(members, allreduce.Member{ID: fmt.Sprint("rank ", rank), Address: l.Addr().String()}), append(stops, server.Stop, hub.Stop)
 	}

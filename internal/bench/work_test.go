@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -114,7 +115,7 @@ func count(t *testing.T, n network, workers, warmUp, steps int) traffic {
 	t.Helper()
 	var sent traffic
 	links, done := linktest.Ring(workers), make(chan error)
-	links[0].Fault = func(h allreduce.Header) error {
+	links[0].Fault = func(h ringlink.Header) error {
 		sent.bytes += int(h.Bytes)
 		sent.messages++
 		return nil
@@ -140,7 +141,7 @@ func count(t *testing.T, n network, workers, warmUp, steps int) traffic {
 }
 
 // trainRank trains as one worker with one lane, while more returns true.
-func trainRank(ctx context.Context, n network, rank, workers int, link allreduce.Link, more func(step int) bool) error {
+func trainRank(ctx context.Context, n network, rank, workers int, link ringlink.Link, more func(step int) bool) error {
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		return err

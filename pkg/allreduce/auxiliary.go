@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // The ranks wait a limited time for the extra connections that faster algorithms need. The limit is auxiliaryTimeout,
@@ -40,7 +42,7 @@ func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
 	if yes {
 		votes[0] = 1
 	}
-	err := sum(ctx, r, votes, Int32)
+	err := sum(ctx, r, votes, ringlink.Int32)
 	return votes[0] > 0, err
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // Conn connects one rank to its two neighbours in a ring. It implements [Link] with two gRPC streams: one that this
@@ -37,16 +39,15 @@ type Conn struct {
 	// from other ranks.
 	spin time.Duration
 
-	dialer dialer
-	right  rightStream
+	right *wireRight
 	// sending acts as a lock on the outgoing stream. It holds an element while a Send is running, and permanently once
 	// the stream has ended.
 	sending   chan struct{}
 	rightGone chan struct{} // rightGone is closed when the right neighbour has left the ring cleanly.
 	rightOver chan struct{} // rightOver is closed when the stream to the right neighbour has ended, cleanly or not.
 
-	left     leftStream
-	in       chan *Segment
+	left     *wireLeft
+	in       chan *ringlink.Segment
 	inPlace  *inPlace
 	leftErr  error         // leftErr is the reason why the incoming stream ended. Read it only after the channel in is closed.
 	leftCame chan struct{} // leftCame is closed when the left neighbour has connected.
@@ -78,7 +79,7 @@ func newConn(m Membership, linger time.Duration) *Conn {
 	c := &Conn{
 		m: m, linger: linger,
 		sending:   make(chan struct{}, 1),
-		in:        make(chan *Segment, DefaultWindow),
+		in:        make(chan *ringlink.Segment, DefaultWindow),
 		rightGone: make(chan struct{}),
 		rightOver: make(chan struct{}),
 		leftCame:  make(chan struct{}),
@@ -117,7 +118,7 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 }
 
 // Send implements [Link.Send]. It writes directly from payload to avoid a copy.
-func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload []byte) error {
+func (c *Conn) Send(ctx context.Context, wait time.Duration, h ringlink.Header, payload []byte) error {
 	if len(payload) > MaxSegmentBytes || int(h.Bytes) != len(payload) {
 		return c.fail(fmt.Errorf("allreduce: a segment of %d bytes, its header says %d: at most %d", len(payload), h.Bytes, MaxSegmentBytes))
 	}
@@ -191,7 +192,7 @@ func (c *Conn) sendFailed(err error) error {
 }
 
 // Recv implements Link.
-func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
+func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*ringlink.Segment, error) {
 	for {
 		s, err := c.left.take(c.spin)
 		if err != nil {
@@ -209,7 +210,7 @@ func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
 
 // recvStream waits for the next message on the gRPC stream from the left neighbour. The message is either a segment or
 // a doorbell, which signals that new data is waiting in shared memory.
-func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*Segment, error) {
+func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*ringlink.Segment, error) {
 	select {
 	case s, ok := <-c.in:
 		return c.received(s, ok)
@@ -234,7 +235,7 @@ func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*Segment, er
 	return nil, c.fail(err)
 }
 
-func (c *Conn) received(s *Segment, ok bool) (*Segment, error) {
+func (c *Conn) received(s *ringlink.Segment, ok bool) (*ringlink.Segment, error) {
 	if !ok {
 		return nil, c.fail(c.blameLeft(c.leftErr))
 	}
@@ -293,9 +294,6 @@ func (c *Conn) Close() error {
 	}
 	if first && c.right != nil {
 		c.right.hangUp()
-	}
-	if first && c.dialer != nil {
-		err = errors.Join(err, c.dialer.close())
 	}
 	c.work.Wait()
 	c.drain()

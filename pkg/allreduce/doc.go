@@ -16,7 +16,7 @@
 //
 // # Algorithm
 //
-// A ring all-reduce consists of a reduce-scatter and an all-gather, which take size-1 rounds each. [Plan] returns these
+// A ring all-reduce consists of a reduce-scatter and an all-gather, which take size-1 rounds each. plan.go lists these
 // rounds as data. In round k, rank r sends chunk r-k and receives chunk r-k-1 (mod size). During the reduce-scatter, a
 // rank adds the received chunk to its own copy, so that rank r ends up with the complete sum of chunk r+1. During the
 // all-gather, the received chunk overwrites the rank's own copy.
@@ -84,14 +84,14 @@
 //
 // # Transport
 //
-// A [Link] sends segments to the right neighbour and receives segments from the left neighbour. [Hub] and [Conn]
+// A ringlink.Link sends segments to the right neighbour and receives segments from the left neighbour. [Hub] and [Conn]
 // implement links with gRPC streams. Each rank opens a stream to its right neighbour. Each message on the stream is a
-// frame: a [Header] followed by the numbers in little-endian order.
+// frame: a ringlink.Header followed by the numbers in little-endian order.
 //
 // [Hub.Join] uses package rawgrpc, which avoids copies by writing directly from the vector and reading directly into it
 // (inplace.go). If two neighbours run on the same machine as the same user, they also map a region of shared memory
 // (internal/shm). The sender copies each segment into the region, and the receiver adds it from there. The stream then
-// serves to wake a sleeping receiver. A neighbour on either side may also use grpc-go, which costs more CPU time.
+// serves to wake a sleeping receiver.
 //
 // BenchmarkSum compares shared memory, TCP and TLS.
 package allreduce

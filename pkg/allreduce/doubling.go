@@ -3,6 +3,8 @@ package allreduce
 import (
 	"context"
 	"math/bits"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // maxDoublingLen is the largest number of elements that are summed by recursive doubling, which sends the whole vector
@@ -63,7 +65,7 @@ func (s *route) double(ctx context.Context, r *Ring, v []int32) error {
 // if the round calls for them, and then adds the segments that it receives.
 func (s *route) exchangeWhole(ctx context.Context, r *Ring, v []int32, l doublingRound) error {
 	round := bits.TrailingZeros(uint(l.distance))
-	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round), Bytes: uint32(4 * len(v))}
+	h := ringlink.Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: ringlink.Int32, Round: uint32(round), Bytes: uint32(4 * len(v))}
 	link, parts, travels := s.links[round], [2][]int32{v, s.remainder[:len(v)]}, [2]bool{l.vector, l.remainder}
 	for i, part := range parts {
 		h.Segment = uint32(i)

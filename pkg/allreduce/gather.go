@@ -3,6 +3,8 @@ package allreduce
 import (
 	"context"
 	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // Gather performs an all-gather. Each rank fills parts[rank] before the call, and Gather fills in the parts of all
@@ -81,8 +83,8 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 
 // message returns the header, the link and the round of the all-gather's t-th message. The header's Bytes field is left
 // unset. In a full mesh a round involves several peers, and leg is the index of the peer.
-func (g *gather) message(t, leg int) (Header, Link, fold) {
-	h := Header{Generation: g.opts.Generation, Operation: g.done, Elements: uint64(g.elements), Kind: Gathered,
+func (g *gather) message(t, leg int) (ringlink.Header, ringlink.Link, fold) {
+	h := ringlink.Header{Generation: g.opts.Generation, Operation: g.done, Elements: uint64(g.elements), Kind: ringlink.Gathered,
 		Block: uint32(t / g.segments / len(g.rounds)), Round: uint32(t / g.segments % len(g.rounds)), Segment: uint32(t % g.segments)}
 	link, f := g.by.leg(g.rounds[h.Round], leg)
 	return h, link, f
@@ -91,7 +93,7 @@ func (g *gather) message(t, leg int) (Header, Link, fold) {
 // slice returns the bytes of one rank's data that the message with header h carries. The schedule of the all-gather
 // identifies that data by a chunk number, which slice converts to a rank. The first chunk that a rank sends is its own
 // data.
-func (g *gather) slice(h Header, chunk int) []byte {
+func (g *gather) slice(h ringlink.Header, chunk int) []byte {
 	p := g.parts[mod(chunk-g.rounds[0].send+g.rank, g.size)]
 	lo, hi := part(0, len(p), g.blocks*g.segments, int(h.Block)*g.segments+int(h.Segment))
 	return bytesOf(p[lo:hi])
@@ -119,7 +121,7 @@ func (g *gather) recv(ctx context.Context, t, leg int) error {
 		want += len(g.slice(h, f.recv+i))
 	}
 	if err == nil && len(payload) != want {
-		err = fmt.Errorf("%w: payload bytes %d, want %d", ErrFrame, len(payload), want)
+		err = fmt.Errorf("%w: payload bytes %d, want %d", ringlink.ErrFrame, len(payload), want)
 	}
 	if err != nil {
 		return g.blame(g.rank-f.distance, int(h.Round), err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -89,7 +90,7 @@ func TestKillDuringGather(t *testing.T) {
 	for at := range size * (size - 1) {
 		synctest.Test(t, func(t *testing.T) {
 			links, victim := linktest.Ring(size), at%size
-			links[victim].Fault = func(h allreduce.Header) error {
+			links[victim].Fault = func(h ringlink.Header) error {
 				if int(h.Round) == at/size && h.Block == 1 {
 					return errKilled
 				}
@@ -112,10 +113,10 @@ func TestKillDuringGather(t *testing.T) {
 
 func TestGatherRefusesOtherLengths(t *testing.T) {
 	links := linktest.Ring(2)
-	if err := links[1].Send(t.Context(), patient, allreduce.Header{Elements: 3, Kind: allreduce.Gathered, Bytes: 4}, make([]byte, 4)); err != nil {
+	if err := links[1].Send(t.Context(), patient, ringlink.Header{Elements: 3, Kind: ringlink.Gathered, Bytes: 4}, make([]byte, 4)); err != nil {
 		t.Fatal(err)
 	}
-	if err := rings(t, links, allreduce.Options{})[0].Gather(t.Context(), [][]int32{{1}, {0, 0}}); !errors.Is(err, allreduce.ErrFrame) {
+	if err := rings(t, links, allreduce.Options{})[0].Gather(t.Context(), [][]int32{{1}, {0, 0}}); !errors.Is(err, ringlink.ErrFrame) {
 		t.Errorf("%v, want ErrFrame", err)
 	}
 }

@@ -17,9 +17,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -33,21 +35,24 @@ type peer struct {
 	server  *grpc.Server
 }
 
-// client connects to a peer on an in-memory network.
-func (p *peer) client() (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+p.address, append(dial(plain), grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
-		return p.dialer.DialContext(ctx, "tcp", to)
-	}))...)
+// call opens a ring stream to a peer on an in-memory network, and waits until the peer has accepted it.
+func (p *peer) call(t *testing.T, md metadata.MD) (*rawgrpc.Call, error) {
+	conn, err := p.dialer.DialContext(t.Context(), "tcp", p.address)
+	if err != nil {
+		return nil, err
+	}
+	t.Cleanup(func() { conn.Close() })
+	call, err := rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md)
+	if err == nil {
+		_, err = call.Accepted()
+	}
+	return call, err
 }
 
 // stop ends the process, as far as others can tell.
 func (p *peer) stop() {
 	p.server.Stop()
 	p.hub.Stop()
-}
-
-func (p *peer) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Frame]) error {
-	return p.hub.ServeRing(s)
 }
 
 // patient bounds waits that only a hang can exhaust.
@@ -98,7 +103,7 @@ func serve(t testing.TB, dialer allreduce.Dialer, service lockstepv1.PeerServer,
 	t.Helper()
 	l := listen(t, dialer)
 	p := &peer{address: l.Addr().String(), dialer: dialer}
-	p.server = grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(creds))...)
+	p.server = grpc.NewServer(grpc.Creds(creds))
 	lockstepv1.RegisterPeerServer(p.server, service)
 	served := make(chan error, 1)
 	go func() { served <- p.server.Serve(l) }()
@@ -115,10 +120,6 @@ func newPeers(t testing.TB, n int, opts allreduce.HubOptions, creds credentials.
 		peers[i] = newPeer(t, opts, creds)
 	}
 	return peers
-}
-
-func dial(creds credentials.TransportCredentials) []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithTransportCredentials(creds)}
 }
 
 // membership is that of one rank of a ring over peers, w0, w1, ….
@@ -158,46 +159,24 @@ func closeConns(t testing.TB, conns []*allreduce.Conn) {
 	}
 }
 
-// TestConnLink runs the suite over rings of every mixture of neighbours: those of
-// today, and those that speak through grpc-go on either side, as other
-// implementations of gRPC and older workers do.
+// TestConnLink runs the suite over rings in shared memory, on the network, and with TLS.
 func TestConnLink(t *testing.T) {
 	server, client := mutualTLS(t)
-	type kind struct{ server, client bool } // which of its sides is grpc-go's
-	today, old, called, calls := kind{}, kind{true, true}, kind{server: true}, kind{client: true}
 	for _, c := range []struct {
 		name           string
 		server, client credentials.TransportCredentials
-		kinds          []kind // by rank, repeated
-		network        bool   // without shared memory
+		network        bool // without shared memory
 	}{
-		{"shared memory", plain, plain, []kind{today}, false},
-		{"network", plain, plain, []kind{today}, true},
-		{"network, mutual TLS", server, client, []kind{today}, true},
-		{"beside grpc-go", plain, plain, []kind{today, old}, false},
-		{"half grpc-go, mutual TLS", server, client, []kind{called, calls}, false},
+		{"shared memory", plain, plain, false},
+		{"network", plain, plain, true},
+		{"network, mutual TLS", server, client, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			linktest.Run(t, func(t *testing.T, size int) []linktest.Link {
-				peers := make([]*peer, size)
-				for i := range peers {
-					hub := allreduce.NewHub(allreduce.HubOptions{Linger: 100 * time.Millisecond, NoSharedMemory: c.network})
-					creds := c.server
-					if !c.kinds[i%len(c.kinds)].server {
-						creds = hub.ServerCredentials(creds)
-					}
-					t.Cleanup(hub.Stop)
-					peers[i] = serve(t, nil, &peer{hub: hub}, creds)
-					peers[i].hub = hub
-				}
+				peers := newPeers(t, size, allreduce.HubOptions{Linger: 100 * time.Millisecond, NoSharedMemory: c.network}, c.server)
 				links := make([]linktest.Link, size)
 				together(t, size, func(i int) (err error) {
-					m := membership(peers, 9, i)
-					if c.kinds[i%len(c.kinds)].client {
-						links[i], err = peers[i].hub.Connect(t.Context(), m, dial(c.client))
-					} else {
-						links[i], err = peers[i].hub.Join(t.Context(), m, c.client)
-					}
+					links[i], err = peers[i].hub.Join(t.Context(), membership(peers, 9, i), c.client)
 					return err
 				})
 				return links

@@ -3,6 +3,8 @@ package allreduce
 import (
 	"context"
 	"math/bits"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // fold describes one round of an all-reduce for one rank. The vector is split into one chunk per rank. In the round,
@@ -75,7 +77,7 @@ func (s *route) halve(ctx context.Context, r *Ring, v []int32) error {
 // deadlock, because the link can buffer everything that a rank sends in one round.
 func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f fold) error {
 	link := s.links[bits.TrailingZeros(uint(f.distance))]
-	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round)}
+	h := ringlink.Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: ringlink.Int32, Round: uint32(round)}
 	for i, run := range runs(v, r.size, f.send, f.chunks) {
 		h.Segment, h.Bytes = uint32(i), uint32(4*len(run))
 		if len(run) == 0 {
@@ -100,7 +102,7 @@ func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f f
 
 // merge receives one message and checks that it has the expected header. If reduce is true, it adds the payload to the
 // given part of the vector. Otherwise it overwrites that part with the payload.
-func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, reduce bool) error {
+func (r *Ring) merge(ctx context.Context, link ringlink.Link, want ringlink.Header, part []int32, reduce bool) error {
 	s, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {
 		return err
@@ -112,7 +114,7 @@ func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, 
 	if reduce {
 		add(r.engine, part, s.Payload)
 	} else {
-		replace(part, s.Payload)
+		copy(bytesOf(part), s.Payload)
 	}
 	return nil
 }

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 )
 
@@ -58,7 +58,7 @@ func (o HubOptions) withDefaults() HubOptions {
 }
 
 // Hub manages the ring connections of one process. It dials right neighbours, and matches the incoming streams of left
-// neighbours with their rings. Each gRPC server has one Hub, and its Peer.Ring handler calls ServeRing.
+// neighbours with their rings. Each gRPC server has one Hub, which it reaches through ServerCredentials.
 //
 // A job gets a new generation number whenever the members of its ring change. The Hub keeps only the newest generation
 // of each job:
@@ -102,26 +102,6 @@ func (h *Hub) Segments() uint64 { return h.segments.Load() }
 // Joining breaks the job's connection from any older generation. Join returns ErrStale if the hub has already joined
 // this generation or a newer one. If a neighbour fails, the error is a *NeighbourError.
 func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.TransportCredentials) (*Conn, error) {
-	return h.join(ctx, m, func(to Member) (dialer, error) {
-		if to.Dialer == nil {
-			to.Dialer = h.opts.Dialer
-		}
-		return &wireDialer{address: to.Address, creds: creds, dialer: to.Dialer, patience: time.Duration(h.patience.Load()),
-			noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}, nil
-	})
-}
-
-// Connect is like Join, but uses a standard grpc-go client with the given dial options, which must include the
-// credentials. Sums over this client take several times as much CPU time.
-//
-// Deprecated: use Join.
-func (h *Hub) Connect(ctx context.Context, m Membership, dialOpts []grpc.DialOption) (*Conn, error) {
-	return h.join(ctx, m, func(to Member) (dialer, error) {
-		return newGRPCDialer(to.Address, dialOpts)
-	})
-}
-
-func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer, error)) (*Conn, error) {
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("allreduce: membership: %w", err)
 	}
@@ -131,7 +111,7 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer,
 	}
 	c := newConn(m, h.opts.Linger)
 	c.hub, c.inPlace = h, into
-	c.join = func(ctx context.Context, m Membership) (*Conn, error) { return h.join(ctx, m, dial) }
+	c.join = func(ctx context.Context, m Membership) (*Conn, error) { return h.Join(ctx, m, creds) }
 	// Register the connection before dialing. Otherwise every rank would wait for its right neighbour to register
 	// first.
 	if err := h.hold(c); err != nil {
@@ -142,10 +122,7 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer,
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.opts.BeginTimeout)
 	defer cancel()
-	d, err := dial(m.right())
-	if err == nil {
-		err = c.dialRight(ctx, h.opts.ConnectTimeout, d)
-	}
+	err = c.dialRight(ctx, h.opts.ConnectTimeout, h.rightDialer(m, creds))
 	if err == nil {
 		err = c.awaitLeft(ctx)
 	}
@@ -154,6 +131,16 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer,
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
+}
+
+// rightDialer returns the dialer for the right neighbour in the ring that m describes.
+func (h *Hub) rightDialer(m Membership, creds credentials.TransportCredentials) *wireDialer {
+	to := m.right()
+	if to.Dialer == nil {
+		to.Dialer = h.opts.Dialer
+	}
+	return &wireDialer{address: to.Address, creds: creds, dialer: to.Dialer, patience: time.Duration(h.patience.Load()),
+		noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}
 }
 
 // hold registers c as the newest generation of its job, and breaks the previous generation's connection. It returns
@@ -184,15 +171,10 @@ func (h *Hub) forget(c *Conn) {
 	}
 }
 
-// ServeRing implements the Peer.Ring gRPC method. It receives segments from a left neighbour until either side closes
-// the stream. The server must have been created with ServerOptions.
-func (h *Hub) ServeRing(stream grpc.ServerStream) error {
-	return h.serve(stream.Context(), grpcLeft{stream}, func(err error) error { return err })
-}
-
-// serve matches a left neighbour's incoming stream with its Conn, and serves the stream until it ends. It then calls
-// end with the final status. Conn.Close does not return before end has returned.
-func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) error) error {
+// serve matches a left neighbour's incoming stream with its Conn, and serves the stream until it ends. It then sends
+// the final status. Conn.Close does not return before that.
+func (h *Hub) serve(r *rawgrpc.Request) error {
+	ctx := r.Context()
 	md, _ := metadata.FromIncomingContext(ctx)
 	who, err := parseCaller(md)
 	if err != nil {
@@ -203,7 +185,7 @@ func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) erro
 		return err
 	}
 	defer c.work.Done()
-	return end(c.serve(stream))
+	return r.End(c.serve(newWireLeft(r)))
 }
 
 // awaitConn returns the Conn that a calling left neighbour belongs to. If this process has not joined the caller's

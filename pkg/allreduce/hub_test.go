@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -99,17 +100,11 @@ func testNeighbourOfAnotherGeneration(t *testing.T) {
 // callRing opens a ring stream by hand and returns how it ends.
 func callRing(t *testing.T, to *peer, md metadata.MD) error {
 	t.Helper()
-	cc, err := to.client()
+	call, err := to.call(t, md)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
-	defer cc.Close()
-	s, err := lockstepv1.NewPeerClient(cc).Ring(metadata.NewOutgoingContext(within(t, 10*time.Second), md))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = s.Recv()
-	return err
+	return call.Wait()
 }
 
 // TestNeighboursComeInAnyOrder: a rank that comes late is waited for on both
@@ -204,7 +199,7 @@ func TestConnectRefusesBadMembership(t *testing.T) {
 			t.Errorf("%+v is accepted: %v", m, c)
 		}
 	}
-	c, err := hub.Connect(t.Context(), allreduce.Membership{Job: "j", Generation: 1, Members: []allreduce.Member{{ID: "a"}}}, nil)
+	c, err := hub.Join(t.Context(), allreduce.Membership{Job: "j", Generation: 1, Members: []allreduce.Member{{ID: "a"}}}, nil)
 	if err != nil {
 		t.Fatalf("a ring of one: %v", err)
 	}
@@ -286,7 +281,7 @@ func testGarbageOnTheStream(t *testing.T) {
 		err = errors.Join(sumAll(t, []*allreduce.Conn{c}, 10, allreduce.Options{})...)
 		defer closeConns(t, []*allreduce.Conn{c})
 	}
-	if !errors.Is(err, allreduce.ErrFrame) || !names(err, "w1") || !strings.Contains(err.Error(), "0 bytes is shorter than its header") {
+	if !errors.Is(err, ringlink.ErrFrame) || !names(err, "w1") || !strings.Contains(err.Error(), "0 bytes is shorter than its header") {
 		t.Errorf("the sum: %v, want ErrFrame naming w1", err)
 	}
 	if err := <-g; status.Code(err) != codes.Aborted {
@@ -295,23 +290,17 @@ func testGarbageOnTheStream(t *testing.T) {
 }
 
 // sendEmptyFrame takes the place of the left neighbour of rank 0 of 2, and sends
-// an empty protobuf message, which is a frame without a header.
+// an empty message, which is a frame without a header.
 func sendEmptyFrame(t *testing.T, to *peer) error {
-	cc, err := to.client()
-	if err != nil {
-		return err
-	}
-	defer cc.Close()
 	md := metadata.Pairs("lockstep-job", "digits-1", "lockstep-generation", "1", "lockstep-rank", "1", "lockstep-size", "2")
-	s, err := lockstepv1.NewPeerClient(cc).Ring(metadata.NewOutgoingContext(within(t, 10*time.Second), md))
+	call, err := to.call(t, md)
 	if err != nil {
 		return err
 	}
-	if err := s.Send(&lockstepv1.Frame{}); err != nil {
+	if err := call.Send(nil, nil); err != nil {
 		return err
 	}
-	_, err = s.Recv()
-	return err
+	return call.Wait()
 }
 
 // TestCloseGivesMemoryBack: what nobody took of a broken ring does not stay in
@@ -319,7 +308,7 @@ func sendEmptyFrame(t *testing.T, to *peer) error {
 func TestCloseGivesMemoryBack(t *testing.T) {
 	peers := newPeers(t, 2, allreduce.HubOptions{Linger: patient}, plain)
 	conns := connect(t, peers, 1, plain)
-	h := allreduce.Header{Generation: 1, Kind: allreduce.Int32, Elements: 1, Bytes: 4}
+	h := ringlink.Header{Generation: 1, Kind: ringlink.Int32, Elements: 1, Bytes: 4}
 	for range 3 {
 		if err := conns[0].Send(t.Context(), patient, h, make([]byte, 4)); err != nil {
 			t.Fatal(err)

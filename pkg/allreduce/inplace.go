@@ -3,6 +3,7 @@ package allreduce
 import (
 	"sync/atomic"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -25,7 +26,7 @@ type inPlace struct {
 	held     chan struct{}
 	vector   []byte // vector is the memory of the vector that is being summed. It is nil between operations.
 	schedule Schedule
-	id       Header // id holds the Generation, Operation and Kind that the current operation expects.
+	id       ringlink.Header // id holds the Generation, Operation and Kind that the current operation expects.
 	piece    []byte
 }
 
@@ -41,7 +42,7 @@ func (p *inPlace) lock()   { p.held <- struct{}{} }
 func (p *inPlace) unlock() { <-p.held }
 
 // begin lets the reader goroutine write into vector until end is called.
-func (p *inPlace) begin(vector []byte, s Schedule, id Header) {
+func (p *inPlace) begin(vector []byte, s Schedule, id ringlink.Header) {
 	p.lock()
 	defer p.unlock()
 	p.vector, p.schedule, p.id = vector, s, id
@@ -61,7 +62,7 @@ type payloadReader interface{ Read(p []byte) error }
 
 // receive reads the payload of the segment with header h, and adds or copies it directly into the vector. If that is
 // not possible yet, receive reads nothing and returns false, and the caller must buffer the segment.
-func (p *inPlace) receive(h Header, from payloadReader) (bool, error) {
+func (p *inPlace) receive(h ringlink.Header, from payloadReader) (bool, error) {
 	p.lock()
 	defer p.unlock()
 	part, hop, ok := p.locateLocked(h)
@@ -79,7 +80,7 @@ func (p *inPlace) receive(h Header, from payloadReader) (bool, error) {
 		if err := from.Read(p.piece[:n]); err != nil {
 			return true, err
 		}
-		if h.Kind == Int32 {
+		if h.Kind == ringlink.Int32 {
 			addBytes[int32](p.engine, part[:n], p.piece[:n])
 		} else {
 			addBytes[float32](p.engine, part[:n], p.piece[:n])
@@ -91,14 +92,14 @@ func (p *inPlace) receive(h Header, from payloadReader) (bool, error) {
 
 // locateLocked returns the part of the vector that the segment with header h belongs to. The result ok is false if the
 // segment is not part of the current operation, or if that part of the vector must not be overwritten yet.
-func (p *inPlace) locateLocked(h Header) (part []byte, hop Hop, ok bool) {
+func (p *inPlace) locateLocked(h ringlink.Header) (part []byte, hop ringHop, ok bool) {
 	if p.vector == nil {
-		return nil, Hop{}, false
+		return nil, ringHop{}, false
 	}
 	s := p.schedule
 	t, ok := s.index(h)
 	if !ok {
-		return nil, Hop{}, false
+		return nil, ringHop{}, false
 	}
 	want, lo, hi, hop := s.message(t, false)
 	want.Generation, want.Operation, want.Kind = p.id.Generation, p.id.Operation, p.id.Kind
@@ -111,5 +112,5 @@ func (p *inPlace) locateLocked(h Header) (part []byte, hop Hop, ok bool) {
 // addBytes interprets dst and b as numbers of type T and adds b to dst. The memory of dst must be aligned for T.
 func addBytes[T number](e *tensor.Engine, dst, b []byte) {
 	numbers, _ := numbersIn[T](dst)
-	addWhole(e, numbers, b)
+	add(e, numbers, b)
 }

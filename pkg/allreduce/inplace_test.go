@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // ones is a payload in which every number is 1.
@@ -34,28 +35,28 @@ func TestInPlaceTakesOnlySegmentsOfTheOperation(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		change func(*Header, *inPlace)
+		change func(*ringlink.Header, *inPlace)
 		want   [2]int32 // in each chunk; 7 if the segment is not taken
 	}{
-		{"reduce-scatter", func(*Header, *inPlace) {}, [2]int32{7, 8}},
-		{"all-gather", func(h *Header, p *inPlace) { h.Round = 1; p.sent.Add(1) }, [2]int32{1, 7}},
-		{"all-gather during the send of its chunk", func(h *Header, _ *inPlace) { h.Round = 1 }, [2]int32{7, 7}},
-		{"after the end", func(_ *Header, p *inPlace) { p.end() }, [2]int32{7, 7}},
-		{"generation", func(h *Header, _ *inPlace) { h.Generation++ }, [2]int32{7, 7}},
-		{"operation", func(h *Header, _ *inPlace) { h.Operation++ }, [2]int32{7, 7}},
-		{"kind", func(h *Header, _ *inPlace) { h.Kind = Float32 }, [2]int32{7, 7}},
-		{"elements", func(h *Header, _ *inPlace) { h.Elements++ }, [2]int32{7, 7}},
-		{"block", func(h *Header, _ *inPlace) { h.Block++ }, [2]int32{7, 7}},
-		{"round", func(h *Header, _ *inPlace) { h.Round = 2 }, [2]int32{7, 7}},
-		{"segment", func(h *Header, _ *inPlace) { h.Segment++ }, [2]int32{7, 7}},
-		{"bytes", func(h *Header, _ *inPlace) { h.Bytes += 4 }, [2]int32{7, 7}},
+		{"reduce-scatter", func(*ringlink.Header, *inPlace) {}, [2]int32{7, 8}},
+		{"all-gather", func(h *ringlink.Header, p *inPlace) { h.Round = 1; p.sent.Add(1) }, [2]int32{1, 7}},
+		{"all-gather during the send of its chunk", func(h *ringlink.Header, _ *inPlace) { h.Round = 1 }, [2]int32{7, 7}},
+		{"after the end", func(_ *ringlink.Header, p *inPlace) { p.end() }, [2]int32{7, 7}},
+		{"generation", func(h *ringlink.Header, _ *inPlace) { h.Generation++ }, [2]int32{7, 7}},
+		{"operation", func(h *ringlink.Header, _ *inPlace) { h.Operation++ }, [2]int32{7, 7}},
+		{"kind", func(h *ringlink.Header, _ *inPlace) { h.Kind = ringlink.Float32 }, [2]int32{7, 7}},
+		{"elements", func(h *ringlink.Header, _ *inPlace) { h.Elements++ }, [2]int32{7, 7}},
+		{"block", func(h *ringlink.Header, _ *inPlace) { h.Block++ }, [2]int32{7, 7}},
+		{"round", func(h *ringlink.Header, _ *inPlace) { h.Round = 2 }, [2]int32{7, 7}},
+		{"segment", func(h *ringlink.Header, _ *inPlace) { h.Segment++ }, [2]int32{7, 7}},
+		{"bytes", func(h *ringlink.Header, _ *inPlace) { h.Bytes += 4 }, [2]int32{7, 7}},
 	} {
 		p, err := newInPlace()
 		if err != nil {
 			t.Fatal(err)
 		}
 		v := slices.Repeat([]int32{7}, 2*chunk)
-		h := Header{Generation: 3, Operation: 4, Kind: Int32, Elements: 2 * chunk, Bytes: 4 * chunk}
+		h := ringlink.Header{Generation: 3, Operation: 4, Kind: ringlink.Int32, Elements: 2 * chunk, Bytes: 4 * chunk}
 		p.begin(bytesOf(v), s, h)
 		c.change(&h, p)
 		taken, err := p.receive(h, ones{})
@@ -114,7 +115,7 @@ func TestFailedSumReleasesTheVector(t *testing.T) {
 				r, _ := conn.Ring(Options{StepTimeout: time.Second})
 				time.Sleep(time.Duration(rank) * 100 * time.Millisecond) // rank 0 begins first
 				began := time.Now()
-				errs[rank] = sum(t.Context(), r, vectors[rank], Int32)
+				errs[rank] = sum(t.Context(), r, vectors[rank], ringlink.Int32)
 				took[rank] = time.Since(began)
 				clear(vectors[rank])
 				time.Sleep(10 * time.Second)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/bits"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 const (
@@ -30,7 +32,7 @@ func (f fold) legs(size int) int {
 // A round has more than one peer only if the ranks form a full mesh. In the first round of a mesh, a rank sends each
 // chunk of the vector directly to the rank that sums it. In the second round, it sends its own finished chunk to all
 // ranks.
-func (s *route) leg(f fold, i int) (Link, fold) {
+func (s *route) leg(f fold, i int) (ringlink.Link, fold) {
 	if f.distance != everyRank {
 		return s.links[bits.TrailingZeros(uint(f.distance))], f
 	}
@@ -107,7 +109,7 @@ func (w *selector) distant(ctx context.Context, r *Ring) (bool, error) {
 // broadcast sums v across all ranks in a single round of a full mesh. Every rank sends its whole vector to all other
 // ranks, and adds the vectors that it receives.
 func (s *route) broadcast(ctx context.Context, r *Ring, v []int32) error {
-	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Bytes: uint32(4 * len(v))}
+	h := ringlink.Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: ringlink.Int32, Bytes: uint32(4 * len(v))}
 	for i, link := range s.links {
 		if err := link.Send(ctx, r.opts.StepTimeout, h, bytesOf(v)); err != nil {
 			return r.blame(r.rank+i+1, 0, err)

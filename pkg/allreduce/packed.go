@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // SumPacked is like [Ring.SumInt32], but compresses small integers, such as quantized gradients. Each block of 64
@@ -103,7 +104,7 @@ type wave struct {
 	operands
 	// header is the template for the headers of the messages that carry this part of the vector. Its Block field is the
 	// index of the part, and its Round, Segment and Bytes fields are unset.
-	header   Header
+	header   ringlink.Header
 	segments int
 	rows     int // rows is the number of pieces that each chunk has within one segment.
 	// length is the number of elements in a piece, a multiple of bitpack.Block. The last pieces of the vector may be
@@ -141,7 +142,7 @@ func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 
 // message returns the header, the link and the chunks to exchange for one segment of a round. In a full mesh a round
 // involves several peers, and leg selects one of them.
-func (w *wave) message(round, segment, leg int) (Header, Link, fold) {
+func (w *wave) message(round, segment, leg int) (ringlink.Header, ringlink.Link, fold) {
 	link, f := w.leg(w.folds[round], leg)
 	h := w.header
 	h.Round, h.Segment = uint32(round), uint32(segment)
@@ -163,7 +164,7 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 		}
 	}
 	w := wave{route: *by, operands: o,
-		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(o.len()), Kind: Packed}}
+		header: ringlink.Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(o.len()), Kind: ringlink.Packed}}
 	for i := range w.cut(r.size, r.opts.Window) {
 		w.header.Block = uint32(i)
 		if err := r.overlapWaves(ctx, w); err != nil {
@@ -268,7 +269,7 @@ func (r *Ring) timePacking(began time.Time) { r.packing += time.Since(began) }
 
 // recvPacked receives one bit-packed message and unpacks it into the wave's vectors. It adds the values during the
 // reduce-scatter, and overwrites them during the all-gather.
-func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, f fold) error {
+func (r *Ring) recvPacked(ctx context.Context, w *wave, want ringlink.Header, link ringlink.Link, f fold) error {
 	rest, err := r.payload(ctx, link, want)
 	if err != nil {
 		return err
@@ -281,19 +282,19 @@ func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, 
 	for i := range w.rows * f.chunks {
 		for _, part := range w.piece(r.size, int(want.Segment), f.recv, f.chunks, i) {
 			if rest, err = unpack(part, rest); err != nil {
-				return fmt.Errorf("%w: %w", ErrFrame, err)
+				return fmt.Errorf("%w: %w", ringlink.ErrFrame, err)
 			}
 		}
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%w: %d bytes after the packed integers", ErrFrame, len(rest))
+		return fmt.Errorf("%w: %d bytes after the packed integers", ringlink.ErrFrame, len(rest))
 	}
 	return nil
 }
 
 // payload receives the next segment, checks every header field except the length against want, and returns the payload.
 // The result aliases r.packed, so it is valid only until the next message is sent or received.
-func (r *Ring) payload(ctx context.Context, link Link, want Header) ([]byte, error) {
+func (r *Ring) payload(ctx context.Context, link ringlink.Link, want ringlink.Header) ([]byte, error) {
 	got, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {
 		return nil, err
@@ -303,9 +304,6 @@ func (r *Ring) payload(ctx context.Context, link Link, want Header) ([]byte, err
 	if err := check(got, want); err != nil {
 		return nil, err
 	}
-	r.packed = r.packed[:0]
-	for _, p := range got.Payload {
-		r.packed = append(r.packed, p...)
-	}
+	r.packed = append(r.packed[:0], got.Payload...)
 	return r.packed, nil
 }

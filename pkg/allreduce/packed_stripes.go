@@ -33,8 +33,7 @@ type striping struct {
 }
 
 // AllowPackedStripes lets the ring split long packed sums over several connections and goroutines, if measurements show
-// that this is faster. Either no rank calls it, or all ranks call it between the same two operations. Workers of
-// release 0.8 do not support it.
+// that this is faster. Either no rank calls it, or all ranks call it between the same two operations.
 func (r *Ring) AllowPackedStripes() {
 	if r.selector != nil && r.selector.striping == nil {
 		r.selector.striping = &striping{trials: map[int]*trial{}}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -191,7 +192,7 @@ func TestKillDuringPackedSum(t *testing.T) {
 // killPacked kills a rank in one of two sums that travel at once.
 func killPacked(t *testing.T, size, victim, round int, operation uint64) {
 	links := linktest.Ring(size)
-	links[victim].Fault = func(h allreduce.Header) error {
+	links[victim].Fault = func(h ringlink.Header) error {
 		if h.Operation == operation && int(h.Round) == round && h.Segment == 1 {
 			return errKilled
 		}
@@ -221,7 +222,7 @@ func killPacked(t *testing.T, size, victim, round int, operation uint64) {
 func TestPackedSumRefusesOtherBytes(t *testing.T) {
 	for _, payload := range [][]byte{{}, {5, 1, 2}, {0, 9}, {0, 1, 0}} {
 		links := linktest.Ring(2)
-		h := allreduce.Header{Elements: 128, Kind: allreduce.Packed, Bytes: uint32(len(payload))}
+		h := ringlink.Header{Elements: 128, Kind: ringlink.Packed, Bytes: uint32(len(payload))}
 		if err := links[1].Send(t.Context(), patient, h, payload); err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +230,7 @@ func TestPackedSumRefusesOtherBytes(t *testing.T) {
 		if err := r.SumPacked(t.Context(), make([]int32, 128), 1); err == nil {
 			t.Error("a width of 1 is accepted")
 		}
-		if err := r.SumPacked(t.Context(), make([]int32, 128), 8); !errors.Is(err, allreduce.ErrFrame) {
+		if err := r.SumPacked(t.Context(), make([]int32, 128), 8); !errors.Is(err, ringlink.ErrFrame) {
 			t.Errorf("% x: %v, want ErrFrame", payload, err)
 		}
 	}

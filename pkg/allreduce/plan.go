@@ -1,51 +1,25 @@
 package allreduce
 
-import (
-	"fmt"
-	"strings"
-)
-
-// Hop describes the work of one rank in one round. It is plain data, so that a whole
+// ringHop describes the work of one rank in one round. It is plain data, so that a whole
 // schedule can be printed and checked without a network.
-type Hop struct {
+type ringHop struct {
 	Send   int  // Send is the index of the chunk that is sent to the right neighbour.
 	Recv   int  // Recv is the index of the chunk that is received from the left neighbour.
 	Reduce bool // If Reduce is true, the received chunk is added to the local one. Otherwise it overwrites it.
 }
 
-// Plan returns what the given rank sends and receives in each round of a ring all-reduce. There are 2*(size-1) rounds,
-// so a ring with a single rank has none. Plan requires 0 <= rank < size.
-func Plan(rank, size int) []Hop {
-	hops := make([]Hop, 2*(size-1))
+// planHops returns what the given rank sends and receives in each round of a ring all-reduce. There are 2*(size-1) rounds,
+// so a ring with a single rank has none. planHops requires 0 <= rank < size.
+func planHops(rank, size int) []ringHop {
+	hops := make([]ringHop, 2*(size-1))
 	for k := range hops {
-		hops[k] = Hop{
+		hops[k] = ringHop{
 			Send:   mod(rank-k, size),
 			Recv:   mod(rank-k-1, size),
 			Reduce: k < size-1,
 		}
 	}
 	return hops
-}
-
-// Picture returns a text diagram of the plans of all ranks, with one line per round. For example, "r0:0>+2" means that
-// rank 0 sends chunk 0, and receives chunk 2 and adds it. An "=" instead of the "+" means that the received chunk
-// overwrites the local one.
-func Picture(size int) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "ring size=%d\n----\n", size)
-	for k := range 2 * (size - 1) {
-		fmt.Fprintf(&b, "%d", k)
-		for rank := range size {
-			h := Plan(rank, size)[k]
-			does := "="
-			if h.Reduce {
-				does = "+"
-			}
-			fmt.Fprintf(&b, "  r%d:%d>%s%d", rank, h.Send, does, h.Recv)
-		}
-		b.WriteByte('\n')
-	}
-	return b.String()
 }
 
 // layout describes how a vector is split for a ring all-reduce. The vector is split into blocks, each block into one

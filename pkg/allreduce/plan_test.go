@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ func TestPlanPicture(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# rN:send>+recv; + adds what comes, = replaces by it\n\n")
 	for size := 1; size <= 5; size++ {
-		b.WriteString(Picture(size) + "\n")
+		b.WriteString(picture(size) + "\n")
 	}
 	const file = "testdata/plan.txt"
 	if *update {
@@ -38,9 +39,9 @@ func TestPlanPicture(t *testing.T) {
 func TestPlanSums(t *testing.T) {
 	for size := 1; size <= 9; size++ {
 		held := make([][]map[int]int, size) // rank, chunk -> whose part how often
-		plans := make([][]Hop, size)
+		plans := make([][]ringHop, size)
 		for r := range size {
-			plans[r] = Plan(r, size)
+			plans[r] = planHops(r, size)
 			for range size {
 				held[r] = append(held[r], map[int]int{r: 1})
 			}
@@ -119,4 +120,25 @@ func checkLayout(t *testing.T, l layout, per, window int) {
 	if at != l.elements {
 		t.Fatalf("%+v: the segments end at %d", l, at)
 	}
+}
+
+// picture returns a text diagram of the plans of all ranks, with one line per round. For example, "r0:0>+2" means that
+// rank 0 sends chunk 0, and receives chunk 2 and adds it. An "=" instead of the "+" means that the received chunk
+// overwrites the local one.
+func picture(size int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "ring size=%d\n----\n", size)
+	for k := range 2 * (size - 1) {
+		fmt.Fprintf(&b, "%d", k)
+		for rank := range size {
+			h := planHops(rank, size)[k]
+			does := "="
+			if h.Reduce {
+				does = "+"
+			}
+			fmt.Fprintf(&b, "  r%d:%d>%s%d", rank, h.Send, does, h.Recv)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
 }

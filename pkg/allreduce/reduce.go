@@ -34,43 +34,8 @@ func littleEndian() bool {
 	return binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 }
 
-// replace overwrites dst with a payload that is split into pieces. The pieces together must be exactly as long as dst.
-func replace[T number](dst []T, pieces [][]byte) {
-	b := bytesOf(dst)
-	for _, p := range pieces {
-		b = b[copy(b, p):]
-	}
-}
-
-// add adds a payload to dst, element by element. The payload may be split into pieces at any byte, and must be exactly
-// as long as dst. The function is equivalent to
-//
-//	for i := range dst {
-//		dst[i] += number i of the payload
-//	}
-func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
-	var split [4]byte // split collects the bytes of a number that spans several pieces.
-	held := 0         // held is the number of bytes collected in split so far.
-	for _, p := range pieces {
-		if held > 0 {
-			n := copy(split[held:], p)
-			p = p[n:]
-			held += n
-			if held < len(split) {
-				continue
-			}
-			addUnaligned(dst[:1], split[:])
-			dst, held = dst[1:], 0
-		}
-		whole := len(p) / 4
-		addWhole(e, dst[:whole], p[:4*whole])
-		dst = dst[whole:]
-		held = copy(split[:], p[4*whole:])
-	}
-}
-
-// addWhole adds the len(dst) numbers that are encoded in b to dst. Integers wrap around on overflow.
-func addWhole[T number](e *tensor.Engine, dst []T, b []byte) {
+// add adds the len(dst) numbers that are encoded in b to dst. Integers wrap around on overflow.
+func add[T number](e *tensor.Engine, dst []T, b []byte) {
 	x, aligned := numbersIn[T](b)
 	if !aligned {
 		addUnaligned(dst, b)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -79,9 +80,9 @@ func (o Options) withDefaults(size int) (Options, error) {
 // does.
 type Ring struct {
 	rank, size int
-	link       Link
+	link       ringlink.Link
 	opts       Options
-	hops       []Hop
+	hops       []ringHop
 	engine     *tensor.Engine // engine performs the additions on the calling goroutine.
 	done       uint64         // done counts the operations so far, and numbers them in message headers.
 	sent       int64          // sent counts the payload bytes that this rank has sent.
@@ -100,7 +101,7 @@ type Ring struct {
 }
 
 // New returns the Ring for the given rank in a ring of size ranks. The link may be nil if size is 1.
-func New(rank, size int, link Link, opts Options) (*Ring, error) {
+func New(rank, size int, link ringlink.Link, opts Options) (*Ring, error) {
 	if size < 1 || rank < 0 || rank >= size {
 		return nil, fmt.Errorf("allreduce: rank %d of %d: must be at least 0 and below the size", rank, size)
 	}
@@ -118,7 +119,7 @@ func New(rank, size int, link Link, opts Options) (*Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("allreduce: %w", err)
 	}
-	r := &Ring{rank: rank, size: size, link: link, opts: opts, hops: Plan(rank, size), engine: engine, plain: route{links: []Link{link}}}
+	r := &Ring{rank: rank, size: size, link: link, opts: opts, hops: planHops(rank, size), engine: engine, plain: route{links: []ringlink.Link{link}}}
 	for _, h := range r.hops {
 		r.plain.folds = append(r.plain.folds, fold{distance: 1, send: h.Send, recv: h.Recv, chunks: 1, reduce: h.Reduce})
 	}
@@ -153,7 +154,7 @@ func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
 	if r.selector != nil && r.broken == nil && len(v) > 0 {
 		return r.selector.sum(ctx, r, v)
 	}
-	return sum(ctx, r, v, Int32)
+	return sum(ctx, r, v, ringlink.Int32)
 }
 
 // SumFloat32 is like [Ring.SumInt32], but for float32. All ranks get bit-identical results. However, the order of the
@@ -162,7 +163,7 @@ func (r *Ring) SumFloat32(ctx context.Context, v []float32) error {
 	if err := r.finishPacked(ctx); err != nil {
 		return err
 	}
-	return sum(ctx, r, v, Float32)
+	return sum(ctx, r, v, ringlink.Float32)
 }
 
 // operation holds the state of one ring all-reduce in progress. It lives on the caller's stack.
@@ -170,11 +171,11 @@ type operation[T number] struct {
 	*Ring
 	Schedule
 	v       []T
-	kind    Kind
+	kind    ringlink.Kind
 	inPlace *inPlace // inPlace receives segments directly into v. It is nil if the link does not support that.
 }
 
-func sum[T number](ctx context.Context, r *Ring, v []T, kind Kind) error {
+func sum[T number](ctx context.Context, r *Ring, v []T, kind ringlink.Kind) error {
 	if r.broken != nil {
 		return fmt.Errorf("the ring broke earlier: %w", r.broken)
 	}
@@ -201,7 +202,7 @@ func (o *operation[T]) runInPlace(ctx context.Context) error {
 		return o.run(ctx)
 	}
 	o.inPlace = c.inPlace
-	o.inPlace.begin(bytesOf(o.v), o.Schedule, Header{Generation: o.opts.Generation, Operation: o.done, Kind: o.kind})
+	o.inPlace.begin(bytesOf(o.v), o.Schedule, ringlink.Header{Generation: o.opts.Generation, Operation: o.done, Kind: o.kind})
 	err := o.run(ctx)
 	if err != nil {
 		c.fail(err) // Break the connection to interrupt the reader, which may be blocked in the middle of a segment.
@@ -256,34 +257,30 @@ func (o *operation[T]) recv(ctx context.Context, t int) error {
 		return o.blame(o.rank-1, int(want.Round), err)
 	}
 	switch {
-	case s.inPlace:
+	case s.InPlace:
 	case hop.Reduce:
 		add(o.engine, part, s.Payload)
 	default:
-		replace(part, s.Payload)
+		copy(bytesOf(part), s.Payload)
 	}
 	return nil
 }
 
 // segment returns the header of segment number t, the part of the vector that the segment covers, and the plan for its
 // round. It describes an outgoing segment if sent is true, and an incoming segment otherwise.
-func (o *operation[T]) segment(t int, sent bool) (Header, []T, Hop) {
+func (o *operation[T]) segment(t int, sent bool) (ringlink.Header, []T, hop) {
 	h, lo, hi, hop := o.message(t, sent)
 	h.Generation, h.Operation, h.Kind = o.opts.Generation, o.done, o.kind
 	return h, o.v[lo:hi], hop
 }
 
 // check returns an error unless s has the expected header, and a payload of the length that the header declares.
-func check(s *Segment, want Header) error {
-	if err := match(s.Header, want); err != nil || s.inPlace {
+func check(s *ringlink.Segment, want ringlink.Header) error {
+	if err := ringlink.Match(s.Header, want); err != nil || s.InPlace {
 		return err
 	}
-	n := 0
-	for _, p := range s.Payload {
-		n += len(p)
-	}
-	if n != int(want.Bytes) {
-		return fmt.Errorf("%w: the header says %d bytes of numbers, %d came", ErrFrame, want.Bytes, n)
+	if n := len(s.Payload); n != int(want.Bytes) {
+		return fmt.Errorf("%w: the header says %d bytes of numbers, %d came", ringlink.ErrFrame, want.Bytes, n)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -62,7 +63,7 @@ func TestKillEveryRankInEveryRound(t *testing.T) {
 
 func killOne(t *testing.T, size, victim, round, block int) {
 	links := linktest.Ring(size)
-	links[victim].Fault = func(h allreduce.Header) error {
+	links[victim].Fault = func(h ringlink.Header) error {
 		if int(h.Round) == round && int(h.Block) == block && h.Segment == 1 {
 			return errKilled
 		}
@@ -155,7 +156,7 @@ func TestMismatchesAreNamed(t *testing.T) {
 				}
 				return
 			}
-			if !errors.Is(errs[0], allreduce.ErrFrame) || !strings.Contains(errs[0].Error(), c.want) {
+			if !errors.Is(errs[0], ringlink.ErrFrame) || !strings.Contains(errs[0].Error(), c.want) {
 				t.Errorf("rank 0: %v, want %q", errs[0], c.want)
 			}
 			if err := r0.SumInt32(t.Context(), make([]int32, 1)); err == nil || !strings.Contains(err.Error(), "broke earlier") {
@@ -205,7 +206,7 @@ func TestNewRefuses(t *testing.T) {
 	link := linktest.Ring(2)[0]
 	for _, c := range []struct {
 		rank, size int
-		link       allreduce.Link
+		link       ringlink.Link
 		opts       allreduce.Options
 		want       string
 	}{

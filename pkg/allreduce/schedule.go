@@ -1,12 +1,16 @@
 package allreduce
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
+)
 
 // Schedule lists the messages that one rank sends and receives in one ring all-reduce. A Ring executes the schedule,
 // and performance models use it to predict how long the all-reduce takes.
 type Schedule struct {
 	layout
-	hops []Hop
+	hops []ringHop
 }
 
 // NewSchedule returns the given rank's schedule for summing n > 0 numbers in a ring of at least two ranks. All ranks
@@ -19,7 +23,7 @@ func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
 	if err != nil {
 		return Schedule{}, fmt.Errorf("allreduce: %w", err)
 	}
-	return Schedule{newLayout(n, size, o.SegmentBytes/4, o.Window), Plan(rank, size)}, nil
+	return Schedule{newLayout(n, size, o.SegmentBytes/4, o.Window), planHops(rank, size)}, nil
 }
 
 // Messages returns the number of messages that the rank sends, which is also the number that it receives.
@@ -31,21 +35,21 @@ func (s Schedule) Ahead() int { return s.segments }
 
 // Sent returns the header of the t-th message that the rank sends. Only the fields for the message's position and
 // length are set.
-func (s Schedule) Sent(t int) Header {
+func (s Schedule) Sent(t int) ringlink.Header {
 	h, _, _, _ := s.message(t, true)
 	return h
 }
 
 // index returns the sequence number of the message with the Block, Round and Segment of h. The result ok is false if
 // any of them is out of range.
-func (s Schedule) index(h Header) (t int, ok bool) {
+func (s Schedule) index(h ringlink.Header) (t int, ok bool) {
 	ok = h.Block < uint32(s.blocks) && h.Round < uint32(len(s.hops)) && h.Segment < uint32(s.segments)
 	return (int(h.Block)*len(s.hops)+int(h.Round))*s.segments + int(h.Segment), ok
 }
 
 // message returns the header of message number t, the range [lo, hi) of the vector that it carries, and the plan for
 // its round. It describes an outgoing message if sent is true, and an incoming message otherwise.
-func (s Schedule) message(t int, sent bool) (h Header, lo, hi int, hop Hop) {
+func (s Schedule) message(t int, sent bool) (h ringlink.Header, lo, hi int, hop ringHop) {
 	segment, round := t%s.segments, t/s.segments%len(s.hops)
 	block := t / s.segments / len(s.hops)
 	hop = s.hops[round]
@@ -54,6 +58,6 @@ func (s Schedule) message(t int, sent bool) (h Header, lo, hi int, hop Hop) {
 		chunk = hop.Send
 	}
 	lo, hi = s.bounds(block, chunk, segment)
-	h = Header{Elements: uint64(s.elements), Block: uint32(block), Round: uint32(round), Segment: uint32(segment), Bytes: uint32(4 * (hi - lo))}
+	h = ringlink.Header{Elements: uint64(s.elements), Block: uint32(block), Round: uint32(round), Segment: uint32(segment), Bytes: uint32(4 * (hi - lo))}
 	return h, lo, hi, hop
 }

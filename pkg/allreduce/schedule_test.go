@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/linktest"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -15,9 +16,9 @@ func TestSchedule(t *testing.T) {
 	opts := allreduce.Options{SegmentBytes: 64, Window: 3}
 	for size := 2; size <= 5; size++ {
 		for _, n := range []int{1, size, 100, 1001} {
-			links, sent := linktest.Ring(size), make([][]allreduce.Header, size)
+			links, sent := linktest.Ring(size), make([][]ringlink.Header, size)
 			for rank, l := range links {
-				l.Fault = func(h allreduce.Header) error {
+				l.Fault = func(h ringlink.Header) error {
 					h.Kind = 0
 					sent[rank] = append(sent[rank], h)
 					return nil
@@ -34,7 +35,7 @@ func TestSchedule(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				var want []allreduce.Header
+				var want []ringlink.Header
 				for i := range s.Messages() {
 					want = append(want, s.Sent(i))
 				}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // selector picks the fastest all-reduce algorithm for each length of integer vector.
@@ -69,7 +71,7 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 		return w.first(ctx, r, v)
 	}
 	if a.sum == nil {
-		return sum(ctx, r, v, Int32)
+		return sum(ctx, r, v, ringlink.Int32)
 	}
 	// Do not time the algorithms on tiny vectors, because that would mostly measure the wait for the slowest rank.
 	if len(v) <= maxDoublingLen {
@@ -150,7 +152,7 @@ func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum fu
 // the first long vector that a ring sums.
 func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 	began, before := time.Now(), r.sent
-	if err := sum(ctx, r, v, Int32); err != nil {
+	if err := sum(ctx, r, v, ringlink.Int32); err != nil {
 		return err
 	}
 	if len(v) <= maxHalvingLen {
@@ -163,7 +165,7 @@ func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 // by sums v with the given algorithm, which is byRing or byAlternative.
 func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int) error {
 	if algorithm == byRing {
-		return sum(ctx, r, v, Int32)
+		return sum(ctx, r, v, ringlink.Int32)
 	}
 	r.broken = a.sum(ctx, r, v)
 	if r.broken == nil {

@@ -12,8 +12,7 @@ import (
 )
 
 // ServerCredentials wraps creds for use by the gRPC server that the hub belongs to. The wrapper hands the connections
-// of neighbours that use Join directly to the hub, bypassing the gRPC server. Without the wrapper, ServeRing still
-// serves these neighbours, but needs more CPU time.
+// of neighbours directly to the hub, and all other connections to the gRPC server.
 //
 // Call Stop on the hub after stopping the server.
 func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credentials.TransportCredentials {
@@ -27,7 +26,7 @@ func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credenti
 			// Ignore the error: both the neighbour and the local ring have already seen it.
 			_ = rawgrpc.Serve(conn, lockstepv1.Peer_Ring_FullMethodName, func(r *rawgrpc.Request) error {
 				r.SetPatience(time.Duration(h.patience.Load()))
-				return h.serve(r.Context(), newWireLeft(r), r.End)
+				return h.serve(r)
 			})
 		}()
 	})

@@ -3,13 +3,15 @@ package allreduce
 import (
 	"context"
 	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // route describes an all-reduce algorithm as a list of rounds, together with the links that the rounds use.
 type route struct {
 	// links holds the connections to the peers that are 1, 2, 4 … positions away in the ring. In a full mesh, it holds
 	// those to the peers that are 1, 2, 3 … positions away.
-	links []Link
+	links []ringlink.Link
 	folds []fold
 
 	remainder []int32 // remainder is a scratch vector for recursive doubling; see doublingRound.
@@ -34,7 +36,7 @@ func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	if conns == nil {
 		return err
 	}
-	s := &route{links: []Link{w.conn}, folds: folds(r.rank, r.size)}
+	s := &route{links: []ringlink.Link{w.conn}, folds: folds(r.rank, r.size)}
 	for _, c := range conns {
 		s.links = append(s.links, c)
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 )
 
 // keyAccepted is the response metadata key with which a rank confirms that it has accepted its left neighbour's stream.
@@ -25,8 +26,7 @@ var errNotTaken = errors.New("it answered without taking the stream")
 // dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. The argument
 // reach is the time limit for establishing a network connection. Once connected, dialRight waits until the neighbour
 // accepts the stream or ctx ends.
-func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) error {
-	c.dialer = d
+func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d *wireDialer) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	late := time.AfterFunc(reach, func() {
@@ -122,7 +122,7 @@ func (c *Conn) awaitLeft(ctx context.Context) error {
 
 // serve accepts the left neighbour's stream and receives segments from it until either side ends it. It returns the
 // stream's final gRPC status.
-func (c *Conn) serve(stream leftStream) error {
+func (c *Conn) serve(stream *wireLeft) error {
 	if err := stream.accept(); err != nil {
 		return err
 	}
@@ -154,13 +154,13 @@ func (c *Conn) serve(stream leftStream) error {
 
 // read receives segments from the left neighbour and queues them in c.in until the stream or the connection ends. It
 // returns the reason, which is ErrLeft if the neighbour left cleanly.
-func (c *Conn) read(stream leftStream) error {
+func (c *Conn) read(stream *wireLeft) error {
 	for {
 		s, err := stream.recv(c.inPlace)
 		switch {
 		case errors.Is(err, io.EOF):
 			return ErrLeft
-		case errors.Is(err, ErrFrame):
+		case errors.Is(err, ringlink.ErrFrame):
 			return err
 		case err != nil:
 			return fmt.Errorf("lost: %w", err)

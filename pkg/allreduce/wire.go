@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -23,7 +24,7 @@ import (
 // shared memory. A doorbell is recognized by its length alone, and its content is ignored.
 const doorbellSize = 4
 
-// wireDialer implements dialer with package rawgrpc, which needs less CPU time than grpc-go.
+// wireDialer opens streams to the right neighbour with package rawgrpc, which needs less CPU time than grpc-go.
 type wireDialer struct {
 	address  string
 	creds    credentials.TransportCredentials
@@ -35,10 +36,12 @@ type wireDialer struct {
 	up       atomic.Bool
 }
 
+// reached reports whether a network connection to the neighbour is established.
 func (d *wireDialer) reached() bool { return d.up.Load() }
-func (d *wireDialer) close() error  { return nil }
 
-func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, err error) {
+// open opens a stream and returns once the neighbour has accepted it. The context limits only this wait, and not
+// the lifetime of the stream. An error with the gRPC code Unavailable means that a retry may succeed.
+func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ *wireRight, err error) {
 	raw, err := d.dialer.DialContext(ctx, "tcp", d.address)
 	if err != nil {
 		return nil, unavailable(err)
@@ -82,7 +85,7 @@ func sameMachine(conn net.Conn) bool {
 
 // callRight calls Peer.Ring on conn and waits until the neighbour accepts the stream. The argument m is the shared
 // memory region that md offers to the neighbour, or nil. The region is released if the neighbour does not accept it.
-func (d *wireDialer) callRight(conn net.Conn, md metadata.MD, m *shm.Region) (rightStream, error) {
+func (d *wireDialer) callRight(conn net.Conn, md metadata.MD, m *shm.Region) (*wireRight, error) {
 	r := &wireRight{memory: m}
 	answer, err := r.call(conn, md, d.patience)
 	if err == nil && len(answer.Get(keyAccepted)) == 0 {
@@ -107,10 +110,11 @@ func unavailable(err error) error {
 	return status.Error(codes.Unavailable, err.Error())
 }
 
-// wireRight implements rightStream, the outgoing stream to the next rank, with package rawgrpc.
+// wireRight is the outgoing stream to the right neighbour. One goroutine may call send while another is blocked in
+// wait.
 type wireRight struct {
 	*rawgrpc.Call
-	head   [HeaderSize]byte
+	head   [ringlink.HeaderSize]byte
 	memory *shm.Region // memory is the region shared with the neighbour, or nil.
 }
 
@@ -127,7 +131,9 @@ func (r *wireRight) call(conn net.Conn, md metadata.MD, patience time.Duration) 
 	return answer, nil
 }
 
-func (r *wireRight) send(h Header, payload []byte) error {
+// send writes one segment and returns once payload may be overwritten. It blocks for as long as the neighbour
+// accepts no data, and only hangUp interrupts it.
+func (r *wireRight) send(h ringlink.Header, payload []byte) error {
 	h.Put(r.head[:])
 	if r.memory == nil {
 		return r.Send(r.head[:], payload)
@@ -142,21 +148,28 @@ func (r *wireRight) send(h Header, payload []byte) error {
 	return err
 }
 
+// closeSend notifies the neighbour that this rank is leaving the ring cleanly.
 func (r *wireRight) closeSend() error { return r.CloseSend() }
-func (r *wireRight) wait() error      { return r.Wait() }
-func (r *wireRight) hangUp()          { r.Close() }
 
+// wait blocks until the neighbour ends the stream, and returns the final status. Both nil and the gRPC code Aborted
+// mean that the neighbour left cleanly.
+func (r *wireRight) wait() error { return r.Wait() }
+
+// hangUp aborts the stream immediately. It may be called more than once.
+func (r *wireRight) hangUp() { r.Close() }
+
+// release frees the stream's memory. It must be called only after the last send has returned.
 func (r *wireRight) release() {
 	if r.memory != nil {
 		r.memory.Close()
 	}
 }
 
-// wireLeft implements leftStream, the incoming stream from the previous rank, with package rawgrpc.
+// wireLeft is the stream that the left neighbour has opened.
 type wireLeft struct {
 	request *rawgrpc.Request
 	memory  *shm.Region // memory is the region shared with the neighbour, or nil.
-	head    [HeaderSize]byte
+	head    [ringlink.HeaderSize]byte
 	spare   chan *inSegment
 }
 
@@ -164,6 +177,7 @@ func newWireLeft(r *rawgrpc.Request) *wireLeft {
 	return &wireLeft{request: r, spare: make(chan *inSegment, 2*DefaultWindow)}
 }
 
+// accept notifies the neighbour that its stream has been accepted.
 func (l *wireLeft) accept() error {
 	md, _ := metadata.FromIncomingContext(l.request.Context())
 	answer := metadata.Pairs(keyAccepted, "1")
@@ -177,7 +191,11 @@ func (l *wireLeft) accept() error {
 	return l.request.Accept(answer)
 }
 
-func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
+// recv returns the next message from the network stream, or io.EOF if the neighbour has left cleanly. The message
+// is either a segment or a wakeup message (a doorbell), which has Kind 0 and signals new data in shared memory. If
+// possible, recv writes the payload directly into the vector that is being summed, which its argument gives access
+// to.
+func (l *wireLeft) recv(into *inPlace) (*ringlink.Segment, error) {
 	n, err := l.request.Next()
 	if err != nil {
 		return nil, err
@@ -186,34 +204,37 @@ func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	// checks shared memory again.
 	if l.memory != nil && n == doorbellSize {
 		s := l.segment()
-		s.Header = Header{}
+		s.Header = ringlink.Header{}
 		return &s.Segment, l.request.Read(l.head[:n])
 	}
-	head := l.head[:min(n, HeaderSize)]
+	head := l.head[:min(n, ringlink.HeaderSize)]
 	if err := l.request.Read(head); err != nil {
 		return nil, err
 	}
-	h, err := ParseHeader(head, n)
+	h, err := ringlink.ParseHeader(head, n)
 	if err != nil {
 		return nil, err
 	}
 	if h.Bytes > MaxSegmentBytes {
-		return nil, fmt.Errorf("%w: a segment of %d bytes, at most %d", ErrFrame, h.Bytes, MaxSegmentBytes)
+		return nil, fmt.Errorf("%w: a segment of %d bytes, at most %d", ringlink.ErrFrame, h.Bytes, MaxSegmentBytes)
 	}
 	s := l.segment()
 	s.Header, s.Payload = h, nil
 	// Try to read the payload directly into the vector, and otherwise buffer it.
-	s.inPlace, err = into.receive(h, l.request)
-	if s.inPlace {
+	s.InPlace, err = into.receive(h, l.request)
+	if s.InPlace {
 		return &s.Segment, err
 	}
 	return &s.Segment, l.request.Read(s.own(int(h.Bytes)))
 }
 
+// near reports whether the neighbour sends its segments through shared memory.
 func (l *wireLeft) near() bool { return l.memory != nil }
 
-// take implements leftStream.
-func (l *wireLeft) take(spin time.Duration) (*Segment, error) {
+// take returns the next segment from shared memory, polling for at most the duration spin. It returns nil if none
+// arrives. The caller must then wait for recv, which delivers either the segment itself or a wakeup message (a
+// doorbell), after which take should be called again.
+func (l *wireLeft) take(spin time.Duration) (*ringlink.Segment, error) {
 	if l.memory == nil {
 		return nil, nil
 	}
@@ -221,7 +242,7 @@ func (l *wireLeft) take(spin time.Duration) (*Segment, error) {
 		head, slot, ok, err := l.memory.Receive()
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%w: %w", ErrFrame, err)
+			return nil, fmt.Errorf("%w: %w", ringlink.ErrFrame, err)
 		case ok && slot == shm.NoSlot:
 			return nil, nil
 		case ok:
@@ -234,8 +255,8 @@ func (l *wireLeft) take(spin time.Duration) (*Segment, error) {
 }
 
 // inSlot returns a segment whose payload points into the given slot of the shared memory.
-func (l *wireLeft) inSlot(head shm.Header, slot uint32) (*Segment, error) {
-	h, err := ParseHeader(head[:], HeaderSize+int(binary.LittleEndian.Uint32(head[HeaderSize-4:])))
+func (l *wireLeft) inSlot(head shm.Header, slot uint32) (*ringlink.Segment, error) {
+	h, err := ringlink.ParseHeader(head[:], ringlink.HeaderSize+int(binary.LittleEndian.Uint32(head[ringlink.HeaderSize-4:])))
 	if err != nil {
 		l.memory.Release(slot)
 		return nil, err
@@ -256,7 +277,7 @@ func (l *wireLeft) segment() *inSegment {
 	}
 	s := &inSegment{}
 	s.Free = func() {
-		s.inPlace = false
+		s.InPlace = false
 		if s.from != nil {
 			s.from.Release(s.slot)
 			s.from = nil
@@ -269,6 +290,8 @@ func (l *wireLeft) segment() *inSegment {
 	return s
 }
 
+// release frees the stream's memory as soon as all received segments have been freed. It must be called only after
+// the last receive has returned.
 func (l *wireLeft) release() {
 	if l.memory != nil {
 		l.memory.Close()
@@ -277,8 +300,7 @@ func (l *wireLeft) release() {
 
 // inSegment is a reusable received segment. Its payload is either in its own buffer or in a slot of shared memory.
 type inSegment struct {
-	Segment
-	pieces [1][]byte   // pieces is the backing array of Payload.
+	ringlink.Segment
 	memory []byte      // memory is the segment's own buffer.
 	from   *shm.Region // from is the shared memory region that holds the payload, or nil.
 	slot   uint32      // slot is the index of the shared memory slot that holds the payload.
@@ -289,14 +311,13 @@ func (s *inSegment) own(n int) []byte {
 	if cap(s.memory) < n {
 		s.memory = make([]byte, n)
 	}
-	s.pieces[0] = s.memory[:n]
-	s.Payload = s.pieces[:]
-	return s.pieces[0]
+	s.Payload = s.memory[:n]
+	return s.Payload
 }
 
 // view points the payload at the given slot of the shared memory region m, without copying. Freeing the segment
 // releases the slot.
 func (s *inSegment) view(m *shm.Region, slot uint32) {
-	s.pieces[0] = m.Slot(slot)[:s.Header.Bytes]
-	s.Payload, s.from, s.slot = s.pieces[:], m, slot
+	s.Payload = m.Slot(slot)[:s.Header.Bytes]
+	s.from, s.slot = m, slot
 }

@@ -26,14 +26,20 @@ import (
 // chunkBytes is the maximum size of the chunks in which training states and models are sent.
 const chunkBytes = 1 << 20
 
-// peerServer implements the Peer and Inspection gRPC services. Other workers call Peer to form a ring and to copy the
-// training state. Coordinators call both services, to fetch a model, to run it on test data, and to read the worker's
+// These are the sizes of gRPC's flow-control window and of its socket buffers, in bytes.
+const (
+	streamWindow = 16 << 20
+	socketBuffer = 512 << 10
+)
+
+// peerServer implements the Peer and Inspection gRPC services. Other workers call Peer to copy the training state,
+// while the all-reduce hub serves their Peer.Ring calls.
+// Coordinators call both services, to fetch a model, to run it on test data, and to read the worker's
 // timeline.
 type peerServer struct {
 	pb.UnimplementedPeerServer
 	pb.UnimplementedInspectionServer
 	pb.UnimplementedConversionServer
-	hub     *allreduce.Hub
 	exports *exports
 	// timeout is how long FetchState waits for the requested state to be published.
 	timeout  time.Duration
@@ -48,8 +54,17 @@ type peerServer struct {
 // newServer returns the worker's gRPC server. Its keepalive timeout is very long, because clients may stop reading
 // while they wait for their disks, and they enforce their own deadlines.
 func newServer(hub *allreduce.Hub, creds credentials.TransportCredentials) *grpc.Server {
-	return grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(maxRequest), grpc.Creds(hub.ServerCredentials(creds)),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: time.Hour}))...)
+	return grpc.NewServer(
+		grpc.Creds(hub.ServerCredentials(creds)),
+		grpc.WaitForHandlers(true),
+		grpc.MaxRecvMsgSize(maxRequest),
+		grpc.InitialWindowSize(streamWindow),
+		grpc.InitialConnWindowSize(streamWindow),
+		grpc.ReadBufferSize(socketBuffer),
+		grpc.WriteBufferSize(socketBuffer),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: time.Hour}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+	)
 }
 
 func (p *peerServer) register(server *grpc.Server) {
@@ -58,9 +73,6 @@ func (p *peerServer) register(server *grpc.Server) {
 	pb.RegisterConversionServer(server, p)
 	pb.RegisterLinksServer(server, linksServer{})
 }
-
-// Ring serves the connection from the left neighbour in a ring.
-func (p *peerServer) Ring(stream pb.Peer_RingServer) error { return p.hub.ServeRing(stream) }
 
 // FetchState streams this worker's training state to a rank that needs to catch up.
 func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchStateServer) error {

@@ -245,7 +245,7 @@ func (w *worker) beginJob(job string) (done func()) {
 // register adds the services of a worker to its server.
 func (w *worker) register(server *grpc.Server, others *peers) {
 	pb.RegisterFilesServer(server, w.disk.Server())
-	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w),
+	(&peerServer{exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w),
 		withUnfinished: w.withUnfinished, times: w.times, cpuWait: w.cpuWait}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
 	pb.RegisterLinkMeterServer(server, linkMeter{endpoint: others.endpoint})

@@ -1,5 +1,5 @@
 // Package linktest helps to test code that uses package allreduce. It provides in-memory links with fault injection,
-// and a conformance suite that every implementation of allreduce.Link must pass.
+// and a conformance suite that every implementation of ringlink.Link must pass.
 package linktest
 
 import (
@@ -9,18 +9,19 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
 // ErrCut is the error that Send and Recv return after a link has been closed or cut by an injected fault.
 var ErrCut = errors.New("link cut")
 
-// Mem is an in-memory allreduce.Link for one rank. It does not allocate in steady state.
+// Mem is an in-memory ringlink.Link for one rank. It does not allocate in steady state.
 //
 // If Fault is set, it is called before every Send. When it returns an error, the connections to both neighbours are
 // cut, as if the rank had crashed.
 type Mem struct {
-	Fault func(h allreduce.Header) error
+	Fault func(h ringlink.Header) error
 
 	right, left          *edge
 	sendTimer, recvTimer *time.Timer
@@ -28,8 +29,8 @@ type Mem struct {
 
 // edge is the one-way channel from a rank to its right neighbour.
 type edge struct {
-	data chan *allreduce.Segment
-	free chan *allreduce.Segment
+	data chan *ringlink.Segment
+	free chan *ringlink.Segment
 	once sync.Once
 	cut  chan struct{}
 }
@@ -39,8 +40,8 @@ func Ring(size int) []*Mem {
 	edges := make([]*edge, size)
 	for i := range edges {
 		edges[i] = &edge{
-			data: make(chan *allreduce.Segment, allreduce.DefaultWindow),
-			free: make(chan *allreduce.Segment, 2*allreduce.DefaultWindow),
+			data: make(chan *ringlink.Segment, allreduce.DefaultWindow),
+			free: make(chan *ringlink.Segment, 2*allreduce.DefaultWindow),
 			cut:  make(chan struct{}),
 		}
 	}
@@ -57,8 +58,8 @@ func stopped() *time.Timer {
 	return t
 }
 
-// Send implements allreduce.Link.
-func (m *Mem) Send(ctx context.Context, wait time.Duration, h allreduce.Header, payload []byte) error {
+// Send implements ringlink.Link.
+func (m *Mem) Send(ctx context.Context, wait time.Duration, h ringlink.Header, payload []byte) error {
 	if m.Fault != nil {
 		if err := m.Fault(h); err != nil {
 			m.cut()
@@ -85,8 +86,8 @@ func (m *Mem) Send(ctx context.Context, wait time.Duration, h allreduce.Header, 
 	}
 }
 
-// Recv implements allreduce.Link.
-func (m *Mem) Recv(ctx context.Context, wait time.Duration) (*allreduce.Segment, error) {
+// Recv implements ringlink.Link.
+func (m *Mem) Recv(ctx context.Context, wait time.Duration) (*ringlink.Segment, error) {
 	m.recvTimer.Reset(wait)
 	defer m.recvTimer.Stop()
 	select {
@@ -121,12 +122,12 @@ func (m *Mem) cut() {
 }
 
 // segment copies a header and its payload into a Segment, reusing a freed Segment if there is one.
-func (e *edge) segment(h allreduce.Header, payload []byte) *allreduce.Segment {
-	var s *allreduce.Segment
+func (e *edge) segment(h ringlink.Header, payload []byte) *ringlink.Segment {
+	var s *ringlink.Segment
 	select {
 	case s = <-e.free:
 	default:
-		s = &allreduce.Segment{Payload: make([][]byte, 1)}
+		s = &ringlink.Segment{}
 		s.Free = func() {
 			select {
 			case e.free <- s:
@@ -135,6 +136,6 @@ func (e *edge) segment(h allreduce.Header, payload []byte) *allreduce.Segment {
 		}
 	}
 	s.Header = h
-	s.Payload[0] = append(s.Payload[0][:0], payload...)
+	s.Payload = append(s.Payload[:0], payload...)
 	return s
 }

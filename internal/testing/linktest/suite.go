@@ -10,16 +10,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/ringlink"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
 // Link is a link that a test can close.
 type Link interface {
-	allreduce.Link
+	ringlink.Link
 	Close() error
 }
 
-// Run checks that the links created by connect satisfy the contract of allreduce.Link and work with allreduce.Ring. The
+// Run checks that the links created by connect satisfy the contract of ringlink.Link and work with allreduce.Ring. The
 // function connect must return the links of a new ring in order of rank. The suite closes them.
 func Run(t *testing.T, connect func(t *testing.T, size int) []Link) {
 	fresh := func(t *testing.T, size int) []Link {
@@ -69,12 +70,12 @@ func together(t *testing.T, links []Link, f func(rank int, l Link) error) {
 }
 
 // message returns a header and an n-byte payload of test data, which differ for each rank and each message index i.
-func message(rank, i, n int) (allreduce.Header, []byte) {
+func message(rank, i, n int) (ringlink.Header, []byte) {
 	p := make([]byte, n)
 	for j := range p {
 		p[j] = byte(7*j + 31*i + 101*rank)
 	}
-	return allreduce.Header{Generation: 9, Operation: uint64(i), Elements: uint64(rank), Kind: allreduce.Int32, Bytes: uint32(n)}, p
+	return ringlink.Header{Generation: 9, Operation: uint64(i), Elements: uint64(rank), Kind: ringlink.Int32, Bytes: uint32(n)}, p
 }
 
 // order checks that segments of any size arrive intact and in order, and that the sender may overwrite a payload as
@@ -94,7 +95,7 @@ func order(t *testing.T, links []Link) {
 			if err != nil {
 				return err
 			}
-			if s.Header != want || !bytes.Equal(bytes.Join(s.Payload, nil), bytesWant) {
+			if s.Header != want || !bytes.Equal(s.Payload, bytesWant) {
 				return fmt.Errorf("message %d of %d bytes is not what was sent; header %+v", i, n, s.Header)
 			}
 			s.Free()

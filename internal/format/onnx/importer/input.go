@@ -18,7 +18,7 @@ import (
 var ErrDynamicShape = errors.New("the file leaves the size of a record open")
 
 // findInput finds the input of the network, and the shape and type of its records.
-func (im *importer) findInput(recordShape []int) error {
+func (im *importer) findInput(given []int) error {
 	var inputs []*pb.ValueInfoProto
 	for _, in := range im.m.Graph.GetInput() {
 		// Old files also list their initializers as inputs, so skip those.
@@ -39,7 +39,7 @@ func (im *importer) findInput(recordShape []int) error {
 	if len(dims) > 0 && dims[0].GetDimValue() > 0 && dims[0].GetDimValue() <= maxRecord {
 		im.batchSize, im.dynamicBatch = int(dims[0].GetDimValue()), false
 	}
-	shape, err := im.recordShape(dims, recordShape)
+	shape, err := im.recordShape(dims, given)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package allreduce
+package ringlink
 
 import (
 	"encoding/binary"
@@ -97,9 +97,9 @@ func ParseHeader(b []byte, size int) (Header, error) {
 	return h, nil
 }
 
-// match returns nil if the received header equals the expected header. Otherwise it returns an error that describes the
+// Match returns nil if the received header equals the expected header. Otherwise it returns an error that describes the
 // most informative difference.
-func match(got, want Header) error {
+func Match(got, want Header) error {
 	if got == want {
 		return nil
 	}
