@@ -268,7 +268,7 @@ func (o *operation[T]) recv(ctx context.Context, t int) error {
 
 // segment returns the header of segment number t, the part of the vector that the segment covers, and the plan for its
 // round. It describes an outgoing segment if sent is true, and an incoming segment otherwise.
-func (o *operation[T]) segment(t int, sent bool) (ringlink.Header, []T, hop) {
+func (o *operation[T]) segment(t int, sent bool) (ringlink.Header, []T, ringHop) {
 	h, lo, hi, hop := o.message(t, sent)
 	h.Generation, h.Operation, h.Kind = o.opts.Generation, o.done, o.kind
 	return h, o.v[lo:hi], hop
