@@ -16,11 +16,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
-	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // Job is the job file from which the trials of a search are derived.
@@ -66,7 +66,7 @@ func (j *Job) Study(s *tune.Search, parallel int) *tune.Study {
 // Objective returns the metric and the split by which the search ranks its trials. It uses the validation set if there
 // is one, then the test set, and otherwise the training set.
 func (j *Job) Objective(s *tune.Search) tune.Objective {
-	o := tune.Objective{Metric: s.Metric, Split: "training", Maximize: objective.HigherIsBetter(s.Metric)}
+	o := tune.Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
 	switch data := &j.Resolved.Data; {
 	case !data.Validation.IsZero():
 		o.Split = "validation"

@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tagged"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/text"
-	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -101,7 +100,7 @@ func Decode(section map[string]any) (Spec, error) {
 		}
 	}
 	data := nn.Field{Name: "data", Type: nn.TypeFormat}
-	args, wrong := schema.Check("", map[string]any{data.Name: given}, []nn.Field{data}, Catalogue())
+	args, wrong := nn.Check("", map[string]any{data.Name: given}, []nn.Field{data}, Catalogue())
 	if len(wrong) > 0 {
 		return Spec{}, errorsOf(wrong)
 	}
@@ -146,7 +145,7 @@ func NewSpec(n nn.Node) (Spec, error) {
 	return spec, nil
 }
 
-// errorsOf converts the validation errors from schema.Check to Errors.
+// errorsOf converts the validation errors from nn.Check to Errors.
 func errorsOf(errs nn.Errors) Errors {
 	var out Errors
 	for _, e := range errs {
