@@ -125,6 +125,8 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 record: build # record what later releases must keep: stored data, hashes, the wire format, the manual (Debian: jq, curl, zip, unzip)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	internal/testing/e2e/testdata/frozen/record.sh bin/lockstep
+	git archive -9 -o internal/testing/compat/testdata/manual.zip HEAD README.md 'docs/*.md' 'examples/*.md' 'examples/*/*.go' \
+		':!*_test.go' ':!docs/development' ':!docs/changelog' ':!docs/packages.md'
 	go test -count=1 ./internal/testing/compat -record
 
 lint: ## run gofmt, go vet and staticcheck

@@ -58,6 +58,10 @@ const (
 	groupMachine = "machine"
 )
 
+// Commands returns the root command of a program without custom layers, so that other packages can inspect the commands
+// and their flags.
+func Commands() *cobra.Command { return Program{}.root() }
+
 func (p Program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "lockstep",

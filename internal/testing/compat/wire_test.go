@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -13,16 +14,19 @@ import (
 // During a rolling upgrade, machines of the last release exchange messages with this one. The fields, enum values and
 // methods that they know must keep their names, numbers and types. New ones may be added.
 func TestWireFormatStays(t *testing.T) {
-	var now []string
-	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_lockstep_v1_types_proto.Package(), func(file protoreflect.FileDescriptor) bool {
-		now = append(now, wireFormat(file)...)
-		return true
-	})
-
-	for _, line := range lostLines(t, "testdata/wire.txt", now) {
+	for _, line := range lostLines(t, "testdata/wire.txt", wireLines()) {
 		t.Errorf("the last release knows %q, which has changed or is gone. Restore it. If that release never relies on it, "+
 			"reserve its number instead, and delete the line from testdata/wire.txt", line)
 	}
+}
+
+// wireLines returns the wire format of all .proto files.
+func wireLines() (lines []string) {
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_lockstep_v1_types_proto.Package(), func(file protoreflect.FileDescriptor) bool {
+		lines = append(lines, wireFormat(file)...)
+		return true
+	})
+	return lines
 }
 
 // wireFormat lists everything in a file that the other end of a connection relies on.
@@ -86,4 +90,17 @@ func each[D any](list interface {
 			}
 		}
 	}
+}
+
+// rpcNames returns the services with their methods, and the messages with their fields, such as "Jobs" and "Jobs.Submit".
+func rpcNames() (names []string) {
+	protoregistry.GlobalTypes.RangeMessages(func(message protoreflect.MessageType) bool {
+		names = append(names, string(message.Descriptor().FullName())) // A message without fields has no line below.
+		return true
+	})
+	for _, member := range mentions(`lockstep\.v1\.([\w.]+)`, strings.Join(wireLines(), "\n")) {
+		owner, _, _ := strings.Cut(member, ".")
+		names = append(names, owner, member)
+	}
+	return names
 }
