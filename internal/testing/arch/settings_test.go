@@ -13,7 +13,7 @@ const trainingSetting = `(optimizer|schedule|groups|global_batch|lanes|epochs|st
 
 // A default that is written anywhere else looks like the user's choice, and has no version.
 func TestOnlyTheResolverChoosesTrainingSettings(t *testing.T) {
-	free := regexp.MustCompile(`^(internal/(resolve|task|bench|gen|testing)|bench|examples)/`)
+	free := regexp.MustCompile(`^(internal/(jobs/resolve|task|bench|gen|testing)|bench|examples)/`)
 	unused := map[string]string{
 		"internal/cli/modelcmd/precision.go":  "the precision of predictions",
 		"internal/workflow/tuning/tuning.go":  "the user's flag --lr",

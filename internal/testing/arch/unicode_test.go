@@ -13,7 +13,7 @@ import (
 var anyUnicode = []string{
 	"bench", "examples", "internal/bench", "internal/gen", "internal/testing",
 	"internal/cli", "internal/userio/config", "internal/history/provenance", "internal/workflow/tuning", "internal/base/remedy", "internal/base/suggest",
-	"internal/storage", "internal/tracking", "internal/transport", "pkg/coordinator",
+	"internal/storage", "internal/tracking", "internal/transport", "internal/web", "pkg/coordinator",
 	"internal/base/unicode15", "internal/format/selftest", // these pin and check the tables
 }
 
