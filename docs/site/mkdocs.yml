@@ -29,16 +29,9 @@ markdown_extensions:
 
 validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn}
 
-# Most of these pages are pointers from the old addresses that released programs print.
 not_in_nav: |
   /examples/*/data/
   /python/
-  /docs/*.md
-  !/docs/README.md
-  /docs/guides/
-  /docs/job/
-  /docs/reference/backups.md
-  /docs/reference/job-spec.md
 
 nav:
   - Start:

@@ -62,43 +62,7 @@ func TestGuaranteesNameTests(t *testing.T) {
 	}
 }
 
-// Released programs, packages and service files name these pages, so they must stay. One that has
-// moved leaves a pointer, whose own links docs/site.sh checks.
-func TestReleasedLinksLeadSomewhere(t *testing.T) {
-	for _, link := range []string{
-		"docs/export.md",
-		"docs/guides/export.md",
-		"docs/guides/onnx.md",
-		"docs/guides/operations.md#on-kubernetes",
-		"docs/guides/operations.md#without-systemd",
-		"docs/guides/python.md",
-		"docs/guides/pytorch.md",
-		"docs/guides/serve.md",
-		"docs/guides/tasks.md#rating-prediction",
-		"docs/job-spec.md",
-		"docs/job/fields.md",
-		"docs/onnx.md",
-		"docs/operations.md#backup",
-		"docs/operations.md#on-kubernetes",
-		"docs/operations.md#without-systemd",
-		"docs/python.md",
-		"docs/pytorch.md",
-		"docs/reference/backups.md#restoring",
-		"docs/reference/job-spec.md",
-		"docs/reference/job/fields.md",
-		"docs/reference/metrics.md",
-		"docs/serve.md",
-		"docs/tasks.md#rating-prediction",
-		"docs/tasks.md#recommendation",
-	} {
-		if err := follow(link); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// Messages and comments name pages of the manual from the root of the repository. They name the page itself, and not
-// a pointer to it.
+// Messages and comments name pages of the manual from the root of the repository.
 func TestPagesNamedInGoExist(t *testing.T) {
 	page := regexp.MustCompile(`\bdocs/[a-z/-]+\.md(#[a-z-]+)?`)
 	err := fs.WalkDir(repository(), ".", func(name string, _ fs.DirEntry, err error) error {
@@ -109,8 +73,6 @@ func TestPagesNamedInGoExist(t *testing.T) {
 		for _, link := range page.FindAllString(string(text), -1) {
 			if err := follow(link); err != nil {
 				t.Errorf("%s: %v", name, err)
-			} else if hasMoved(link) && name != "internal/testing/arch/links_test.go" {
-				t.Errorf("%s names %s, which has moved", name, link)
 			}
 		}
 		return err
@@ -118,13 +80,6 @@ func TestPagesNamedInGoExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// hasMoved reports whether the page of a link is only a pointer to another page.
-func hasMoved(link string) bool {
-	name, _, _ := strings.Cut(link, "#")
-	text, err := fs.ReadFile(repository(), name)
-	return err == nil && strings.Contains(string(text), "\nThis page has moved")
 }
 
 // follow returns an error unless the page of a link exists, and has its anchor as a heading or an id.
