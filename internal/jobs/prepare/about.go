@@ -27,8 +27,8 @@ const (
 	maxClasses = 200
 )
 
-// About returns a summary of the job's network and data. The job must have been created by [New], because [Fit] does
-// not read the data.
+// About returns a summary of the job's network and data. The job must have been created by [New], because [FitOutline]
+// does not read the data.
 func (j *Job) About() *About {
 	a := &About{Input: j.Train.Manifest.Input.Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
 	a.Layers = a.Layers[:min(len(a.Layers), maxLayers)]

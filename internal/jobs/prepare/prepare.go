@@ -4,8 +4,8 @@
 // # Entry points
 //
 // [New] reads every record of the data files to compute checksums and normalization statistics. It stores the results
-// in manifests, which describe the data and are sent along with the job. Workers call [Fit], which takes those
-// manifests instead of reading the data.
+// in manifests, which describe the data and are sent along with the job. Workers call [FitOutline], which takes
+// those manifests instead of reading the data.
 //
 // [Outline] and [FitOutline] do the same without keeping the initial weights in memory. Coordinators use them, as do
 // the commands that only validate a job. Workers use them until they know that the job fits into their memory.
@@ -75,7 +75,7 @@ type Job struct {
 	// It is false if the evaluation records were split off from training data that may have changed since the model in
 	// start.weights was trained. That model has then seen most of the evaluation records.
 	FairStart bool
-	// Data summarizes the data that [New] read. It is nil for a job created by [Fit].
+	// Data summarizes the data that [New] read. It is nil for a job created by [FitOutline].
 	Data *dataset.Summary
 	// Table holds the inferred column types if [New] chose the model for a table automatically. Otherwise it is nil.
 	Table *profile.Table
@@ -174,14 +174,11 @@ func (j *Job) Naive() map[string]float64 {
 	return j.Train.Manifest.Naive
 }
 
-// Fit builds a job's network from manifests that describe its data, without reading the records. Workers call it with
-// the manifests that [New] computed.
-func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
-	return refit(spec, root, data, (*Job).loadWeights)
-}
-
-// FitOutline is like [Fit], but does not keep the initial weights in memory. If the job states the checksum of a weight
-// file, FitOutline reads only that file's header, and [Job.WithWeights] verifies the checksum later.
+// FitOutline builds a job's network from manifests that describe its data, without reading the records. Workers call it
+// with the manifests that [New] computed.
+//
+// It does not keep the initial weights in memory. If the job states the checksum of a weight file, FitOutline reads
+// only that file's header, and [Job.WithWeights] verifies the checksum later.
 func FitOutline(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return refit(spec, root, data, (*Job).outlineShapes)
 }

@@ -124,3 +124,8 @@ func TestNaive(t *testing.T) {
 		t.Errorf("no series: %v, %v", j.Naive(), err)
 	}
 }
+
+// Fit is like [FitOutline], but also loads the initial weights.
+func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
+	return refit(spec, root, data, (*Job).loadWeights)
+}

@@ -205,26 +205,6 @@ func (c *Cluster) start(ctx context.Context) (err error) {
 	return c.WaitReady(ctx, c.config.Workers)
 }
 
-// AddWorker starts another worker, with env added to its environment. It does not
-// wait until the worker has joined the cluster.
-func (c *Cluster) AddWorker(env ...string) (*Process, error) {
-	addresses, err := c.reserve(1)
-	if err != nil {
-		return nil, err
-	}
-	n := 1
-	for _, p := range c.Processes() {
-		if strings.HasPrefix(p.Name, "w") {
-			n++
-		}
-	}
-	name := fmt.Sprintf("w%d", n)
-	if err := c.startWorker(name, addresses[0], env); err != nil {
-		return nil, err
-	}
-	return c.Process(name), nil
-}
-
 // metered reports whether workers serve metrics.
 func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers <= metricsPort }
 

@@ -99,14 +99,11 @@ func TestStartStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.AddWorker("EXTRA=1"); err != nil {
-		t.Fatal(err)
-	}
 	var names []string
 	for _, p := range c.Processes() {
 		names = append(names, p.Name)
 	}
-	if got := strings.Join(names, " "); got != "c1 w1 w2 w3" {
+	if got := strings.Join(names, " "); got != "c1 w1 w2" {
 		t.Errorf("processes %s", got)
 	}
 	if args := strings.Join(c.Process("w1").cmd.Args, " "); !strings.Contains(args, "--threads 3") {
@@ -131,8 +128,8 @@ func TestStartStop(t *testing.T) {
 			t.Fatal("w2 does not listen after its restart")
 		}
 	}
-	if n := len(c.Processes()); n != 4 {
-		t.Errorf("%d processes after a restart, want 4", n)
+	if n := len(c.Processes()); n != 3 {
+		t.Errorf("%d processes after a restart, want 3", n)
 	}
 	if err := c.Stop(); err != nil {
 		t.Error(err)
@@ -143,7 +140,7 @@ func TestStartStop(t *testing.T) {
 	if _, err := os.Stat(c.Dir()); !os.IsNotExist(err) {
 		t.Errorf("temporary directory: %v", err)
 	}
-	if _, err := c.AddWorker(); err == nil {
+	if err := c.Restart("w2"); err == nil {
 		t.Error("a worker was started after Stop")
 	}
 }
