@@ -132,7 +132,7 @@ func TestDocumentedJobFieldsStay(t *testing.T) {
 		prefix := ""
 		if strings.HasPrefix(block, "every layer") {
 			prefix = "layer: "
-		} else if strings.HasPrefix(block, "mappings") {
+		} else if strings.HasPrefix(block, "mappings") || strings.HasPrefix(block, "files") {
 			prefix = "mapping: "
 		}
 
