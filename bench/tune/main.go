@@ -4,7 +4,7 @@
 //	go run ./bench/tune --lockstep PROGRAM --data DIR
 //
 // It is a tabular benchmark. It trains every combination in the grids of the folder jobs once, and replays the searches
-// of package tune against the recorded learning curves. DIR must contain wine-quality/winequality-white.csv and
+// of package search against the recorded learning curves. DIR must contain wine-quality/winequality-white.csv and
 // california-housing/housing.csv.
 package main
 

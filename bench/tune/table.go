@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
@@ -21,7 +21,7 @@ var jobs embed.FS
 
 // table holds the learning curve of every combination in a hyperparameter grid.
 type table struct {
-	fields []tune.Field // fields describes each hyperparameter as a range of indexes into its grid values.
+	fields []search.Field // fields describes each hyperparameter as a range of indexes into its grid values.
 	epochs int
 	// curves maps each combination of hyperparameters to its result after each epoch. The key is the combination's grid
 	// indexes, formatted as text.
@@ -35,7 +35,7 @@ func record(ctx context.Context, program, data, dir, name string) (*table, error
 	if err != nil {
 		return nil, err
 	}
-	grid, err := tune.Parse(text, 0, "")
+	grid, err := search.Parse(text, 0, "")
 	file := filepath.Join(dir, name+".yaml")
 	if err := errors.Join(err, os.WriteFile(file, text, 0o600)); err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func record(ctx context.Context, program, data, dir, name string) (*table, error
 	cmd := exec.CommandContext(ctx, program, "tune", file, "--data-root", data, "--workers", "1", "--threads", "1", "--runs", "none", "--json")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
-	var found struct{ Trials []tune.Trial }
+	var found struct{ Trials []search.Trial }
 	if err == nil {
 		err = json.Unmarshal(out, &found)
 	}
@@ -52,7 +52,7 @@ func record(ctx context.Context, program, data, dir, name string) (*table, error
 	}
 	t := &table{curves: map[string][]jobjson.Number{}}
 	for _, f := range grid.Fields {
-		t.fields = append(t.fields, tune.Field{Path: f.Path, To: float64(len(f.Values) - 1), Step: 1, Whole: true})
+		t.fields = append(t.fields, search.Field{Path: f.Path, To: float64(len(f.Values) - 1), Step: 1, Whole: true})
 	}
 	for _, trial := range found.Trials {
 		if !trial.Complete() {
@@ -79,10 +79,10 @@ func (t *table) replay(ctx context.Context, m method, seed, budget int) (best []
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	best = []float64{math.Inf(1)}
-	study := tune.Study{
-		Search: &tune.Search{Method: m.name, Halving: m.halving, Seed: uint64(seed), Trials: len(t.curves), Fields: t.fields},
+	study := search.Study{
+		Search: &search.Search{Method: m.name, Halving: m.halving, Seed: uint64(seed), Trials: len(t.curves), Fields: t.fields},
 		Epochs: t.epochs, Parallel: 1,
-		Run: func(ctx context.Context, trial tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+		Run: func(ctx context.Context, trial search.Trial, epoch func(float64)) (o search.Outcome, err error) {
 			if trial.Baseline {
 				return o, errors.New("the table has no baseline")
 			}
@@ -94,7 +94,7 @@ func (t *table) replay(ctx context.Context, m method, seed, budget int) (best []
 			}
 			return o, nil
 		},
-		Finished: func(trial tune.Trial) {
+		Finished: func(trial search.Trial) {
 			for range trial.Results {
 				best = append(best, best[len(best)-1])
 			}

@@ -8,11 +8,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/cli/datacmd"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Package tune reads the search section by itself, so the schema must be kept in step with it.
+// Package search reads the search section by itself, so the schema must be kept in step with it.
 func TestSchemaHasTheDefaultsOfSearches(t *testing.T) {
 	var out bytes.Buffer
 	cmd := datacmd.NewSchema(job.Reader{})
@@ -29,9 +29,9 @@ func TestSchemaHasTheDefaultsOfSearches(t *testing.T) {
 		t.Fatal(err)
 	}
 	section := map[string]any{"fields": map[string]any{"epochs": []int{1, 2}}}
-	parse := func() *tune.Search {
+	parse := func() *search.Search {
 		text, _ := json.Marshal(map[string]any{"search": section})
-		s, err := tune.Parse(text, 0, "")
+		s, err := search.Parse(text, 0, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,16 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // Search is a hyperparameter search that has been validated against its job.
 type Search struct {
-	Plan      *tune.Search
-	Objective tune.Objective
+	Plan      *search.Search
+	Objective search.Objective
 	Warnings  []string
-	// Epochs and EarlyStop have the same meaning as in tune.Study.
+	// Epochs and EarlyStop have the same meaning as in search.Study.
 	Epochs    int
 	EarlyStop bool
 	// JobYAML is the job file from which the trials are derived. It states a version of the job defaults, so that all
@@ -46,7 +45,7 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	} else if err := job.CheckSyntax("the search section", section); err != nil {
 		return s, err
 	}
-	if s.Plan, err = tune.Parse(section, int(r.Search.Trials), r.Search.Method); err != nil {
+	if s.Plan, err = search.Parse(section, int(r.Search.Trials), r.Search.Method); err != nil {
 		return s, err
 	}
 	s.Warnings, err = j.Check(s.Plan)
@@ -69,10 +68,10 @@ func (in *Intake) Unsearched(ctx context.Context, r Request) []string {
 
 func unsearchedStep() step[[]string] {
 	return step[[]string]{"unsearched", func(_ context.Context, _ job.Reader, r Request) ([]string, error) {
-		if !tune.HasSearch(r.Job.JobYaml) {
+		if !search.HasSearch(r.Job.JobYaml) {
 			return nil, nil
 		}
-		return []string{tune.Unsearched}, nil
+		return []string{search.Unsearched}, nil
 	}}
 }
 

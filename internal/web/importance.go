@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 )
 
 // maxExplained is the maximum number of training results from which hyperparameter importances are estimated. The time
 // of the estimate grows with the cube of that number.
 const maxExplained = 150
 
-// search is the request for hyperparameter importances. It holds the values that some runs tried, and their results.
-type search struct {
+// importanceRequest asks for the importances of hyperparameters. It holds the values that some runs tried, and their results.
+type importanceRequest struct {
 	Fields []struct {
 		Name   string `json:"name"`
 		Values int    `json:"values"` // the number of values of a categorical hyperparameter; 0 if it is numeric
@@ -27,7 +27,7 @@ type search struct {
 // importance responds with the estimated importance of each hyperparameter, given the settings and results of some
 // runs.
 func importance(w http.ResponseWriter, r *http.Request) {
-	var of search
+	var of importanceRequest
 	err := json.Unmarshal([]byte(r.FormValue("of")), &of)
 	if err == nil {
 		err = of.check()
@@ -36,18 +36,18 @@ func importance(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("of: %w", err))
 		return
 	}
-	var s tune.Search
+	var s search.Search
 	for _, f := range of.Fields {
-		field := tune.Field{Path: f.Name, To: 1}
+		field := search.Field{Path: f.Name, To: 1}
 		for i := range f.Values {
 			field.Values = append(field.Values, i)
 		}
 		s.Fields = append(s.Fields, field)
 	}
-	answer(w, append([]tune.Importance{}, s.Explain(of.Places, of.Results, 1)...))
+	answer(w, append([]search.Importance{}, s.Explain(of.Places, of.Results, 1)...))
 }
 
-func (s *search) check() error {
+func (s *importanceRequest) check() error {
 	switch {
 	case len(s.Places) != len(s.Results):
 		return fmt.Errorf("%d places for %d results", len(s.Places), len(s.Results))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
@@ -24,7 +24,7 @@ func TestImportanceOfSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var found []tune.Importance
+	var found []search.Importance
 	get(t, h, "/api/importance?of="+url.QueryEscape(string(text)), &found)
 	if len(found) != 2 || found[0].Field != "lr" || found[0].Share < 0.9 || found[1].Share > 0.05 {
 		t.Errorf("%+v", found)

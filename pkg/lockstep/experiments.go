@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/history/provenance"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/workflow/crossval"
 	"github.com/lockstep-ml/lockstep/internal/workflow/tuning"
@@ -79,7 +79,7 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 		if err != nil {
 			return nil, j.locate(&t.File, err)
 		}
-		trialOf := func(trial tune.Trial) Trial {
+		trialOf := func(trial search.Trial) Trial {
 			if trial.Error != "" {
 				return Trial{Set: trial.Settings, Result: math.NaN(), Error: trial.Error}
 			}

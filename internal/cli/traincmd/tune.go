@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
@@ -107,7 +107,7 @@ func NewTune(r job.Reader) *cobra.Command {
 	f.StringVar(&t.Search, "search", "", "file with the search section (default: the job file)")
 	f.IntVar(&t.Trials, "trials", 0, "number of trials, instead of search.trials")
 	f.StringVar(&t.Method, "method", "", "bayes, random or grid, instead of search.method")
-	f.IntVar(&t.Parallel, "parallel", 0, fmt.Sprintf("maximum number of trials at a time (default: %d for bayes, whose trials depend on it; otherwise one per worker)", tune.DefaultParallel))
+	f.IntVar(&t.Parallel, "parallel", 0, fmt.Sprintf("maximum number of trials at a time (default: %d for bayes, whose trials depend on it; otherwise one per worker)", search.DefaultParallel))
 	f.BoolVar(&t.Rate, "lr", false, "search for the learning rate alone")
 	cliflag.Training(&t.File, cmd)
 	f.StringVar(&t.StudyFile, "study", "", "file that stores the trials of a local search (default: the job file's name.study.json)")
@@ -135,7 +135,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	if err := useLaunch(cmd, &t.On); err != nil {
 		return err
 	}
-	t.Finished = func(trial tune.Trial) { fmt.Fprintln(show, display.OneLine(t.line(trial))) }
+	t.Finished = func(trial search.Trial) { fmt.Fprintln(show, display.OneLine(t.line(trial))) }
 	switch {
 	case t.File.Path == "":
 		r, err := t.AttachTo(cmd.Context(), t.attach)

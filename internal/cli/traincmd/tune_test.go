@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
 	"github.com/lockstep-ml/lockstep/internal/workflow/tuning"
@@ -21,8 +21,8 @@ func TestWrittenJobFindsItsData(t *testing.T) {
 		{"", filepath.Join(data, "best.yaml"), " --data-root " + remedy.ShellWord(jobs)},
 		{data, filepath.Join(jobs, "job.best.yaml"), " --data-root " + remedy.ShellWord(data)},
 	} {
-		search := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Path: filepath.Join(jobs, "job.yaml"), DataRoot: c.root}, Out: c.out}}
-		if got := search.rootFlag(); got != c.want {
+		command := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Path: filepath.Join(jobs, "job.yaml"), DataRoot: c.root}, Out: c.out}}
+		if got := command.rootFlag(); got != c.want {
 			t.Errorf("data root %q, job file %s: flag %q, want %q", c.root, c.out, got, c.want)
 		}
 	}
@@ -46,11 +46,11 @@ func TestTuneStaysLocal(t *testing.T) {
 
 // The JSON of a trial has the metric's plain value, and keeps the released fields.
 func TestTuneJSONHasPlainValues(t *testing.T) {
-	search := tuneCommand{asJSON: true, Tuning: tuning.Tuning{Objective: tune.Objective{Maximize: true}}}
-	best := tune.Trial{Outcome: tune.Outcome{Result: -0.9}}
-	baseline := tune.Trial{Number: tune.BaselineNumber, Outcome: tune.Outcome{Result: -0.8}}
+	command := tuneCommand{asJSON: true, Tuning: tuning.Tuning{Objective: search.Objective{Maximize: true}}}
+	best := search.Trial{Outcome: search.Outcome{Result: -0.9}}
+	baseline := search.Trial{Number: search.BaselineNumber, Outcome: search.Outcome{Result: -0.8}}
 	var out strings.Builder
-	if err := search.print(&out, &tuning.Result{Result: 0.9, Best: &best, Baseline: baseline, Trials: []tune.Trial{best}}, nil); err != nil {
+	if err := command.print(&out, &tuning.Result{Result: 0.9, Best: &best, Baseline: baseline, Trials: []search.Trial{best}}, nil); err != nil {
 		t.Fatal(err)
 	}
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -16,9 +16,9 @@ import (
 )
 
 // line formats the settings and the outcome of a finished trial.
-func (t *tuneCommand) line(trial tune.Trial) string {
+func (t *tuneCommand) line(trial search.Trial) string {
 	text := fmt.Sprintf("trial %d/%d  %s  ", trial.Number+1, t.Plan.Trials, strings.Join(trial.Settings, " "))
-	if trial.Number == tune.BaselineNumber {
+	if trial.Number == search.BaselineNumber {
 		text = "baseline  "
 	}
 	switch {
@@ -27,14 +27,14 @@ func (t *tuneCommand) line(trial tune.Trial) string {
 		return text + "failed: " + first
 	case trial.Stopped > 0:
 		return text + fmt.Sprintf("%s  stopped after epoch %d", t.resultText(&trial), trial.Stopped)
-	case trial.Baseline && trial.Number != tune.BaselineNumber:
+	case trial.Baseline && trial.Number != search.BaselineNumber:
 		return text + t.resultText(&trial) + "  same job as the baseline"
 	}
 	return text + t.resultText(&trial)
 }
 
 // resultText formats a trial's objective, as in "validation loss 0.25".
-func (t *tuneCommand) resultText(trial *tune.Trial) string {
+func (t *tuneCommand) resultText(trial *search.Trial) string {
 	return t.Objective.String() + " " + display.Number(float64(t.Objective.Signed(trial.Result)))
 }
 
@@ -67,13 +67,13 @@ type resultView struct {
 type trialView struct {
 	Name  string         `json:"name"` // "baseline", "trial 1", "trial 2", …
 	Value jobjson.Number `json:"value"`
-	tune.Trial
+	search.Trial
 }
 
 func (t *tuneCommand) view(r *tuning.Result) resultView {
-	viewOf := func(trial tune.Trial) trialView {
+	viewOf := func(trial search.Trial) trialView {
 		v := trialView{Name: trial.Name(), Value: t.Objective.Signed(trial.Result), Trial: trial}
-		if trial.Number == tune.BaselineNumber {
+		if trial.Number == search.BaselineNumber {
 			v.Name = "baseline"
 		}
 		return v
@@ -91,7 +91,7 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	if len(r.Trials) < t.Plan.Trials {
 		fmt.Fprintf(out, "the search ended after %s: every combination has been tried\n", display.Plural(len(r.Trials), "trial"))
 	}
-	if r.Best.Number == tune.BaselineNumber {
+	if r.Best.Number == search.BaselineNumber {
 		fmt.Fprintf(out, "best: the baseline  %s\nno trial beat the job file as it is\n", t.resultText(r.Best))
 	} else {
 		fmt.Fprintf(out, "best: %s  %s  (trial %d)\n%s\n", display.OneLine(strings.Join(r.Best.Settings, " ")), t.resultText(r.Best), r.Best.Number+1, t.line(r.Baseline))

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -168,7 +168,7 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 		// The user's text no longer decodes to the same job. Either the job was completed or pinned, or removing
 		// credentials changed something other than a file URL. Submit the resolved job instead, which refers to remote
 		// files only by the paths of their local copies.
-		f.SearchDropped = tune.HasSearch(request.JobYaml)
+		f.SearchDropped = search.HasSearch(request.JobYaml)
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 	}
 	request.DataRoot = root

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -97,7 +97,7 @@ func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *
 	t.keepEarlierDefaults(ctx, f)
 	spec, request, err := t.Read(ctx, f)
 	if f.SearchDropped {
-		fmt.Fprintln(t.Log, "lockstep:", tune.Unsearched)
+		fmt.Fprintln(t.Log, "lockstep:", search.Unsearched)
 	}
 	return spec, request, err
 }

@@ -41,7 +41,7 @@ func TestOnlyPackageRemedySpellsSettings(t *testing.T) {
 		"internal/base/remedy", "internal/testing", "internal/gen",
 		"internal/workflow/verify", "internal/history/provenance", // the --set of verify names files, and is only a flag
 		"pkg/job/problem.go", "pkg/job/parse.go", "pkg/lockstep/job.go", "pkg/lockstep/errors.go", // they quote an override as the place of an error
-		"internal/search/tune/space.go",          // overrides do not reach the section search
+		"internal/search/space.go",               // overrides do not reach the section search
 		"pkg/model/internal/huggingface/card.go", // exported files do not change
 	}
 	own := ownSpelling()

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
@@ -42,15 +42,15 @@ func searchedJob(t *testing.T) (file string) {
 }
 
 // tuned runs lockstep tune, and returns its winner and everything about its trials that must be reproducible.
-func tuned(t *testing.T, args ...string) (best tune.Trial, trials []string) {
+func tuned(t *testing.T, args ...string) (best search.Trial, trials []string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program("lockstep"), append([]string{"tune", "--json"}, args...)...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	var found struct {
-		Best, Baseline tune.Trial
-		Trials         []tune.Trial
+		Best, Baseline search.Trial
+		Trials         []search.Trial
 	}
 	if err := errors.Join(err, json.Unmarshal(out, &found)); err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, &stderr)

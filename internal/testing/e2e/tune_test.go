@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-const search = "search: {metric: accuracy, trials: 3, fields: {optimizer.adam.lr: {from: 0.03, to: 0.5, scale: log}, 'model[0].dense': [8, 16]}}\n"
+const searchSection = "search: {metric: accuracy, trials: 3, fields: {optimizer.adam.lr: {from: 0.03, to: 0.5, scale: log}, 'model[0].dense': [8, 16]}}\n"
 
 // TestTune: training the job file that a search writes gives exactly the result that it printed,
 // which is no worse than the baseline's.
@@ -36,7 +36,7 @@ func TestTune(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			for name, text := range map[string]string{"job.yaml": job + search, "t.csv": rows.String()} {
+			for name, text := range map[string]string{"job.yaml": job + searchSection, "t.csv": rows.String()} {
 				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 					t.Fatal(err)
 				}
@@ -56,8 +56,8 @@ func tuneAndTrain(t *testing.T, dir string) {
 	}
 	var found struct {
 		Result         float64
-		Best, Baseline tune.Trial
-		Trials         []tune.Trial
+		Best, Baseline search.Trial
+		Trials         []search.Trial
 	}
 	decode(&found, "tune", filepath.Join(dir, "job.yaml"))
 	if len(found.Trials) != 3 || len(found.Trials[0].Settings) != 2 || found.Result < -float64(found.Baseline.Result) {

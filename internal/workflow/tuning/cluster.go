@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
@@ -60,7 +59,7 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 		// Get the objective from the cluster, because the split on which trials are ranked is known only once the job
 		// has been resolved.
 		if s, err := c.Search(ctx, id); err == nil {
-			t.Objective, _ = tune.FromProto(s)
+			t.Objective, _ = search.FromProto(s)
 		}
 		t.warn(answer.GetWarnings())
 		if t.Detach {
@@ -228,7 +227,7 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	if len(t.section) == 0 {
 		t.section = t.job.Text
 	}
-	if t.Plan, err = tune.Parse(t.section, int(r.GetTrials()), r.GetMethod()); err != nil {
+	if t.Plan, err = search.Parse(t.section, int(r.GetTrials()), r.GetMethod()); err != nil {
 		return err
 	}
 	return t.checkOutputs(ctx)
@@ -241,7 +240,7 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 // validation set.
 func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known int) (*Result, error) {
 	var last *pb.Search
-	var report tune.Report
+	var report search.Report
 	shown := map[int]bool{}
 	err := c.WatchSearch(ctx, id, func(s *pb.Search) error {
 		if reason := s.GetReason(); reason != "" && reason != last.GetReason() && s.GetEndedAt() == nil {
@@ -252,7 +251,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known in
 			known = len(all)
 		}
 		last = s
-		t.Objective, report = tune.FromProto(s)
+		t.Objective, report = search.FromProto(s)
 		for _, trial := range report.All() {
 			if trial.Done && !shown[trial.Number] {
 				shown[trial.Number] = true

@@ -18,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
@@ -58,7 +57,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 		fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
 	}
 	report, err := t.runAsBegun(ctx, request.GetDataRoot())
-	if errors.Is(err, tune.ErrOther) {
+	if errors.Is(err, search.ErrOther) {
 		return nil, usererr.Usage(err)
 	}
 	if err != nil {
@@ -78,7 +77,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 }
 
 // report passes a finished trial to the Finished callback, if there is one.
-func (t *Tuning) report(trial tune.Trial) {
+func (t *Tuning) report(trial search.Trial) {
 	if t.Finished != nil {
 		t.Finished(trial)
 	}
@@ -86,10 +85,10 @@ func (t *Tuning) report(trial tune.Trial) {
 
 // runAsBegun runs the hyperparameter search. It may resume from a study file, which stores the finished trials of an
 // earlier run. In that case it uses the version of the job defaults with which the earlier run began.
-func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Report, err error) {
+func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *search.Report, err error) {
 	given, current := t.job, defaults.Of(t.job.Resolved).Version
 	versions := []defaults.Version{current}
-	if stored, ok := tune.Begun(t.StudyFile); ok {
+	if stored, ok := search.Begun(t.StudyFile); ok {
 		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
 	}
 
@@ -105,7 +104,7 @@ func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Repo
 			t.job.Resolved = spec
 		}
 		report, err = t.runStudy(ctx)
-		if !errors.Is(err, tune.ErrOther) {
+		if !errors.Is(err, search.ErrOther) {
 			break
 		}
 	}
@@ -125,7 +124,7 @@ func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*
 }
 
 // runStudy starts the cluster and runs the trials that are not yet recorded in the study file.
-func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
+func (t *Tuning) runStudy(ctx context.Context) (report *search.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
 	if s.Job, err = resolve.SearchKey(t.job.Resolved); err != nil {
 		return nil, err
@@ -134,13 +133,13 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 	s.Validated = !t.job.Resolved.Data.Validation.IsZero()
 	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
-	s.Finished = func(trial tune.Trial) {
+	s.Finished = func(trial search.Trial) {
 		t.report(trial)
 		t.label(trial, false)
 	}
 	t.study, t.On.Attach = s, runner.AttachCancelled
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) (err error) {
-		s.Run = func(trialCtx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
+		s.Run = func(trialCtx context.Context, trial search.Trial, epoch func(float64)) (search.Outcome, error) {
 			outcome, err := t.train(trialCtx, c, trial, epoch)
 
 			// Delete the trial's job, because a search keeps no models. Otherwise `lockstep run` would save the model
@@ -174,7 +173,7 @@ func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
 }
 
 // train runs one trial as a job of the cluster, and records it as a run.
-func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial search.Trial, epoch func(float64)) (o search.Outcome, err error) {
 	settings := slices.Concat(t.File.Settings(), trial.Settings)
 	answer, err := t.submitTrial(ctx, c, trial)
 	if err != nil {
@@ -200,7 +199,7 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 
 // submitTrial submits the job for one trial of the search, limited to the number of workers that the trial has been
 // assigned.
-func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Trial) (*pb.SubmitResponse, error) {
+func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial search.Trial) (*pb.SubmitResponse, error) {
 	root, err := t.File.Root()
 	if err != nil {
 		return nil, err
@@ -229,7 +228,7 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Tri
 }
 
 // label stores a trial's result in its entry in the run history, unless that entry has been deleted.
-func (t *Tuning) label(trial tune.Trial, best bool) {
+func (t *Tuning) label(trial search.Trial, best bool) {
 	s, ok, _ := t.Runs.Store() // Ignore the error: Runs.Keep has already warned about it.
 	if !ok || trial.Run == "" {
 		return

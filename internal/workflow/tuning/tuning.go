@@ -1,5 +1,5 @@
 // Package tuning runs a hyperparameter search, for `lockstep tune` and pkg/lockstep. On a temporary cluster, it drives
-// the trials itself. On a running cluster, it submits the search to the coordinators. In both cases a tune.Study
+// the trials itself. On a running cluster, it submits the search to the coordinators. In both cases a search.Study
 // chooses the trials.
 package tuning
 
@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -56,16 +55,16 @@ type Tuning struct {
 	// continues there.
 	Attended bool
 	// Finished, if not nil, is called with each trial when it finishes.
-	Finished func(tune.Trial)
+	Finished func(search.Trial)
 
 	// Plan is the parsed search section, and Objective is the metric that ranks the trials. Run sets both before the
 	// first trial.
-	Plan      *tune.Search
-	Objective tune.Objective
+	Plan      *search.Search
+	Objective search.Objective
 
 	job     search.Job
 	section []byte // YAML with the search section
-	study   *tune.Study
+	study   *search.Study
 }
 
 // Run runs the search, and writes the job file of the best trial. With Detach on a running cluster, it returns
@@ -113,11 +112,11 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		t.section, t.StudyFile, t.Out = []byte(rateSearch(cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind))), "", ""
 	}
 	t.job.Overrides, t.section = t.File.Settings(), yamltext.Clean(t.section)
-	t.Plan, err = tune.Parse(t.section, t.Trials, t.Method)
+	t.Plan, err = search.Parse(t.section, t.Trials, t.Method)
 	if err := t.checkOutputs(ctx, t.inputs(request.GetDataRoot())...); err != nil {
 		return nil, nil, err
 	}
-	if errors.Is(err, tune.ErrNoSearch) {
+	if errors.Is(err, search.ErrNoSearch) {
 		err = usererr.Hint(fmt.Errorf("%s has no search section", cmp.Or(t.Search, t.File.Path)), "`lockstep tune --help` shows one")
 	}
 	if err != nil {
@@ -143,7 +142,7 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
 	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
 	others := outputs
-	if !tune.HasSearch(t.job.Text) {
+	if !search.HasSearch(t.job.Text) {
 		others = outputs[1:]
 	}
 	if err := cmp.Or(outfile.Guard(ctx, outputs, inputs...), outfile.Guard(ctx, others, outfile.Job(t.job.File, nil, ""))); err != nil || t.Out == "" {
@@ -201,21 +200,21 @@ func rateSearch(optimizer string) string {
 // Result is the outcome of a search, which `lockstep tune --json` includes. In the individual trials, lower scores are
 // always better, so a metric that is maximized appears negated there. The overall result has the metric's true sign.
 type Result struct {
-	Search     string            `json:"search,omitempty"` // the id of a search on a cluster
-	Metric     string            `json:"metric"`
-	Split      string            `json:"split"`
-	Best       *tune.Trial       `json:"best"`
-	Result     jobjson.Number    `json:"result"`
-	Job        string            `json:"job,omitempty"` // path of the best job file, if one was written
-	Importance []tune.Importance `json:"importance"`
-	Baseline   tune.Trial        `json:"baseline"`
-	Trials     []tune.Trial      `json:"trials"`
-	Text       []byte            `json:"-"` // content of the best job file
+	Search     string              `json:"search,omitempty"` // the id of a search on a cluster
+	Metric     string              `json:"metric"`
+	Split      string              `json:"split"`
+	Best       *search.Trial       `json:"best"`
+	Result     jobjson.Number      `json:"result"`
+	Job        string              `json:"job,omitempty"` // path of the best job file, if one was written
+	Importance []search.Importance `json:"importance"`
+	Baseline   search.Trial        `json:"baseline"`
+	Trials     []search.Trial      `json:"trials"`
+	Text       []byte              `json:"-"` // content of the best job file
 }
 
 // conclude writes the job file of the best trial, and returns the search's result. The id identifies a search on a
 // cluster, and is "" for a local search.
-func (t *Tuning) conclude(ctx context.Context, report *tune.Report, best *tune.Trial, id string) (*Result, error) {
+func (t *Tuning) conclude(ctx context.Context, report *search.Report, best *search.Trial, id string) (*Result, error) {
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, slices.Concat(t.File.Overrides, best.Settings))
 	if err != nil {
 		return nil, err

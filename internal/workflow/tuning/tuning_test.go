@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -102,10 +102,10 @@ func TestStudyOfRelease06KeepsItsColumns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if stored, ok := tune.Begun("study"); !ok || stored != (tune.Beginning{Edition: 8}) {
+	if stored, ok := search.Begun("study"); !ok || stored != (search.Beginning{Edition: 8}) {
 		t.Errorf("the study began as %+v", stored)
 	}
-	if _, ok := tune.Begun("absent"); ok {
+	if _, ok := search.Begun("absent"); ok {
 		t.Error("a missing study has begun")
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 )
 
 // addValidation gives the job of a local search a validation set if it has none. On a cluster, the leader does that.
@@ -16,7 +16,7 @@ import (
 // If the job cannot be prepared, it stays as it is. The trials then report the error, unless they read other files.
 func (t *Tuning) addValidation(ctx context.Context, root string) {
 	// A search that is resumed must keep its splits, even if an earlier release began it without a validation set.
-	if stored, begun := tune.Begun(t.StudyFile); begun && !stored.Validated || !t.job.Resolved.Data.Validation.IsZero() {
+	if stored, begun := search.Begun(t.StudyFile); begun && !stored.Validated || !t.job.Resolved.Data.Validation.IsZero() {
 		return
 	}
 	given, err := t.job.Trial(nil)

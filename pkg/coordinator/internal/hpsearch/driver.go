@@ -1,6 +1,6 @@
-// Package hpsearch runs hyperparameter searches on a cluster. Each search is a tune.Study whose trials are ordinary
-// jobs. `lockstep tune` also uses tune.Study for local searches. The replicated state holds the search's request, and
-// each trial as the JSON encoding of a tune.Trial.
+// Package hpsearch runs hyperparameter searches on a cluster. Each search is a search.Study whose trials are ordinary
+// jobs. `lockstep tune` also uses search.Study for local searches. The replicated state holds the search's request, and
+// each trial as the JSON encoding of a search.Trial.
 //
 // # The life of a search
 //
@@ -14,7 +14,7 @@
 //     compute nothing, because Raft replicates every decision.
 //
 // A trial depends only on the seed and on a fixed set of earlier results, never on timing or on the number of workers.
-// Package tune explains how.
+// Package search explains how.
 //
 // # Invariants
 //
@@ -39,7 +39,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -173,7 +173,7 @@ func (d *Driver) Reason(h *cluster.Search) (reason string) {
 		case j.Phase == cluster.Running:
 			return ""
 		case reason == "" && !j.HeldAt.IsZero():
-			trial := tune.Trial{Number: i - 1}
+			trial := search.Trial{Number: i - 1}
 			reason = fmt.Sprintf("%s (job %s): %s", trial.Name(), j.ID, j.Reason)
 		}
 	}

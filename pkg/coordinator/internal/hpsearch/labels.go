@@ -4,7 +4,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
@@ -38,7 +38,7 @@ func (r *Labeler) Join(run *runs.Recorder, j *cluster.Job) {
 	}
 	for i, t := range h.Trials {
 		if t.Job == j.ID {
-			run.JoinSearch(objectiveOf(h).Label(h.ID, tune.Trial{Number: i - 1, Baseline: i == 0}, false))
+			run.JoinSearch(objectiveOf(h).Label(h.ID, search.Trial{Number: i - 1, Baseline: i == 0}, false))
 		}
 	}
 }

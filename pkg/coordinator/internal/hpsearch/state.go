@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -35,20 +35,20 @@ func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
 	return baseline
 }
 
-func objectiveOf(h *cluster.Search) tune.Objective {
-	return tune.Objective{Metric: h.Metric, Split: h.Split, Maximize: h.Maximize}
+func objectiveOf(h *cluster.Search) search.Objective {
+	return search.Objective{Metric: h.Metric, Split: h.Split, Maximize: h.Maximize}
 }
 
 // recordOf returns the Raft command that records a trial in the replicated state.
-func recordOf(search string, t tune.Trial) (*cluster.RecordTrial, error) {
+func recordOf(id string, t search.Trial) (*cluster.RecordTrial, error) {
 	record, err := json.Marshal(t)
-	return &cluster.RecordTrial{Search: search, Trial: t.Number + 1, Record: record, Done: t.Done}, err
+	return &cluster.RecordTrial{Search: id, Trial: t.Number + 1, Record: record, Done: t.Done}, err
 }
 
 // reportOf decodes the recorded trials of a search.
-func reportOf(h *cluster.Search) (report tune.Report, err error) {
+func reportOf(h *cluster.Search) (report search.Report, err error) {
 	for i, recorded := range h.Trials {
-		var t tune.Trial
+		var t search.Trial
 		if err := json.Unmarshal(recorded.Record, &t); err != nil {
 			return report, fmt.Errorf("search %s: trial %d: %w", h.ID, i, err)
 		}

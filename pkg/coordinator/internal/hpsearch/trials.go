@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -27,8 +27,8 @@ type trials struct {
 	leading  context.Context // leading is cancelled when this node stops being the leader.
 	search   *cluster.Search // search is the state of the search when this leader began to run it.
 	baseline *pb.SubmitRequest
-	study    *tune.Study
-	report   tune.Report // the recorded trials
+	study    *search.Study
+	report   search.Report // the recorded trials
 }
 
 // runStudy runs the unfinished trials of a search. It returns nil if the search has a best trial afterwards.
@@ -48,22 +48,22 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 	if err != nil {
 		return err
 	}
-	s.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
+	s.study = &search.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
 	s.study.IsBaseline = func(settings []string) bool {
 		// Ignore the error. The trial then does not count as the baseline, and is validated and trained like any other.
 		same, _ := d.Intake.IsBaseline(ctx, intake.Request{Job: s.baseline, Settings: settings})
 		return same
 	}
 	s.study.Run, s.study.Record, s.study.Workers = s.train, s.record, d.Workers
-	report, err := s.study.Continue(ctx, tune.Report{Baseline: s.report.Baseline, Trials: slices.Clone(s.report.Trials)})
+	report, err := s.study.Continue(ctx, search.Report{Baseline: s.report.Baseline, Trials: slices.Clone(s.report.Trials)})
 	if err == nil {
 		_, err = report.Winner(objectiveOf(h))
 	}
 	return err
 }
 
-// record commits a trial to the replicated state. It implements tune.Study.Record.
-func (s *trials) record(t tune.Trial) error {
+// record commits a trial to the replicated state. It implements search.Study.Record.
+func (s *trials) record(t search.Trial) error {
 	op, err := recordOf(s.search.ID, t)
 	if err != nil {
 		return err
@@ -76,10 +76,10 @@ func (s *trials) record(t tune.Trial) error {
 	return err
 }
 
-// train implements [tune.Study.Run]. It submits the trial's job, and reports each finished epoch until the job ends.
+// train implements [search.Study.Run]. It submits the trial's job, and reports each finished epoch until the job ends.
 // The job is cancelled only if successive halving stops the trial. If this node stops being the leader, the job keeps
 // running.
-func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+func (s *trials) train(ctx context.Context, t search.Trial, epoch func(float64)) (o search.Outcome, err error) {
 	o.Job, err = s.submit(ctx, t)
 	if err != nil {
 		return o, err
@@ -111,7 +111,7 @@ func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (
 			return o, fmt.Errorf("job %s %s", j.ID, j.Reason)
 		}
 		if err := s.Await(ctx, changed); err != nil {
-			if cause := context.Cause(ctx); errors.Is(cause, tune.ErrStopped) {
+			if cause := context.Cause(ctx); errors.Is(cause, search.ErrStopped) {
 				s.cancel(o.Job, cause)
 			}
 			// Wait for ctx, which ends when this node stops being the leader. Returning an error before that would mark
@@ -124,7 +124,7 @@ func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (
 
 // resume queues a failed job again as soon as the search's data are available again. It returns an error only if ctx
 // has ended.
-func (s *trials) resume(ctx context.Context, t tune.Trial, job string) error {
+func (s *trials) resume(ctx context.Context, t search.Trial, job string) error {
 	defer s.blocked.Delete(s.search.ID)
 	for {
 		err := s.Jobs.Fetch(ctx, s.search, 0)
@@ -140,7 +140,7 @@ func (s *trials) resume(ctx context.Context, t tune.Trial, job string) error {
 }
 
 // backOff reports to users why a trial is waiting, and then sleeps until the next attempt.
-func (s *trials) backOff(ctx context.Context, t tune.Trial, why error) error {
+func (s *trials) backOff(ctx context.Context, t search.Trial, why error) error {
 	s.blocked.Store(s.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), status.Convert(why).Message()))
 	s.Notify()
 	return ctxtime.Sleep(ctx, retryEvery)
@@ -160,7 +160,7 @@ func (s *trials) cancel(job string, why error) {
 // submit returns the id of a trial's job, and queues the job if it does not exist yet. It returns an error only if the
 // job is invalid or ctx has ended. It waits out all other problems, such as the owner's quota or missing data, because
 // they must not affect the result of the search.
-func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
+func (s *trials) submit(ctx context.Context, t search.Trial) (string, error) {
 	if job, err := s.awaitTurn(ctx, t.Number+1); job != "" || err != nil {
 		return job, err
 	}
@@ -201,7 +201,7 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 //
 // To find out, invalid validates the search's baseline job again, which was valid when the search was submitted. If the
 // baseline is now refused too, the cause must be a disk, a server or the data.
-func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool {
+func (s *trials) invalid(ctx context.Context, t search.Trial, refusal error) bool {
 	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
 		return false
 	}
@@ -211,7 +211,7 @@ func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool 
 	if time.Now().Before(s.Settled) { // This leader is new, so workers with enough memory for the trial may still connect.
 		return false
 	}
-	if _, err := s.check(ctx, tune.Trial{Number: tune.BaselineNumber, Baseline: true}); err != nil {
+	if _, err := s.check(ctx, search.Trial{Number: search.BaselineNumber, Baseline: true}); err != nil {
 		return false
 	}
 	// Check the trial once more, because a temporary fault may have ended before the baseline was checked.
@@ -242,14 +242,14 @@ func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
 }
 
 // request returns the request for a trial's job: the baseline, with the trial's settings as overrides.
-func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
+func (s *trials) request(t search.Trial) *pb.SubmitRequest {
 	r := proto.CloneOf(s.baseline)
 	r.Overrides = append(r.Overrides, t.Settings...)
 	return r
 }
 
 // check validates the job of a trial, and returns the Raft command that queues it.
-func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
+func (s *trials) check(ctx context.Context, t search.Trial) (*cluster.Submit, error) {
 	h := s.search
 	op, err := s.Jobs.Check(ctx, h, s.request(t))
 	if err != nil {

@@ -1,4 +1,6 @@
-// Package tune runs hyperparameter searches.
+// Package search runs hyperparameter searches. A [Job] checks that a search is valid for a job file, and creates the job
+// of each trial. A [Study] chooses and ranks the trials. `lockstep tune` and the coordinators use both, so that a search
+// behaves the same on one machine and on a cluster.
 //
 // # Terms
 //
@@ -35,4 +37,4 @@
 // commits each trial's settings and result through Raft, and queues the trial as an ordinary job. A new leader calls
 // Study.Continue with the trials that Raft has recorded. All trials get the same version of the job defaults as the
 // baseline.
-package tune
+package search

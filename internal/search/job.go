@@ -1,6 +1,3 @@
-// Package search connects a hyperparameter search to a job file. It checks that the search is valid for the job, and
-// creates the job of each trial. `lockstep tune` and the coordinators both use it, so that a search behaves the same on
-// one machine and on a cluster. Package tune chooses and ranks the trials.
 package search
 
 import (
@@ -17,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
-	"github.com/lockstep-ml/lockstep/internal/search/tune"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -57,16 +53,16 @@ func (j *Job) IsBaseline(settings []string) bool {
 	return err == nil && bytes.Equal(trial.Canonical(), baseline.Canonical())
 }
 
-// Study returns a tune.Study for this job. The caller must still set the fields that run and store trials.
-func (j *Job) Study(s *tune.Search, parallel int) *tune.Study {
-	return &tune.Study{Search: s, Parallel: parallel, Job: j.Resolved.Canonical(), Epochs: j.Resolved.Epochs,
+// Study returns a Study for this job. The caller must still set the fields that run and store trials.
+func (j *Job) Study(s *Search, parallel int) *Study {
+	return &Study{Search: s, Parallel: parallel, Job: j.Resolved.Canonical(), Epochs: j.Resolved.Epochs,
 		EarlyStop: j.Resolved.Net.EarlyStop != nil, IsBaseline: j.IsBaseline}
 }
 
 // Objective returns the metric and the split by which the search ranks its trials. It uses the validation set if there
 // is one, then the test set, and otherwise the training set.
-func (j *Job) Objective(s *tune.Search) tune.Objective {
-	o := tune.Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
+func (j *Job) Objective(s *Search) Objective {
+	o := Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
 	switch data := &j.Resolved.Data; {
 	case !data.Validation.IsZero():
 		o.Split = "validation"
@@ -78,10 +74,10 @@ func (j *Job) Objective(s *tune.Search) tune.Objective {
 
 // task describes the data and the loss on which trials are scored, so that the search's fields can be checked against
 // them.
-func (j *Job) task() tune.Task {
+func (j *Job) task() Task {
 	data := &j.Resolved.Data
 	scored := cmp.Or(data.Validation, data.Test)
-	return tune.Task{Format: data.Format, Contrastive: j.Resolved.Contrastive(), BatchLoss: draft.BatchDefinesLoss(j.Resolved),
+	return Task{Format: data.Format, Contrastive: j.Resolved.Contrastive(), BatchLoss: draft.BatchDefinesLoss(j.Resolved),
 		HeldOut: scored.Path == "" && scored.Images == ""}
 }
 
@@ -98,7 +94,7 @@ func StartWarnings(all []dataset.Warning) (lines []string) {
 
 // Check returns an error if the search's fields or metric are not valid for the job. It also returns warnings about
 // settings that may make the trials incomparable.
-func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
+func (j *Job) Check(s *Search) (warnings []string, err error) {
 	names := append([]string{"loss"}, j.Resolved.Net.MetricNames()...)
 	if !slices.Contains(names, s.Metric) {
 		return nil, fmt.Errorf("search.metric is %q; expected one of %s, which the job measures", s.Metric, strings.Join(names, ", "))
@@ -120,11 +116,11 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	if j.Resolved.Net.Mixed && !trial.Has("precision") && trial.Start.Weights == "" {
 		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; "+remedy.Set("precision", "float32")+" turns that off")
 	}
-	if j.Resolved.Net.Prefix != nil && slices.ContainsFunc(s.Fields, func(f tune.Field) bool { return strings.HasSuffix(f.Path, "dropout") }) {
+	if j.Resolved.Net.Prefix != nil && slices.ContainsFunc(s.Fields, func(f Field) bool { return strings.HasSuffix(f.Path, "dropout") }) {
 		warnings = append(warnings, "trials with dropout cannot share the prompt with which the records begin, so they are slower than trials without it")
 	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
-		slices.ContainsFunc(s.Fields, func(f tune.Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
+		slices.ContainsFunc(s.Fields, func(f Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
 		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")
 	}
 	return append(warnings, j.muonWarnings(trial)...), nil
