@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/jobs/passes"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
@@ -119,8 +118,8 @@ func before011(version string) bool {
 // setupOf returns the setup of a job on workers of the given release.
 func setupOf(j *prepare.Job, workers, cores int, release string) bench.Setup {
 	lanes := (j.Spec.Lanes + workers - 1) / workers
-	worker := passes.Worker{Lanes: lanes, Threads: cores, Memory: float64(cores) * memoryPerCore}
-	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: passes.Rows(j.Spec, j.Plan, j, worker)}
+	worker := prepare.Worker{Lanes: lanes, Threads: cores, Memory: float64(cores) * memoryPerCore}
+	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: j.RowsOn(worker)}
 	if before011(release) {
 		s.Rows = j.Rows(lanes)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/manifests"
-	"github.com/lockstep-ml/lockstep/internal/jobs/passes"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -134,7 +133,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 // lists the workers of the ring, some of which may share this machine's memory.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, members []*pb.Member, old learner) (learner, error) {
 	others := w.memoryOfOthers(members, machine.Threads())
-	rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: w.config.Threads, Memory: float64(w.memory.limit), Others: others})
+	rows := j.RowsOn(prepare.Worker{Lanes: lanes, Threads: w.config.Threads, Memory: float64(w.memory.limit), Others: others})
 	scratch := j.ThreadMemory(w.config.Threads)
 	need := j.MemoryFor(rows, lanes) + scratch
 	if w.memory.exceeds(need) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/jobs/passes"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -35,21 +34,21 @@ func (j *Job) Rows(lanes int) int {
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
 		return j.Spec.Workers.Rows(lane, lanes)
 	}
-	activationLimit := passes.ActivationLimit(j.Plan)
-	if passes.MayEnlarge(j.Spec, lanes) {
+	activationLimit := defaultActivationLimit(j.Plan)
+	if mayEnlarge(j.Spec, lanes) {
 		// On a cluster, the gradient all-reduce can only overlap with the computation of the last group of lanes.
 		// Double the limit so that this group is larger.
 		activationLimit *= 2
 	}
 	fit := min(activationLimit/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
-	return lane * min(passes.EvenGroup(j.Spec.Lanes, int(fit)), lanes)
+	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
 
 // plannedRows implements resolve.Fitted.PlannedRows.
 func (j *Job) plannedRows(cluster job.Scale, lanes int, bytes float64) int {
 	planned, spec := *j, *j.Spec
 	planned.Spec, spec.Scale = &spec, &cluster
-	return passes.Rows(&spec, j.Plan, &planned, passes.Worker{Lanes: lanes, Threads: cluster.Cores, Memory: bytes})
+	return planned.RowsOn(Worker{Lanes: lanes, Threads: cluster.Cores, Memory: bytes})
 }
 
 // RowsWithin returns the number of records that a worker computes at once if its memory is limited to the given number
@@ -65,7 +64,7 @@ func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	}
 	state := j.MemoryFor(0, lanes)
 	fit := max(float64(0.9*bytes)-state, 0) / (j.MemoryFor(lane, lanes) - state)
-	return min(lane*passes.EvenGroup(lanes, int(fit)), rows)
+	return min(lane*evenGroup(lanes, int(fit)), rows)
 }
 
 // laneRows returns the largest number of records in a lane (a slice of the global batch), over all steps of training

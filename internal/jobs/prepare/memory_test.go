@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/jobs/passes"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -83,7 +82,7 @@ func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		j.Spec.Scale = c.scale
-		if got := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: c.lanes, Threads: c.threads, Memory: c.bytes}); got != c.want {
+		if got := j.RowsOn(Worker{Lanes: c.lanes, Threads: c.threads, Memory: c.bytes}); got != c.want {
 			t.Errorf("%s: %d rows, want %d", c.name, got, c.want)
 		}
 	}
@@ -101,7 +100,7 @@ func TestEnlargedPassesOfSeveralWorkersFitOneMachine(t *testing.T) {
 
 	const workers, lanes, memory = 4, 16, 10e9
 	need := func(others float64) float64 {
-		rows := passes.Rows(j.Spec, j.Plan, j, passes.Worker{Lanes: lanes, Threads: 16, Memory: memory, Others: others})
+		rows := j.RowsOn(Worker{Lanes: lanes, Threads: 16, Memory: memory, Others: others})
 		return workers * j.MemoryFor(rows, lanes)
 	}
 	if selfish, fair := need(0), need(memory-memory/workers); selfish <= memory || fair > memory {

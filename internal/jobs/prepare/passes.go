@@ -1,10 +1,4 @@
-// Package passes decides how many records a worker computes at once.
-//
-// A worker computes its lanes (slices of the global batch) in one or more passes, and accumulates their gradients. With
-// exact arithmetic, the size of a pass does not affect the result. It does affect the speed of a cluster, because a
-// gradient is final only during the last backward pass, and so only that pass can overlap with the all-reduce. Larger
-// passes overlap for longer, but need more memory for their activations.
-package passes
+package prepare
 
 import (
 	"slices"
@@ -13,12 +7,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
+// A worker computes its lanes (slices of the global batch) in one or more passes, and accumulates their gradients. With
+// exact arithmetic, the size of a pass does not affect the result. It does affect the speed of a cluster, because a
+// gradient is final only during the last backward pass, and so only that pass can overlap with the all-reduce. Larger
+// passes overlap for longer, but need more memory for their activations.
+
 // maxActivations is the default limit on the memory for activations, in bytes. Using more memory, in order to compute
 // more records at once, would hardly make the computation itself faster.
 const maxActivations = 768 << 20
 
-// ActivationLimit returns the default limit on the estimated bytes of a network's activations.
-func ActivationLimit(plan *nn.Plan) float64 {
+// defaultActivationLimit returns the default limit on the estimated bytes of a network's activations.
+func defaultActivationLimit(plan *nn.Plan) float64 {
 	if slices.ContainsFunc(plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
 		// Double the limit, because the memory estimate assumes the longest sequence and most sequences are shorter.
 		return 2 * maxActivations
@@ -26,18 +25,10 @@ func ActivationLimit(plan *nn.Plan) float64 {
 	return maxActivations
 }
 
-// MayEnlarge reports whether a worker with the given number of lanes may enlarge its passes. It may if it is one of
+// mayEnlarge reports whether a worker with the given number of lanes may enlarge its passes. It may if it is one of
 // several machines that the job was planned for, and if the size of a pass does not affect the result.
-func MayEnlarge(spec *job.Spec, lanes int) bool {
+func mayEnlarge(spec *job.Spec, lanes int) bool {
 	return spec.Scale != nil && spec.Scale.Planned > 1 && spec.Exact && lanes < spec.Lanes
-}
-
-// Estimates provides a job's default size of a pass, and its need for memory. prepare.Job implements it.
-type Estimates interface {
-	Rows(lanes int) int
-	RowsWithin(lanes int, bytes float64) int
-	MemoryFor(rows, lanes int) float64
-	ThreadMemory(threads int) float64
 }
 
 // Worker describes the worker whose passes are to be sized.
@@ -50,32 +41,33 @@ type Worker struct {
 	Others float64
 }
 
-// Rows returns the number of records that a worker computes at once.
+// RowsOn returns the number of records that the given worker computes at once.
 //
 // On a slow link the result can exceed the job's default. The more threads a worker has, and the slower its link is,
 // the more records the last pass needs in order to last as long as the all-reduce. The worker spends at most half of
 // the memory that others leave to it on this.
-func Rows(spec *job.Spec, plan *nn.Plan, j Estimates, w Worker) int {
+func (j *Job) RowsOn(w Worker) int {
+	spec, plan := j.Spec, j.Plan
 	if w.Memory <= 0 {
 		return j.Rows(w.Lanes)
 	}
 	bytes := w.Memory - j.ThreadMemory(w.Threads)
 	rows := j.RowsWithin(w.Lanes, bytes)
-	if !MayEnlarge(spec, w.Lanes) || spec.Workers.Records > 0 || plan.LocalSteps() > 0 {
+	if !mayEnlarge(spec, w.Lanes) || spec.Workers.Records > 0 || plan.LocalSteps() > 0 {
 		return rows
 	}
 
 	// Each thread gets the default limit on a link of up to 1 Gbit/s, and proportionally less on a faster one.
 	const slowLink = 1e9
-	wanted := ActivationLimit(plan) * float64(w.Threads) * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
+	wanted := defaultActivationLimit(plan) * float64(w.Threads) * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
 	lane, state := j.Rows(1), j.MemoryFor(0, w.Lanes)
 	fit := min(wanted, float64((bytes-w.Others)/2)-state) / (j.MemoryFor(lane, w.Lanes) - state)
-	return max(rows, lane*EvenGroup(w.Lanes, int(min(fit, float64(w.Lanes)))))
+	return max(rows, lane*evenGroup(w.Lanes, int(min(fit, float64(w.Lanes)))))
 }
 
-// EvenGroup divides a number of lanes as evenly as possible into the fewest groups that do not exceed the given size.
+// evenGroup divides a number of lanes as evenly as possible into the fewest groups that do not exceed the given size.
 // It returns the size of the largest group. A size below 1 is treated as 1.
-func EvenGroup(lanes, size int) int {
+func evenGroup(lanes, size int) int {
 	size = max(size, 1)
 	groups := max((lanes+size-1)/size, 1)
 	return (lanes + groups - 1) / groups
