@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,20 +14,36 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/userio/config"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Coordinator returns the command that runs a coordinator.
-func Coordinator(kinds nn.Kinds) *cobra.Command {
-	return CoordinatorWith(coordinator.Config{Kinds: kinds})
+// CoordinatorNode is a coordinator together with the settings of the process that runs it, such as its log level.
+type CoordinatorNode struct {
+	Config coordinator.Config
+
+	common
+	flags      *pflag.FlagSet
+	prepareGiB float64
 }
 
-// CoordinatorWith is like [Coordinator]. The configuration provides the settings that have no flag.
-func CoordinatorWith(conf coordinator.Config) *cobra.Command {
-	var c common
+// CoordinatorFromEnv returns a coordinator for a command that runs one inside its own process. The coordinator logs as
+// text, and takes its other settings from the environment variables that lookup returns, as `lockstep coordinator`
+// does. The caller completes its Config, and then calls Run.
+func CoordinatorFromEnv(lookup func(string) (string, bool)) (*CoordinatorNode, error) {
+	n := &CoordinatorNode{}
+	n.addFlags(pflag.NewFlagSet("coordinator", pflag.ContinueOnError))
+	err := config.ApplyEnv(n.flags, lookup)
+	n.logFormat = "text"
+	return n, err
+}
+
+// Coordinator returns the command that runs a coordinator.
+func Coordinator(kinds nn.Kinds) *cobra.Command {
+	n := &CoordinatorNode{Config: coordinator.Config{Kinds: kinds}}
+	conf := &n.Config
 	var forgetOthers bool
-	var prepareGiB float64
 	cmd := &cobra.Command{
 		Use:   "coordinator",
 		Short: "Manage the jobs of a cluster and assign them to workers",
@@ -51,11 +68,11 @@ only your own user, unless you pass --private=false.`,
 				if err != nil {
 					return err
 				}
-				conf.DataDir, c.defaultDir = dir, dir
+				conf.DataDir, n.defaultDir = dir, dir
 			}
 
 			if forgetOthers {
-				left, err := coordinator.ForgetOthers(conf)
+				left, err := coordinator.ForgetOthers(*conf)
 				if err != nil {
 					return err
 				}
@@ -63,47 +80,58 @@ only your own user, unless you pass --private=false.`,
 					conf.ID, left.Jobs, left.Last.Format(time.DateTime))
 				return err
 			}
-			return c.run(cmd, &conf.Security, func(ctx context.Context, log *zap.Logger) (err error) {
-				conf.Log, conf.Children.Memory = log, int64(prepareGiB*(1<<30))
-				if conf.Children.Program, err = childProgram(ctx); err != nil {
-					return err
-				}
-				exposed := secure.Loopback(conf.Listen) && !conf.Security.Enabled() && conf.Authority == ""
-				if err := c.applyDefault(cmd.Flags(), conf.DataDir, exposed); err != nil {
-					return err
-				}
-				if conf.Authority == "" || c.private {
-					if conf.Listener, err = c.listenIfPrivate(log, conf.Listen, conf.Security); err != nil {
-						return err
-					}
-				}
-				if conf.Listener != nil {
-					defer conf.Listener.Close() // Run does not close the listener if it fails early.
-				}
-				return coordinator.Run(ctx, conf)
-			})
+			return n.Run(cmd.Context(), cmd.ErrOrStderr())
 		},
 	}
-	f := cmd.Flags()
+	n.addFlags(cmd.Flags())
+	cmd.Flags().BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and exit")
+	return cmd
+}
+
+// Run runs the coordinator until ctx ends. It logs to out.
+func (n *CoordinatorNode) Run(ctx context.Context, out io.Writer) error {
+	conf := &n.Config
+	return n.run(ctx, out, &conf.Security, func(ctx context.Context, log *zap.Logger) (err error) {
+		conf.Log, conf.Children.Memory = log, int64(n.prepareGiB*(1<<30))
+		if conf.Children.Program, err = childProgram(ctx); err != nil {
+			return err
+		}
+		exposed := secure.Loopback(conf.Listen) && !conf.Security.Enabled() && conf.Authority == ""
+		if err := n.applyDefault(n.flags, conf.DataDir, exposed); err != nil {
+			return err
+		}
+		if conf.Authority == "" || n.private {
+			if conf.Listener, err = n.listenIfPrivate(log, conf.Listen, conf.Security); err != nil {
+				return err
+			}
+		}
+		if conf.Listener != nil {
+			defer conf.Listener.Close() // Run does not close the listener if it fails early.
+		}
+		return coordinator.Run(ctx, *conf)
+	})
+}
+
+func (n *CoordinatorNode) addFlags(f *pflag.FlagSet) {
+	n.flags = f
+	conf := &n.Config
 	f.StringVar(&conf.ID, "id", "c1", "name of this coordinator; keep it across restarts")
 	f.StringVar(&conf.Listen, "listen", "127.0.0.1:7400", "address to listen on, host:port, for users, workers and other coordinators")
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this coordinator (default: as in --peers, else --listen)")
 	f.StringToStringVar(&conf.Peers, "peers", nil, "all coordinators, including this one, the same on each of them: c1=host:port,c2=host:port,… (default: only this one)")
 	f.BoolVar(&conf.Join, "join", false, "join the running group in --peers, when 'lockstep cluster add' names this coordinator, instead of bootstrapping one")
-	f.BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and exit")
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models (default: without --peers, one for each --id below ~/.lockstep/nodes)")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, shards, checkpoints and models, in GiB; the default grows up to the whole disk for files in use; 0 keeps the default but refuses uploads")
 	addDataCacheFlag(f, &conf.ImageCache)
 	f.BoolVar(&conf.BaseInPlace, "base-in-place", false, "read frozen weights from the files that jobs name, and keep no copy; only for a temporary cluster on one machine")
 	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --data-cache and read shards from there, so the blob store gets no copy")
-	addPrepareFlags(f, &conf, &prepareGiB)
+	addPrepareFlags(f, conf, &n.prepareGiB)
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI of a cluster with TLS; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
-	addSchedulingFlags(f, &conf)
-	addAuthorityFlags(f, &conf, &c)
-	c.addFlags(f)
-	return cmd
+	addSchedulingFlags(f, conf)
+	addAuthorityFlags(f, conf, &n.common)
+	n.common.addFlags(f)
 }
 
 func addSchedulingFlags(f *pflag.FlagSet, conf *coordinator.Config) {

@@ -15,7 +15,6 @@ import (
 	"os"
 	"sync"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -80,11 +79,11 @@ func (c *common) logger(out io.Writer) (*zap.Logger, error) {
 	return zap.New(core), nil
 }
 
-// run creates the logger and runs a node until the command's context is done or, with --until-eof, until standard input
+// run creates the logger and runs a node until ctx is done or, with --until-eof, until standard input
 // is closed. While the node runs, background goroutines limit the Go heap and warn when the node's certificate is about
 // to expire.
-func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
-	log, err := c.logger(display.Raw(cmd.ErrOrStderr()))
+func (c *common) run(ctx context.Context, out io.Writer, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
+	log, err := c.logger(display.Raw(out))
 	if err != nil {
 		return err
 	}
@@ -92,7 +91,6 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 		log.Info("keeping data in the default directory; --data-dir names another", zap.String("dir", c.defaultDir))
 	}
 
-	ctx := cmd.Context()
 	if c.untilEOF {
 		var cancel context.CancelFunc
 		ctx, cancel = localcluster.UntilEOF(ctx, os.Stdin)

@@ -86,7 +86,7 @@ func (w *workerNode) guardAudit(cmd *cobra.Command) error {
 // run joins the cluster if necessary, and then runs the worker.
 func (w *workerNode) run(cmd *cobra.Command) error {
 	w.before = func(ctx context.Context, log *zap.Logger) error { return w.setUpIdentity(ctx, cmd.Flags(), log) }
-	return w.common.run(cmd, &w.conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
+	return w.common.run(cmd.Context(), cmd.ErrOrStderr(), &w.conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
 		w.conf.Log = log.With(zap.String("worker", w.conf.ID))
 		if w.conf.Children.Program, err = childProgram(ctx); err != nil {
 			return err

@@ -127,31 +127,38 @@ func AliasOf(f *pflag.Flag) string {
 // apply sets the flags that are missing from the command line, first from the environment and then from the
 // configuration file. It reports all problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
-	var errs []error
 	cmd.Flags().Visit(func(f *pflag.Flag) { recordOrigin(f, Origin{Source: CommandLine, Name: "--" + f.Name}) })
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+	envErr := ApplyEnv(cmd.Flags(), lookup)
+
+	path, err := cmd.Flags().GetString(flagName)
+	if err != nil || path == "" {
+		return errors.Join(envErr, err)
+	}
+	source, err := os.ReadFile(path)
+	if err != nil {
+		return errors.Join(envErr, fmt.Errorf("--config: %w", err))
+	}
+	return errors.Join(envErr, fromFile(root, cmd, path, source))
+}
+
+// ApplyEnv sets the flags that are still unset from the environment variables that lookup returns.
+func ApplyEnv(flags *pflag.FlagSet, lookup func(string) (string, bool)) error {
+	var errs []error
+	flags.VisitAll(func(f *pflag.Flag) {
 		if isSet(f) || f.Name == "help" {
 			return
 		}
 		name := Setting(f)
 		if value, ok := lookup(Env(name)); ok {
-			if err := set(cmd.Flags(), f, []string{value}); err != nil {
+			if err := set(flags, f, []string{value}); err != nil {
 				errs = append(errs, fmt.Errorf("environment variable %s=%q: %w", Env(name), value, err))
 			}
 			recordOrigin(f, Origin{Source: Environment, Name: Env(name)})
 		} else if value, ok := lookup(Env(f.Name)); ok && !Isolated(f) {
-			setIfFits(cmd.Flags(), f, []string{value}, Origin{Source: Environment, Name: Env(f.Name)})
+			setIfFits(flags, f, []string{value}, Origin{Source: Environment, Name: Env(f.Name)})
 		}
 	})
-	path, err := cmd.Flags().GetString(flagName)
-	if err != nil || path == "" {
-		return errors.Join(append(errs, err)...)
-	}
-	source, err := os.ReadFile(path)
-	if err != nil {
-		return errors.Join(append(errs, fmt.Errorf("--config: %w", err))...)
-	}
-	return errors.Join(append(errs, fromFile(root, cmd, path, source))...)
+	return errors.Join(errs...)
 }
 
 // ApplyFile sets the command's remaining unset flags from an additional configuration file. It takes the file's content

@@ -135,7 +135,7 @@ func (f *first) form(ctx context.Context) (err error) {
 		return err
 	}
 	f.background.Go(func() {
-		if err := f.runCoordinator(ctx, coordinatorSettings{f.state.path, listen, advertise, f.access.tokenFile(), security}); err != nil {
+		if err := f.runCoordinator(ctx, listen, security); err != nil {
 			f.abort(err)
 		}
 	})
