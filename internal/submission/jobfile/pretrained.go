@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -37,24 +36,6 @@ func (f *File) pin(ctx context.Context, spec *job.Spec, root string) (*job.Spec,
 		err = usererr.Usage(err)
 	}
 	return spec, err
-}
-
-// Resolve returns the job with all automatically chosen settings filled in. These are the settings that follow from
-// "model: auto", from pretrained models, from the Muon optimizer and from the scale section.
-func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
-	spec, _, err := prepare.Complete(ctx, spec, root)
-	if err != nil {
-		return nil, usererr.Usage(err)
-	}
-	spec, err = Pin(ctx, spec, root, warn)
-	if err != nil || !resolve.NeedsData(spec) {
-		return spec, err
-	}
-	j, err := prepare.Resolve(ctx, spec, root)
-	if err != nil {
-		return nil, usererr.Usage(err)
-	}
-	return j.Spec, nil
 }
 
 // UsesHub reports whether a job loads a model from the Hugging Face Hub.

@@ -46,9 +46,10 @@ func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 // fitToLaunch adjusts a request so that its job does not wait for more workers than `lockstep run` will ever provide.
 // Lost machines are rarely replaced. A job with exact arithmetic is therefore allowed to run on as few as one worker,
 // which gives the same model. Its workers.min becomes a preference, so that it still uses that many while they exist.
-func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
+func (c *Conn) fitToLaunch(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
+	spec := given.Spec
 	if spec.Exact {
-		fitted, err := fitRequest(ctx, spec, request, 1, c.on.Log)
+		fitted, err := fitRequest(ctx, given, request, 1, c.on.Log)
 		if err == nil && spec.Workers.Min > max(spec.Workers.Prefer, 1) {
 			fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.prefer=", spec.Workers.Min))
 		}
@@ -58,7 +59,7 @@ func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.Subm
 		err := fmt.Errorf("the job's workers.min is %d, but `lockstep run` has %s, and with arithmetic: fast the model depends on their number", spec.Workers.Min, display.Plural(workers, "worker"))
 		return nil, usererr.Usage(usererr.Hint(err, "start more machines, or use "+remedy.Set("workers.min", workers)))
 	}
-	return fitRequest(ctx, spec, request, spec.Workers.Min, c.on.Log)
+	return fitRequest(ctx, given, request, spec.Workers.Min, c.on.Log)
 }
 
 // FindInterrupted returns the id of the unfinished job that a request would continue inside `lockstep run`, or "" if
@@ -67,7 +68,7 @@ func (c *Conn) FindInterrupted(ctx context.Context, spec *job.Spec, request *pb.
 	request = proto.CloneOf(request)
 	request.FindOnly, request.Feeds = true, spec.FeedSteps > 0
 	c.on.identifyCall(request)
-	request, err := c.fitToLaunch(ctx, spec, request)
+	request, err := c.fitToLaunch(ctx, &jobfile.Job{Spec: spec, Root: request.GetDataRoot()}, request)
 	if err != nil {
 		return "", err
 	}

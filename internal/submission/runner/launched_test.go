@@ -4,6 +4,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -16,7 +17,7 @@ func TestLaunchTurnsTheMinimumIntoAPreference(t *testing.T) {
 		request := &pb.SubmitRequest{JobYaml: []byte(text), Overrides: []string{"workers=" + workers}}
 		spec, err := job.Decode("job.yaml", request.JobYaml, request.Overrides)
 		if err == nil {
-			request, err = c.fitToLaunch(t.Context(), spec, request)
+			request, err = c.fitToLaunch(t.Context(), &jobfile.Job{Spec: spec}, request)
 		}
 		if err == nil {
 			spec, err = job.Decode("job.yaml", request.JobYaml, request.Overrides)

@@ -103,28 +103,31 @@ func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *
 }
 
 // Size chooses the number of workers and threads of a temporary cluster for the job, and prints advice if a lower
-// precision would help. If it had to resolve the job against its data, it returns the resolved job. Otherwise it
-// returns nil.
-func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root string) (resolved *prepare.Job, err error) {
+// precision would help. If that needs all of the job's data, Size resolves the job.
+func (t *Target) Size(ctx context.Context, f *jobfile.File, given *jobfile.Job) (err error) {
 	if t.Remote && t.Launch == nil {
-		return nil, nil
+		return nil
 	}
 	ctx, end := display.Reading(ctx, t.Log)
 	defer end()
-	if resolvesFirst(f, spec) { // Resolve the job locally, where errors can refer to the lines of the user's job file.
-		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
-			return nil, usererr.Usage(err)
+
+	spec, root := given.Spec, given.Root
+	var j *prepare.Job
+	switch {
+	case resolvesFirst(f, spec): // Resolve the job locally, where errors can refer to the lines of the user's job file.
+		if j, err = given.Resolve(ctx); err != nil {
+			return err
 		}
-		spec = resolved.Spec
-	}
-	j := resolved
-	if j == nil {
+		spec = j.Spec
+	case given.Resolved != nil && filesWithin(ctx, spec, root, maxSizingBytes):
+		j = given.Resolved
+	default:
 		// Ignore the error: the coordinator reports it when the job is submitted.
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes)
 	}
 	if t.Launch == nil {
-		if err := t.CountWorkers(ctx, spec, root, j); err != nil {
-			return resolved, err
+		if err := t.CountWorkers(spec, root, j); err != nil {
+			return err
 		}
 	}
 
@@ -142,7 +145,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 			display.Warn(t.Log, "warning: shared_prefix: "+slower)
 		}
 	}
-	return resolved, nil
+	return nil
 }
 
 // resolvesFirst reports whether Size must read all of a job's data, regardless of its size.
@@ -154,16 +157,16 @@ func resolvesFirst(f *jobfile.File, spec *job.Spec) bool {
 // been prepared.
 func PredictWorkers(ctx context.Context, f *jobfile.File, j *prepare.Job) int {
 	if resolvesFirst(f, j.Spec) || filesWithin(ctx, j.Spec, j.Root, maxSizingBytes) {
-		return FastestWorkers(ctx, j.Spec, j.Root, 0, j)
+		return FastestWorkers(j.Spec, j.Root, 0, j)
 	}
-	return FastestWorkers(ctx, j.Spec, j.Root, 0, nil)
+	return FastestWorkers(j.Spec, j.Root, 0, nil)
 }
 
 // CountWorkers chooses the number of workers for a temporary cluster, unless the user has set it, and the number of
 // threads per worker. The prepared job may be nil if its data has not been read yet.
-func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, j *prepare.Job) error {
+func (t *Target) CountWorkers(spec *job.Spec, root string, j *prepare.Job) error {
 	if t.ChooseWorkers {
-		t.Local.Workers = FastestWorkers(ctx, spec, root, t.Local.Threads, j)
+		t.Local.Workers = FastestWorkers(spec, root, t.Local.Threads, j)
 	}
 	if t.Local.Workers < 1 {
 		return usererr.Usage(fmt.Errorf("--workers %d: a job needs at least one", t.Local.Workers))
@@ -233,8 +236,14 @@ func (c *Conn) HoldResult(id string) {
 
 // Queue submits a job. It first uploads the files that a running cluster needs.
 func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	return c.QueueJob(ctx, &jobfile.Job{Spec: spec, Root: request.GetDataRoot()}, request)
+}
+
+// QueueJob is like [Conn.Queue], for a job that the command may have resolved already.
+func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	spec := given.Spec
 	if c.Local != nil {
-		request, err := fitRequest(ctx, spec, request, c.on.Local.Workers, c.on.Log)
+		request, err := fitRequest(ctx, given, request, c.on.Local.Workers, c.on.Log)
 		if err != nil {
 			return nil, err
 		}
@@ -247,7 +256,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	}
 	if c.on.Launch != nil {
 		var err error
-		if request, err = c.fitToLaunch(ctx, spec, request); err != nil {
+		if request, err = c.fitToLaunch(ctx, given, request); err != nil {
 			return nil, err
 		}
 	}

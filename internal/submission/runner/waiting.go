@@ -13,9 +13,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -34,8 +34,8 @@ const (
 
 // fitRequest returns a copy of the request whose job requires no more than the given number of workers, and no worker
 // labels. The adjusted job trains the same model.
-func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int, log io.Writer) (*pb.SubmitRequest, error) {
-	fitted := proto.CloneOf(r)
+func fitRequest(ctx context.Context, given *jobfile.Job, r *pb.SubmitRequest, workers int, log io.Writer) (*pb.SubmitRequest, error) {
+	spec, fitted := given.Spec, proto.CloneOf(r)
 	if spec.Workers.Labels != "" { // Drop the label requirement. The workers run on this machine, which has the data anyway.
 		fitted.Overrides = append(fitted.Overrides, "workers.labels=null")
 	}
@@ -45,9 +45,9 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 	// Resolve the job before lowering workers.min, because the default number of lanes (slices of the batch) depends on
 	// the original value.
 	if spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) {
-		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
+		j, err := given.Resolve(ctx)
 		if err != nil {
-			return nil, usererr.Usage(err)
+			return nil, err
 		}
 		printChoices(log, spec, j)
 		fitted.JobYaml, fitted.Overrides = resolve.Text(j.Spec), []string{"workers.labels=null"}

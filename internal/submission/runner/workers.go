@@ -38,15 +38,11 @@ const maxLocalWorkers = 32
 
 // FastestWorkers returns the number of workers that is expected to train a job fastest on this machine. The threads
 // argument is the value of --threads. The prepared job may be nil if its data has not been read yet.
-func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int, j *prepare.Job) int {
+func FastestWorkers(spec *job.Spec, root string, threads int, j *prepare.Job) int {
 	if !spec.Exact {
 		// Without exact arithmetic the model depends on the number of workers, so that number must not depend on the
 		// machine.
 		return min(max(2, spec.Workers.Min), spec.Workers.Max)
-	}
-	if j == nil {
-		// Ignore the error: the coordinator reports it when the job is submitted.
-		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes)
 	}
 	cores := machine.Threads()
 	if threads == 0 && (isPretrained(spec, root) || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)) {
@@ -92,7 +88,8 @@ func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 	if !filesWithin(ctx, &onlyData, root, maxBytes) {
 		return nil, nil
 	}
-	return prepare.Resolve(ctx, spec, root)
+	given := jobfile.Job{Spec: spec, Root: root}
+	return given.Resolve(ctx)
 }
 
 // filesWithin reports whether all of a job's files exist and their total size is at most maxBytes.

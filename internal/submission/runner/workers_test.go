@@ -37,7 +37,7 @@ func TestDivideCores(t *testing.T) {
 
 func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
 	spec := &job.Spec{Lanes: 8, Workers: job.Workers{Min: 1, Max: 8}}
-	if got := FastestWorkers(t.Context(), spec, "", 1<<20, nil); got != 2 {
+	if got := FastestWorkers(spec, "", 1<<20, nil); got != 2 {
 		t.Errorf("%d workers, want 2", got)
 	}
 }
@@ -65,7 +65,7 @@ func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
 	}
 	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 1}, {2, 1, 2}} {
 		setCores(t, c.cores)
-		if got := FastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
+		if got := FastestWorkers(spec, dir, c.threads, j); got != c.want {
 			t.Errorf("%+v: %d workers", c, got)
 		}
 	}
@@ -89,7 +89,7 @@ func TestLargeStartWeightsGetOneWorker(t *testing.T) {
 		if err := file.Truncate(size); err != nil {
 			t.Fatal(err)
 		}
-		if got := FastestWorkers(t.Context(), spec, root, 0, nil); got != want {
+		if got := FastestWorkers(spec, root, 0, nil); got != want {
 			t.Errorf("%d bytes: %d workers, want %d", size, got, want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestPredictedWorkersAreThoseOfTrain(t *testing.T) {
 	}
 	for _, want := range []int{8, 2} {
 		run, f := Target{ChooseWorkers: true, Log: io.Discard}, &jobfile.File{}
-		_, err := run.Size(t.Context(), f, spec, root)
+		err := run.Size(t.Context(), f, &jobfile.Job{Spec: spec, Root: root})
 		if got := PredictWorkers(t.Context(), f, j); err != nil || got != want || run.Local.Workers != want {
 			t.Errorf("%d workers are predicted and %d train, want %d: %v", got, run.Local.Workers, want, err)
 		}
@@ -165,7 +165,7 @@ func TestIdleWorkersGetNoCores(t *testing.T) {
 	for _, c := range []struct{ workers, threads, want int }{{8, 0, 4}, {8, 1, 1}, {2, 0, 0}} {
 		var run Target
 		run.Local.Workers, run.Local.Threads = c.workers, c.threads
-		err := run.CountWorkers(t.Context(), &job.Spec{Lanes: 2, Workers: job.Workers{Min: 1, Max: 2}}, "", nil)
+		err := run.CountWorkers(&job.Spec{Lanes: 2, Workers: job.Workers{Min: 1, Max: 2}}, "", nil)
 		if err != nil || run.Local.Threads != c.want {
 			t.Errorf("%+v: %d threads, %v", c, run.Local.Threads, err)
 		}

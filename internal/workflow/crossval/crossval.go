@@ -77,16 +77,19 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 		if f.Spec, err = v.jobOf(ctx, f, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}
+		f.given = &jobfile.Job{Spec: f.Spec, Root: root}
 		folds = append(folds, f)
 		if !local {
 			continue
 		}
-		j, err := prepare.Resolve(ctx, f.Spec, root)
-		if err == nil && v.Check != nil {
-			err = v.Check(ctx, j)
-		}
+		j, err := f.given.Resolve(ctx)
 		if err != nil {
-			return nil, usererr.Usage(err)
+			return nil, err
+		}
+		if v.Check != nil {
+			if err := v.Check(ctx, j); err != nil {
+				return nil, usererr.Usage(err)
+			}
 		}
 		f.TrainRecords, f.TestRecords, f.Baselines = j.Train.Manifest.Records, j.Test.Manifest.Records, j.Baselines()
 	}
@@ -151,7 +154,7 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 
 // Run trains the folds one after the other.
 func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (Summary, error) {
-	if _, err := v.On.Size(ctx, &v.File, folds[0].Spec, root); err != nil {
+	if err := v.On.Size(ctx, &v.File, folds[0].given); err != nil {
 		return Summary{}, err
 	}
 	err := v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
@@ -178,7 +181,7 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 // for models.
 func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
 	began := time.Now()
-	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
+	answer, err := c.QueueJob(ctx, f.given, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
 	if err != nil {
 		return err
 	}

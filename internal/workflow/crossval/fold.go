@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -23,6 +24,8 @@ type Fold struct {
 	TestRecords  int64          `json:"test_records,omitempty"`
 
 	Spec *job.Spec `json:"-"`
+
+	given *jobfile.Job // given hands what Plan has resolved on to the training.
 }
 
 // settings returns the overrides, in the syntax of --set, that turn the user's job into the job for this fold.

@@ -119,10 +119,11 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
 		return nil, err
 	}
-	resolved, err := t.On.Size(ctx, &t.File, spec, root)
-	if err != nil {
+	given := &jobfile.Job{Spec: spec, Root: root}
+	if err := t.On.Size(ctx, &t.File, given); err != nil {
 		return nil, err
 	}
+	resolved := given.Resolved
 	if resolved != nil && t.origin != nil {
 		train := resolved.Train.Manifest
 		t.origin.Recognizes = func(path string) bool { return trainedOn(path, train) }
@@ -142,6 +143,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	// defaults.
 	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
 		spec = kept.Inherited.Spec
+		given = &jobfile.Job{Spec: spec, Root: root}
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 		if baselines != nil {
 			baselines = kept.Inherited.Baselines()
@@ -155,7 +157,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	t.On.Local = t.Resume.configure(t.On.Local)
 	// The coordinator needs no copy of the frozen weights, because the model is downloaded right after training.
 	t.On.Local.BaseInPlace = true
-	j, rescued, err := t.train(ctx, spec, request)
+	j, rescued, err := t.train(ctx, given, request)
 	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
 	if succeeded && t.WithoutBase {
 		outfile.NoteBase(t.Out, t.On.Log)
@@ -213,11 +215,11 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 
 // train runs the job, records it in the run history, and writes the model if the job succeeds. If the model was trained
 // but could not be written, the second result is a hint that tells the user where it can still be found.
-func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
-	root := request.GetDataRoot() // Save the local data root, because an upload replaces it in the request.
+func (t *Training) train(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
+	spec, root := given.Spec, given.Root
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		runLog := t.record(spec.Name)
-		j, err = t.follow(ctx, running, c, spec, request, runLog)
+		j, err = t.follow(ctx, running, c, given, request, runLog)
 		// After an interruption, the finished model may be the only copy of the last steps, so keep it.
 		if ctx.Err() != nil {
 			if t.Resume.lacksLastStep(j) {
@@ -266,7 +268,7 @@ func (t *Training) record(name string) *runlog.Log {
 
 // follow submits the job and watches it until it ends. The first context is cancelled only by the caller, for example
 // on Ctrl-C. The second is also cancelled if the cluster fails.
-func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, runLog *runlog.Log) (j *pb.Job, err error) {
+func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, given *jobfile.Job, request *pb.SubmitRequest, runLog *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
 	request.Feeds = t.Feeder != nil
@@ -276,7 +278,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	// Request a lease, which marks this client as the job's owner, even if attaching is disabled. The cluster then
 	// keeps the optimizer state until this client has fetched it.
 	request.WantsLease = request.WithOptimizer && !request.Supervised
-	answer, err := c.Queue(ctx, spec, request)
+	answer, err := c.QueueJob(ctx, given, request)
 	if err != nil {
 		return nil, err
 	}
@@ -288,7 +290,8 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	t.link(c, answer, runLog)
-	if spec, err = t.planned(ctx, c, id, spec); err != nil {
+	spec, err := t.planned(ctx, c, id, given.Spec)
+	if err != nil {
 		return nil, err
 	}
 	runLog.Describe(ctx, c.Client, id)

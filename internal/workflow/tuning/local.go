@@ -46,9 +46,9 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 		return nil, usererr.Usage(err)
 	}
 	if spec.Start.Weights != "" {
-		j, err := prepare.Resolve(ctx, spec, request.GetDataRoot())
+		j, err := t.given.Resolve(ctx)
 		if err != nil {
-			return nil, usererr.Usage(err)
+			return nil, err
 		}
 		warnings = append(warnings, search.StartWarnings(j.Warnings())...)
 	}
@@ -120,7 +120,8 @@ func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*
 	if err != nil {
 		return nil, err
 	}
-	return jobfile.Resolve(ctx, spec, root, t.On.Log)
+	trial := jobfile.Job{Spec: spec, Root: root}
+	return trial.Complete(ctx, t.On.Log)
 }
 
 // runStudy starts the cluster and runs the trials that are not yet recorded in the study file.

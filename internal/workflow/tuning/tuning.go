@@ -62,6 +62,7 @@ type Tuning struct {
 	Plan      *search.Search
 	Objective search.Objective
 
+	given   *jobfile.Job // given is the job without the settings of any trial, and without an added validation set.
 	job     search.Job
 	section []byte // YAML with the search section
 	study   *search.Study
@@ -88,6 +89,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	if spec, request, err = t.On.Read(ctx, &t.File); err != nil {
 		return nil, nil, err
 	}
+	t.given = &jobfile.Job{Spec: spec, Root: request.GetDataRoot()}
 	t.job = search.Job{Reader: t.File.Reader, File: t.File.Path, Resolved: spec}
 	if t.job.Text, err = t.File.Text(); err != nil {
 		return nil, nil, usererr.Usage(err)
@@ -95,7 +97,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	// Resolve the job locally only if necessary. A running cluster resolves it itself, and the data may exist only
 	// there.
 	if !t.clusterSearches() || t.Rate && spec.Data.Name == "" {
-		if t.job.Resolved, err = jobfile.Resolve(ctx, spec, request.GetDataRoot(), t.File.Warnings()); err != nil {
+		if t.job.Resolved, err = t.given.Complete(ctx, t.File.Warnings()); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 )
@@ -23,7 +22,7 @@ func (t *Tuning) addValidation(ctx context.Context, root string) {
 	if err != nil {
 		return
 	}
-	baseline, err := prepare.Resolve(ctx, t.job.Resolved, root)
+	baseline, err := t.given.Resolve(ctx)
 	if err != nil {
 		return
 	}

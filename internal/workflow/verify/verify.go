@@ -194,7 +194,7 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	}
 	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: resolve.Text(spec), FileName: "verify", DataRoot: j.Root}
 	if !v.On.Remote {
-		if err := v.On.CountWorkers(ctx, spec, j.Root, j); err != nil {
+		if err := v.On.CountWorkers(spec, j.Root, j); err != nil {
 			return err
 		}
 	} else if len(v.Labels) > 0 {
