@@ -248,13 +248,13 @@ short prefix-full "data: {train: prompts.jsonl, $held}" 'model: {pretrained: gem
 # Version 0.12: early stopping gets a validation set.
 short early-stop-validated 'version: "0.12"' "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam' 'early_stop: {patience: 2}'
 
-# Edition 14: the rules 8, which this job gets by default.
+# Release 0.12: the rules 8, which this job gets by default.
 calls='{% if tools %}w10 {% endif %}{% for m in messages %}{{ m.content }} {% for c in m.tool_calls | default([]) %}{{ c.function.name }} {% for key in c.function.arguments %}{{ key }} {% endfor %}{% endfor %}{{ eos_token }} {% endfor %}'
 short cleaned-chats "data: {train: strays.jsonl, template: '$calls', $held}" 'model: {pretrained: llama}'
 
-# Edition 14: the splits of tables.
+# Release 0.12: the splits of tables.
 short split-copies "data: {$numbers, target: c1, test: {fraction: 0.25, copies: together}, appended_at: 20}" "$mlp" 'loss: mse' 'optimizer: adam'
 freeze split-groups 'data: {train: flats.csv, target: sold, test: {fraction: 0.25, group: area, stratify: true}}' 'model: auto' 'epochs: 2'
 
-# Version 0.12 stretches images, and edition 14 has masks.
+# Version 0.12 stretches images, and has masks.
 short whole-images 'version: "0.12"' 'data: {format: images, train: photos, size: [9, 12], masks: ["*mask*.png"]}' "${pixels[@]}"

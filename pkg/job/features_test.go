@@ -1,0 +1,39 @@
+package job
+
+import "testing"
+
+func TestNewFieldsRaiseTheFeatureLevelAndNotTheEdition(t *testing.T) {
+	const (
+		rest   = "name: j\nmodel: [{dense: 2}]\nloss: cross_entropy\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n"
+		table  = "data: {format: csv, train: t.csv, target: y, columns: {y: category}, "
+		images = "data: {format: images, train: photos, size: 8, "
+	)
+	for _, c := range []struct {
+		text           string
+		edition, level int
+	}{
+		{table + "test: {fraction: 0.2, group: g}}", 9, 9},
+		{table + "test: {fraction: 0.2, stratify: true}}", 9, 9},
+		{table + "rules: 7}", 11, 11},
+		{table + "rules: 5}\nedition: 13", 13, 13},
+		{table + "rules: 8}", 11, 14},
+		{table + "test: {fraction: 0.2}, appended_at: 20}", 9, 14},
+		{table + "test: {column: split}}", 9, 14},
+		{table + "validation: {fraction: 0.2, copies: together}}", 9, 14},
+		{table + "test: {fraction: 0.2, group: g, stratify: true}}", 9, 14},
+		{images + "masks: ['*.png']}", 9, 14},
+		{images + "masks: []}\nedition: 9", 9, 14},
+		{images + "masks: []}\nedition: 10", 10, 14},
+		{images + "masks: [], bit_depth: 12}", 11, 14},
+		{table + "rules: 7}\nedition: 14", 14, 14},
+	} {
+		spec, err := Decode("job.yaml", []byte(rest+c.text), nil)
+		if err != nil {
+			t.Errorf("%s: %v", c.text, err)
+			continue
+		}
+		if spec.Edition != c.edition || spec.FeatureLevel() != c.level {
+			t.Errorf("%s: edition %d and level %d, want %d and %d", c.text, spec.Edition, spec.FeatureLevel(), c.edition, c.level)
+		}
+	}
+}
