@@ -227,7 +227,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		// for baseline metrics.
 		op.Fed, op.Baseline = true, nil
 	}
-	if level := spec.FeatureLevel(); level > edition.First {
+	if level := j.FeatureLevel(); level > edition.First {
 		op.MinLevel = uint32(level)
 	}
 	op.Validations = validations

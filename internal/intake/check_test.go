@@ -174,3 +174,26 @@ func TestPatternLacksFilesOnlyWithoutMatches(t *testing.T) {
 		}
 	}
 }
+
+// A worker of release 0.11 would refuse the start model, and so fail the job.
+func TestSubmissionNeedsWorkersThatCanReadItsStartModel(t *testing.T) {
+	for reader, want := range map[string]uint32{"0.5": 0, "0.12": 14} {
+		var file bytes.Buffer
+		bias := safetensors.Tensor{Name: "logits.bias", Shape: []int{10}, F32: make([]float32, 10)}
+		if err := safetensors.Write(&file, []safetensors.Tensor{bias}, map[string]string{"lockstep.reader": reader}); err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(t.TempDir(), "w.safetensors")
+		if err := os.WriteFile(path, file.Bytes(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		op, err := submission(t.Context(), job.Reader{}, digitsRequest(t, "start.weights="+path), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if op.MinLevel != want {
+			t.Errorf("with a model for release %s, the job needs level %d, want %d", reader, op.MinLevel, want)
+		}
+	}
+}

@@ -13,3 +13,9 @@ const FeatureLevel = 14
 
 // ReleaseOfLevel returns the release that has the given feature level, such as "0.12" for 14.
 func ReleaseOfLevel(level int) string { return fmt.Sprint("0.", level-2) }
+
+// LevelOfRelease is the inverse of [ReleaseOfLevel]. For "", it returns a level below that of every release.
+func LevelOfRelease(release string) int {
+	_, minor := parseRelease(release)
+	return int(minor) + 2
+}

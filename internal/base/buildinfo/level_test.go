@@ -7,5 +7,8 @@ func TestEveryReleaseHasItsFeatureLevel(t *testing.T) {
 		if got := ReleaseOfLevel(level); got != want {
 			t.Errorf("level %d belongs to release %s, want %s", level, got, want)
 		}
+		if got := LevelOfRelease(want); got != level {
+			t.Errorf("release %s has level %d, want %d", want, got, level)
+		}
 	}
 }

@@ -11,6 +11,8 @@ type Report struct {
 	// File is the path of the file as written in the job, and SHA256 is the file's hex checksum.
 	File   string `json:"file"`
 	SHA256 string `json:"sha256"`
+	// OldestReader is the oldest release that can read the file, or "" if the file names none.
+	OldestReader string `json:"-"`
 	// Started lists the network's tensors that are loaded from the file. Drawn lists those that are initialized
 	// randomly. Both lists are in the model's order.
 	Started []string `json:"started"`

@@ -109,7 +109,7 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	if s.SHA256 != "" && sum != s.SHA256 {
 		return nil, nil, wrapFieldError("start.sha256", finding.OfChecksum(s.Weights+" has", sum, s.SHA256, " and submit the job again"))
 	}
-	r := &Report{File: s.Weights, SHA256: sum, Started: []string{}, Drawn: []string{}, Unused: []string{}}
+	r := &Report{File: s.Weights, SHA256: sum, OldestReader: metadata[startmodel.MetaReader], Started: []string{}, Drawn: []string{}, Unused: []string{}}
 	g, err := newGrowth(s, plan, metadata, vocabulary, data)
 	if err != nil {
 		return nil, nil, err

@@ -51,7 +51,7 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 	// The leader would only complain of an unknown field, which the user has never written.
-	if j.Spec.FeatureLevel() == buildinfo.FeatureLevel {
+	if j.FeatureLevel() == buildinfo.FeatureLevel {
 		return usererr.Usage(fmt.Errorf("this job needs features of lockstep %s, but the leading coordinator %s runs %s. "+
 			"Upgrade all coordinators and workers, or get the defaults of the older release with %s",
 			buildinfo.Number, leader.GetId(), leader.GetVersion(), remedy.Set("version", (defaults.Newest-1).Release())))
