@@ -268,6 +268,7 @@ func (v Version) Table() Table {
 	}
 
 	if v.since(Release012) {
+		t.Edition = 14
 		t.SavesByTime = true
 		t.KeepsRelatedRows = true
 		t.ObeysSplitColumn = true

@@ -10,9 +10,11 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 )
 
 // File converts the stored text of a job into a file for users, with a version field in place of the version comment. A
@@ -25,10 +27,11 @@ func File(stored []byte) []byte {
 	}
 
 	table := mark.Version.Table()
-	impliedEdition := fmt.Sprintf("edition: %d\n", table.Edition)
+	// Leave out an edition that resolving chooses again, so that it does not outlast a change to the file.
+	implied := []string{fmt.Sprintf("edition: %d\n", edition.OutlierChannels.Since()), fmt.Sprintf("edition: %d\n", table.Edition)}
 	text := fmt.Appendf(nil, "version: %q\n", mark.Version.Release())
 	for line := range bytes.Lines(defaults.Unmarked(stored)) {
-		if !table.NormalForm || string(line) != impliedEdition {
+		if !table.NormalForm || !slices.Contains(implied, string(line)) {
 			text = append(text, line...)
 		}
 	}

@@ -94,23 +94,52 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// edition sets the job field "edition", the version of the numerics, to the default of the job's release. It does so
-// only if older numerics would compute a different result, so that other jobs can still run on older workers.
+// improvement describes which jobs gain from the numerics of an edition.
+type improvement struct {
+	edition int
+	// mayAffect rules out jobs cheaply, before their network is built.
+	mayAffect func(*job.Spec) bool
+	// affects reports whether a job that was built in the edition computes anything differently than in the one before.
+	affects func(*Fitted) bool
+}
+
+// improvements lists the editions that have changed the numerics, from newest to oldest.
+func (r *resolver) improvements() []improvement {
+	return []improvement{
+		{edition.OutlierChannels.Since(), isQuantized, r.gainsFromEdition10},
+	}
+}
+
+func isQuantized(spec *job.Spec) bool { return spec.Net.Int8 || spec.Net.Mixed }
+
+func (r *resolver) gainsFromEdition10(j *Fitted) bool {
+	pools := slices.ContainsFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind == "sequence_pool" })
+	return j.Plan.HasOutlierChannels() || r.defaults().SkipsUnreadPositions && j.Spec.Net.Mixed && pools
+}
+
+// edition sets the job field "edition", the version of the numerics. It chooses the oldest edition that computes the
+// job like the newest edition of the job's version, so that a job which gains nothing keeps its hash and can still run
+// on older workers.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
-	if r.spec.Has("edition") || r.spec.Edition > edition.OutlierChannels.Since() || !r.spec.Net.Int8 && !r.spec.Net.Mixed {
+	if r.spec.Has("edition") {
 		return r.spec, nil
 	}
 	if defaults.Of(r.spec).EndsDefaults() || r.defaults().Edition == edition.First {
 		return r.noteOldNumerics(), nil
 	}
 
-	j, err := r.fitInEdition(r.defaults().Edition)
-	if err != nil {
-		return nil, err
-	}
-	pools := slices.ContainsFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind == "sequence_pool" })
-	if j.Plan.HasOutlierChannels() || r.defaults().SkipsUnreadPositions && j.Spec.Net.Mixed && pools {
-		return j.Spec, nil
+	for _, better := range r.improvements() {
+		// The job's fields may already imply a later edition, which includes the improvement.
+		if better.edition > r.defaults().Edition || better.edition < r.spec.Edition || !better.mayAffect(r.spec) {
+			continue
+		}
+		j, err := r.fitInEdition(better.edition)
+		if err != nil {
+			return nil, err
+		}
+		if better.affects(j) {
+			return j.Spec, nil
+		}
 	}
 	return r.spec, nil
 }
@@ -127,7 +156,7 @@ func (r *resolver) fitInEdition(edition int) (*Fitted, error) {
 // int8 products more accurate by treating outlier channels separately.
 func (r *resolver) noteOldNumerics() *job.Spec {
 	d := r.draft()
-	if d.Edition != edition.First {
+	if d.Edition != edition.First || !isQuantized(d.Spec) {
 		return r.spec
 	}
 
