@@ -15,9 +15,9 @@
 //
 // # Formats
 //
-// Each kind of data has a package of its own in internal/data/dataset/internal: tables, series, images, idx, text, language,
-// tagged, interactions and arrays. Such a package parses files into named values, and passes each value to the encoder
-// for its feature type, which turns it into numbers.
+// Each kind of data has a package of its own in internal/data/dataset/internal: tables, series, images, idx, text,
+// language, tagged, interactions and arrays. Such a package parses files into named values, and passes each value to
+// the encoder for its feature type, which turns it into numbers.
 //
 // These packages build on package core, which depends on none of them. Package dataset lists the formats. It prepares
 // and loads all of them through the functions of a core.Reader, and a format customizes the shared steps through its

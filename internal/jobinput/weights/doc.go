@@ -14,9 +14,9 @@
 // # New data
 //
 // A model file written by lockstep records which word, column or class each row of a tensor belongs to. If an input or
-// output layer of the network is loaded from such a file, internal/jobs/prepare encodes the new data in the same way, and Load
-// adds rows for the new words, columns and classes. For an embedding trained by another program, a vocabulary file
-// provides this mapping. Without a vocabulary file, the report contains a warning.
+// output layer of the network is loaded from such a file, internal/jobs/prepare encodes the new data in the same way,
+// and Load adds rows for the new words, columns and classes. For an embedding trained by another program, a vocabulary
+// file provides this mapping. Without a vocabulary file, the report contains a warning.
 //
 // # On a cluster
 //

@@ -20,9 +20,9 @@ import (
 // Commit is the commit hash that the mock Hub reports for every model.
 const Commit = "0123456789abcdef0123456789abcdef01234567"
 
-// Folder copies a tiny model from internal/models/pretrained/testdata into a temporary folder, adds a BERT-style tokenizer, and
-// returns the folder. The vocabulary is [PAD], [UNK], [CLS], [SEP], and the words w4 to w39, where word wN has the id
-// N. Call Folder before changing the working directory.
+// Folder copies a tiny model from internal/models/pretrained/testdata into a temporary folder, adds a BERT-style
+// tokenizer, and returns the folder. The vocabulary is [PAD], [UNK], [CLS], [SEP], and the words w4 to w39, where word
+// wN has the id N. Call Folder before changing the working directory.
 func Folder(t testing.TB, family string) string {
 	t.Helper()
 	dir, models := t.TempDir(), "internal/models/pretrained/testdata"

@@ -74,8 +74,8 @@
 // bursts, the cluster is switched off. No model may be lost, no job may wait long, and only the archive of old jobs may
 // grow. Archiving starts at about -jobs 1500.
 //
-// Each job costs a tenth of a second of CPU time. A year with 20,000 jobs is therefore left to TestYear in internal/cluster,
-// which runs only the scheduler and the replicated state.
+// Each job costs a tenth of a second of CPU time. A year with 20,000 jobs is therefore left to TestYear in
+// internal/cluster, which runs only the scheduler and the replicated state.
 //
 // # What is simulated
 //

@@ -15,8 +15,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// This file expresses the column encoders of internal/data/dataset/internal/encoder as ONNX operators. All values have the shape
-// (batch, features).
+// This file expresses the column encoders of internal/data/dataset/internal/encoder as ONNX operators. All values have
+// the shape (batch, features).
 
 // Encodable reports whether WriteRaw can express a column's encoding in ONNX. Text and image columns cannot be encoded,
 // because ONNX has no operators to tokenize text or decode images. Columns that use the encoder option

@@ -24,8 +24,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The leader prepares the submissions in the replicated state (internal/cluster/submissions.go), whether or not a Submit RPC
-// is waiting for them. When the client disconnects, the outcome depends on the submission:
+// The leader prepares the submissions in the replicated state (internal/cluster/submissions.go), whether or not a
+// Submit RPC is waiting for them. When the client disconnects, the outcome depends on the submission:
 //
 //	uploading                 It is dropped after SilentAfter. If the client returns, it announces the job again.
 //	preparing, detached       Preparation continues, even under a new leader. If the job is rejected, it stays listed as failed.

@@ -1,6 +1,6 @@
-// Package datafile opens data files for the readers in internal/data/dataset. It handles plain, gzip and zstd files, text in any
-// encoding, folders and tar archives. Reading stops when the context is canceled. Every error includes the job field
-// and the file, and also the line or record if that is known.
+// Package datafile opens data files for the readers in internal/data/dataset. It handles plain, gzip and zstd files,
+// text in any encoding, folders and tar archives. Reading stops when the context is canceled. Every error includes the
+// job field and the file, and also the line or record if that is known.
 package datafile
 
 import (
