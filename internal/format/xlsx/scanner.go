@@ -17,8 +17,13 @@ const maxToken = 1 << 20
 
 var errLongToken = errors.New("a cell is larger than 1 MiB")
 
-// scanner is a minimal XML tokenizer for a workbook's large files: the sheets and the shared strings. Unlike
-// encoding/xml, it does not allocate for each tag. It drops namespace prefixes.
+// scanner is a minimal XML tokenizer for a workbook's large files: the sheets and the shared strings. It drops
+// namespace prefixes.
+//
+// encoding/xml cannot replace it without changing the data of existing jobs. That package rejects control characters,
+// and normalizes line endings before Excel's own escapes are decoded, which changes a text such as "_x000D_\r\n". It is
+// also slower, because it allocates for each tag. On an AMD EPYC, reading 200,000 rows of 10 columns takes 5.6 CPU
+// seconds with its RawToken, and 2.2 with this scanner. The difference is 5% of a default job on that workbook.
 type scanner struct {
 	r *bufio.Reader
 	// err is the first error. The end of the input is io.ErrUnexpectedEOF, because callers stop at a closing tag before

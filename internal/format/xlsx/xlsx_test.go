@@ -75,6 +75,17 @@ func TestUnusualXML(t *testing.T) {
 	}
 }
 
+// Models have been trained on these values, so they must not change. encoding/xml would turn the carriage returns into
+// line feeds or drop them, and would reject the vertical tab.
+func TestControlCharactersAreKept(t *testing.T) {
+	for stored, want := range map[string]string{"a_x000D_\r\nb": "a\r\nb", "a\rb": "a\rb", "a\vb": "a\vb"} {
+		got, err := read(`<worksheet><sheetData><row><c t="inlineStr"><is><t>` + stored + `</t></is></c></row></sheetData></worksheet>`)
+		if err != io.EOF || len(got) != 1 || !slices.Equal(got[0], []string{want}) {
+			t.Errorf("%q: got %q, %v; want %q", stored, got, err, want)
+		}
+	}
+}
+
 func TestKindOfCode(t *testing.T) {
 	for code, want := range map[string]numberKind{"General": plainNumber, `0.0 "days"`: plainNumber, "[Red]0.00E+00": plainNumber, "[h]:mm": duration, "@": plainNumber,
 		`[$-409]d\-mmm\-yy;@`: date, "mmm": date, "yyyy-mm-dd hh:mm:ss.000": date, "h:mm AM/PM": clock,
