@@ -35,8 +35,14 @@ func (*strict) Nodes(context.Context, *pb.NodesRequest) (*pb.NodesResponse, erro
 	return &pb.NodesResponse{}, nil
 }
 
-func (*strict) Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error) {
-	return nil, status.Error(codes.ResourceExhausted, "too many jobs")
+// announcements answers for the jobs that are announced before an upload.
+type announcements struct {
+	pb.UnimplementedPendingServer
+	refusal error
+}
+
+func (a announcements) Announce(context.Context, *pb.AnnounceRequest) (*pb.AnnounceResponse, error) {
+	return &pb.AnnounceResponse{}, a.refusal
 }
 
 func (*strictData) Add(context.Context, *pb.AddDataRequest) (*pb.AddDataResponse, error) {
@@ -56,6 +62,7 @@ func TestRefusedBeforeSending(t *testing.T) {
 	}
 	server, data := grpc.NewServer(), &strictData{}
 	pb.RegisterJobsServer(server, &strict{})
+	pb.RegisterPendingServer(server, announcements{refusal: status.Error(codes.ResourceExhausted, "too many jobs")})
 	pb.RegisterDataSetsServer(server, data)
 	pb.RegisterFilesServer(server, data)
 	ended := make(chan error, 1)
@@ -106,6 +113,7 @@ func TestMissingFileComesFirst(t *testing.T) {
 	}
 	server := grpc.NewServer()
 	pb.RegisterJobsServer(server, &fileless{})
+	pb.RegisterPendingServer(server, announcements{})
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
 	defer func() {

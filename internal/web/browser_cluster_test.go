@@ -262,7 +262,11 @@ func TestBrowserShowsOnlyTheCurrentReason(t *testing.T) {
 		{pb.JobState_JOB_STATE_RUNNING, "ready: 2 free, 1 needed", "–", "arunning 0 %"},
 		{pb.JobState_JOB_STATE_WAITING, "waiting for its client", "waiting for its client", "awaitingwaiting for its client"},
 	} {
-		b.check(r.Update(&pb.Job{Id: "a", State: c.state, Reason: c.reason}, nil))
+		j := &pb.Job{Id: "a", State: c.state, Reason: c.reason}
+		if c.state == pb.JobState_JOB_STATE_WAITING {
+			j.Wait = &pb.Wait{Kind: pb.Wait_KIND_CALLBACK}
+		}
+		b.check(r.Update(j, nil))
 		b.run(`location.hash = '#/cluster'`)
 		b.wait(`document.querySelector('.reason').textContent === '` + c.row + `'`)
 		b.run(`location.hash = '#/run/a'`)

@@ -112,9 +112,6 @@ func (l *leader) relayUnfinished(worker string, a *pb.Assignment, timeout time.D
 
 	var m *pb.DownloadResponse
 	filestore.KeepAlive(stream, func() { m, err = download.Recv() })
-	if status.Code(err) == codes.Unimplemented {
-		return false, errors.New("it runs a release before 0.11; upgrade it")
-	}
 	if err != nil {
 		return false, err
 	}

@@ -65,8 +65,8 @@ func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
 // the job restores it. If no epoch beat the starting weights, such a job delivers those, and Result returns their
 // evaluation. Result returns nil if no epoch has ended.
 //
-// If the job's result field is not set, as with a leader of release 0.9, the result is derived from the history. The
-// leader itself uses this function to fill in that field.
+// If the job's result field is not set, the result is derived from the history. That is how the leader fills in the
+// field.
 func Result(j *pb.Job) *pb.EpochResult {
 	history := j.GetHistory()
 	if j.GetResult() != nil || len(history) == 0 {

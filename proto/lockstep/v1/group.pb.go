@@ -383,9 +383,8 @@ func (x *RemoveResponse) GetUnaware() bool {
 
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the caller's parser ignores unknown fields in the backup. If false, the backup is written so that the
-	// strict parsers of earlier releases can read it: the compressed content is only an index of the jobs, and the full
-	// state is stored in the gzip headers. Restore accepts both forms.
+	// Set this for coordinators of release 0.11, which otherwise write a format for the commands of 0.3 to 0.5. Later
+	// coordinators ignore it.
 	IgnoresUnknownFields bool `protobuf:"varint,1,opt,name=ignores_unknown_fields,json=ignoresUnknownFields,proto3" json:"ignores_unknown_fields,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache

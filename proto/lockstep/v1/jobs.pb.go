@@ -851,11 +851,8 @@ type SubmitRequest struct {
 	FindOnly bool `protobuf:"varint,70,opt,name=find_only,json=findOnly,proto3" json:"find_only,omitempty"`
 	// If true, the client can fetch the optimizer's state, and Supervision.Weights includes it.
 	//
-	// A job without callbacks (see the "supervised" field) then pauses after its last epoch, so that the client can
-	// download the optimizer's state. The job ends once the client has sent a decision or has not polled for 30 seconds.
-	//
-	// If the client has a lease (see wants_lease), the job stores the state instead of pausing, unless one of its workers
-	// runs release 0.8. See Job.optimizer_sha256.
+	// If the client has a lease (see wants_lease), the job stores its final state; see Job.optimizer_sha256. A request
+	// with neither wants_lease nor supervised is refused.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	// True if the caller will stream the training batches through the Feed service. A job file with the feed field is
 	// rejected unless this is set.

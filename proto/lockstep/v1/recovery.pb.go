@@ -77,7 +77,7 @@ type ReportResponse struct {
 	// The workers that joined with a token but have not reported to this leader yet. More records may be recovered when
 	// they reconnect.
 	AbsentWorkers []string `protobuf:"bytes,7,rep,name=absent_workers,json=absentWorkers,proto3" json:"absent_workers,omitempty"`
-	// The workers that run release 0.6, which cannot report the records that they hold.
+	// Always empty. It listed the workers of release 0.6, which are now refused.
 	OldWorkers []string `protobuf:"bytes,8,rep,name=old_workers,json=oldWorkers,proto3" json:"old_workers,omitempty"`
 	// The unfinished jobs and searches whose uploaded data the leader does not have.
 	MissingUploads []string `protobuf:"bytes,9,rep,name=missing_uploads,json=missingUploads,proto3" json:"missing_uploads,omitempty"`

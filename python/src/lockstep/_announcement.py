@@ -58,14 +58,14 @@ class Announcement:
                     side.call("Pending/Announce", message, jobs_pb2.AnnounceResponse, Deadline(_TIMEOUT))
                 except (FailedPrecondition, ResourceExhausted) as refusal:
                     self._refusal = refusal
-                except Error:  # release 0.9 lacks the call, and the upload notices an outage itself
+                except Error:  # the upload notices an outage itself
                     pass
 
 
 def withdraw(connection: Connection, request: jobs_pb2.SubmitRequest, *, only_upload: bool) -> None:
     """Drop the job of a request, unless it is queued already or the cluster does not answer."""
     message = jobs_pb2.WithdrawRequest(request_id=request.request_id, only_upload=only_upload)
-    with contextlib.closing(connection.sibling()) as side, contextlib.suppress(Error):  # release 0.9 lacks the call
+    with contextlib.closing(connection.sibling()) as side, contextlib.suppress(Error):  # the job may be queued already
         try:
             side.call("Pending/Withdraw", message, jobs_pb2.WithdrawResponse, Deadline(_TIMEOUT))
         except (DeadlineExceeded, Unreachable):

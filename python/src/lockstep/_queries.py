@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -39,20 +38,6 @@ def fit_jobs(name: str, cluster: Client | str, flags: Mapping[str, Any]) -> list
 def fit_info(name: str, flags: Mapping[str, Any]) -> dict[str, Any]:
     """Return the answer of `lockstep fit-info`."""
     return dict(json.loads(call(["fit-info", *as_flags({"checkpoint_dir": flags.get("checkpoint_dir")}), name]).output))
-
-
-def has_old_machines(cluster: Client | str | None, flags: Mapping[str, Any]) -> bool:
-    """Report whether release 0.9 runs on this machine, on a coordinator, or on all workers that are alive."""
-    if not fit_info("module", {"checkpoint_dir": "none"}).get("follows"):
-        return True
-
-    nodes = (cluster is not None and _ask(["nodes", "--json"], cluster, flags)) or {}
-    workers = [_is_old(worker) for worker in nodes.get("workers", ()) if worker.get("alive")]
-    return any(map(_is_old, nodes.get("coordinators", ()))) or (bool(workers) and all(workers))
-
-
-def _is_old(machine: Mapping[str, Any]) -> bool:
-    return re.match(r"v?0\.9\b", machine.get("version", "")) is not None
 
 
 def _ask(command: list[str], cluster: Client | str, flags: Mapping[str, Any]) -> Any:

@@ -97,12 +97,8 @@ def status_of(job: jobs_pb2.Job) -> Status:
 
 
 def _metrics(job: jobs_pb2.Job) -> dict[str, float]:
-    """Return the results of the model. A leader of release 0.9 or older sends only the history."""
-    if job.HasField("result"):
-        return _results(job.result)
-    starts = [epoch.start for epoch in job.history if epoch.HasField("start")]
-    delivered = [epoch for epoch in [*starts, *job.history] if epoch.kept] or job.history
-    return _results(delivered[-1]) if delivered else {}
+    """Return the results of the model, which has none before its first epoch ends."""
+    return _results(job.result) if job.HasField("result") else {}
 
 
 def _known_steps(job: jobs_pb2.Job) -> int:

@@ -66,7 +66,7 @@ class Upload:
                 connection.call("Uploads/CheckRoom", request, files_pb2.CheckRoomResponse, self._deadline, submits=True)
             except (ResourceExhausted, Unreachable):
                 raise
-            except Error:  # an earlier release lacks the call, and the submission explains other objections
+            except Error:  # the submission explains other objections
                 pass
         self._send(connection, sizes, progress)
 

@@ -5,7 +5,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -20,7 +20,7 @@ from test_feeding import Noisy
 from torch.utils import data as D
 
 import lockstep
-from lockstep import _queries, _train
+from lockstep import _train
 from lockstep.torch._epochs import Callback
 
 PREVIOUS = os.getenv("LOCKSTEP_PREVIOUS", "")  # the program of the last release, at the root of its source
@@ -227,20 +227,6 @@ def test_upgrade_of_the_package_without_the_program(monkeypatch: pytest.MonkeyPa
     script = Script()
     script.fit(4, **LOCAL)
     script.assert_equals(Script().loop(4))
-
-
-@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
-def test_following_a_change_needs_release_0_10(version: str, plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    ask = _queries._ask
-
-    def with_version(command: list[str], *rest: Any) -> Any:
-        answer = ask(command, *rest)
-        return answer | {"coordinators": [{"version": version}]} if command[0] == "nodes" else answer
-
-    monkeypatch.setattr(_queries, "_ask", with_version)
-    script = recipes.Script(recipes.RECIPES["unfreezing"])
-    with pytest.raises(lockstep.Error, match="needs release 0.10") if version == "0.9.0" else nullcontext():
-        script.fit(cluster=plain_cluster.addresses["c1"], fresh=True)
 
 
 @previous

@@ -16,8 +16,7 @@ import (
 // requests tracks the progress of each submit request, and whether its client is still connected. This information is
 // not replicated, so a new leader rebuilds it from the clients' RPCs.
 //
-// Most requests also have a submission in the replicated state. Requests made during an upgrade from release 0.9 have
-// none.
+// Most requests also have a submission in the replicated state. Those of a temporary cluster have none.
 type requests struct {
 	preparing sync.WaitGroup // tracks the background preparations; hold mu when calling its Go method
 

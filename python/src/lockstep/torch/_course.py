@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 from torch import nn
 
-from lockstep._queries import has_old_machines
 from lockstep._scratch import scratch
 from lockstep._warnings import warn
 from lockstep.torch._changes import Change
@@ -153,10 +152,6 @@ class Course:
         place.link = self.link | {"epochs": self.epochs(), "steps": place.steps}
         if change.of_data:
             self._plan_reading()
-
-    def has_old_machines(self) -> bool:
-        """Report whether a machine may be unable to start a job at a cursor."""
-        return has_old_machines(self._feeding.cluster, self.training.flags)
 
     def _follow(self, change: Change) -> None:
         own = self.training

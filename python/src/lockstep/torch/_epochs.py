@@ -131,22 +131,22 @@ class Epochs:
 
     def hooks(self, bar: Any) -> Hooks:
         own, feeder = self._callbacks, self.feeder
-        follows, adjusts = self._job.info.follows, self._job.adjusts()
+        adjusts = self._job.adjusts()
         waits = own.on_step or (own.on_epoch and (feeder or not own.only_logs))
-        offset, every = own.first_step + self._start, [*own.every, *(() if adjusts and follows else own.scaled)]
+        offset, every = own.first_step + self._start, [*own.every, *(() if adjusts else own.scaled)]
         steps: dict[str, Any] = {"every": every, "offset": offset, "with_losses": bool(own.logger)}
-        if adjusts and follows and own.scaled:
+        if adjusts and own.scaled:
             steps |= {"scaled": list(own.scaled), "scaled_from": self._schedule.steps}
 
         if feeder:
             feeder.on_request = self._relay.renew
             feeder.may_replay = not self._relay.script.decides_data()
-            feeder.next_wait = lambda step: min((((offset + step) // n + 1) * n - offset for n in every if follows), default=math.inf)
+            feeder.next_wait = lambda step: min((((offset + step) // n + 1) * n - offset for n in every), default=math.inf)
             feeder.answered = None if self._relay.answered is None else self._relay.answered - self._start
 
         hooks = Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None)
         hooks.on_plan = self._follow_plan if adjusts else None
-        hooks.on_link = self._course.link.update if follows else None
+        hooks.on_link = self._course.link.update
         hooks.follows, hooks.bar = self._course.place.link, bar
         return hooks
 
@@ -287,9 +287,6 @@ class Epochs:
         moves_scheduler = change.of_recipe and self._schedule.scheduler is not None
         if self._schedule.plan and (moves_scheduler or self._course.left(position, step) <= 0):
             return "the plan has replaced the script's schedule and length, so remove adjust"
-
-        if self._course.has_old_machines():
-            return "that needs release 0.10 on this machine, the coordinators and a worker, so upgrade them, and repeat the call"
 
         holds_out = [key for key in self._course.training.changed() if key.startswith("data.")]
         if holds_out and position % self._job.data.whole_epoch():

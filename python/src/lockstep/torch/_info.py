@@ -26,8 +26,6 @@ class Info:
         """The folder of this machine's interrupted trainings."""
         self.precisions: dict[str, dict[str, int]] = answer["precisions"]
         """The further fields of a new job with each precision."""
-        self.follows: bool = answer.get("follows", False)
-        """Whether the program can link jobs, scale intervals, and let a loader wait within an epoch. That of release 0.9 cannot."""
         self._interrupted = [] if training.flags.get("fresh") else answer.get("interrupted", [])
         self._name, self._training = name, training
         self._earlier: list[dict[str, Any]] = []  # the trainings that continues_draws has seen

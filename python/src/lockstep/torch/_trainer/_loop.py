@@ -19,7 +19,7 @@ from typing import Any
 from lockstep._errors import Error, InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
-from lockstep._queries import has_old_machines, interrupted_job
+from lockstep._queries import interrupted_job
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare._step import ReadsPadding
@@ -123,9 +123,6 @@ class _Loop:
         trainer._load_rng_state(checkpoint)
         trainer.current_gradient_accumulation_steps = trainer.args.gradient_accumulation_steps  # a loss may read it
         saved = _resuming.load_cursor(Path(checkpoint)) if checkpoint and not trainer.args.ignore_data_skip else None
-        if saved and has_old_machines(self._options.get("cluster"), self._options):
-            saved = None
-            warn("a machine still has release 0.9, so the training goes on with another order of records and other random numbers")
         self._cursor = saved[0] if saved else None
         if saved:  # the loader begins as it did in the first call
             Generators([]).set(saved[1])
