@@ -128,6 +128,8 @@ func (c *Coordinator) incompatible(state *pb.StateResponse) string {
 	switch own := c.fsm.LogVersion(); {
 	case state.Edition != buildinfo.Protocol:
 		why = fmt.Sprintf("has protocol %d, and the cluster has %d", state.Edition, buildinfo.Protocol)
+	case buildinfo.TooOld(state.Version):
+		why = "is older than " + buildinfo.Previous
 	case newestLogOf(state) < own:
 		why = fmt.Sprintf("cannot read the cluster's log version %d", own)
 	case state.LogVersion > c.conf.newestLog:

@@ -117,7 +117,7 @@ func TestNewerJobWaitsForNewerWorkers(t *testing.T) {
 		}
 		g.crash(g.leader())
 
-		g.connect(&pb.Hello{WorkerId: "old", Version: "0.7"})
+		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous})
 		g.eventually("reason", func() bool { return strings.Contains(g.get(g.leader(), id).Reason, "until upgraded: old") })
 		checkMembers(t, g.connect(&pb.Hello{WorkerId: "new", NewestEdition: 10}).assignment(), 1, "new")
 	})
@@ -126,7 +126,7 @@ func TestNewerJobWaitsForNewerWorkers(t *testing.T) {
 func TestOnlyTheLeadersReleaseEncodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)
-		g.connect(&pb.Hello{WorkerId: "old", Version: "0.7"})
+		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous})
 		g.connect(&pb.Hello{WorkerId: "new"})
 
 		pool := g.nodes["c1"].c.checker.NewEncoders(g.ctx(), "")
@@ -144,8 +144,8 @@ func TestMixedRingBlamesNoMachine(t *testing.T) {
 		failover, blamed bool
 	}{
 		"one release":        {version: buildinfo.Number + "+other", blamed: true},
-		"before the upgrade": {version: "0.7", log: buildinfo.BaseLogVersion},
-		"after a failover":   {version: "0.7", failover: true},
+		"before the upgrade": {version: buildinfo.Previous, log: buildinfo.BaseLogVersion},
+		"after a failover":   {version: buildinfo.Previous, failover: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, 1, func(c *Config) { c.newestLog = test.log })

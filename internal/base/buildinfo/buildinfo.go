@@ -12,6 +12,9 @@ import (
 // reads it from this file.
 const Number = "0.12"
 
+// Previous is the release before Number. It is the oldest release whose machines and commands work with this one.
+const Previous = "0.11"
+
 // Protocol is the version of the messages that workers exchange with each other and with the coordinator. It also
 // covers the timing trials that workers run together in pkg/allreduce and internal/transport/overlap. Releases up to
 // 0.7 call this number the edition.

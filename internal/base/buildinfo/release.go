@@ -24,6 +24,12 @@ func CompareReleases(a, b string) int {
 	return cmp.Or(cmp.Compare(majorA, majorB), cmp.Compare(minorA, minorB))
 }
 
+// TooOld reports whether a peer with the given version runs a release before [Previous]. A version without a release
+// number comes from a custom build, and is accepted.
+func TooOld(version string) bool {
+	return ReleaseOf(version) != "" && CompareReleases(version, Previous) < 0
+}
+
 func parseRelease(version string) (major, minor uint) {
 	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &major, &minor); err != nil {
 		return 0, 0

@@ -2,6 +2,19 @@ package buildinfo
 
 import "testing"
 
+func TestReleasesBeforeThePreviousAreTooOld(t *testing.T) {
+	for version, want := range map[string]bool{"0.9": true, "v0.10.0": true, Previous + "+1a2b3c4d5e6f": false, Number: false, "1.0": false, "custom": false} {
+		if TooOld(version) != want {
+			t.Errorf("TooOld(%q) is %t", version, !want)
+		}
+	}
+
+	major, minor := parseRelease(Previous)
+	if newMajor, newMinor := parseRelease(Number); newMajor == major && newMinor != minor+1 {
+		t.Errorf("%s is not the release before %s", Previous, Number)
+	}
+}
+
 func TestReleaseOf(t *testing.T) {
 	for version, want := range map[string]string{"0.7": "0.7", "0.10+1a2b.dirty": "0.10", "v1.0.2": "1.0", "": "", "7a2b": "", "devel": ""} {
 		if got := ReleaseOf(version); got != want {

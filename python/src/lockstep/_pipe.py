@@ -7,6 +7,7 @@ import base64
 import json
 import os
 import queue
+import re
 import signal
 import subprocess
 import sys
@@ -25,6 +26,7 @@ Ending = Literal["cancel", "fail", "leave", "loaded"]  # after leave, a job on a
 
 _EXCEPTIONS: dict[str, type[Error]] = {"invalid": InvalidJob, "unreachable": Unreachable, "job_failed": JobFailed, "job_cancelled": JobCancelled}
 _USAGE = 2  # the exit code of a program that does not know --pipe
+_OLDEST_PROGRAM = (0, 11)  # the previous release
 _PIPE_BYTES = 1 << 20  # Linux allows that many by default
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
@@ -126,6 +128,9 @@ class Child:
                     self._stray.append(line)
                 else:
                     greeted |= "hello" in event
+                    if _is_too_old(event.get("hello", "")):
+                        self._events.put({"error": {"kind": "other", "message": self._refusal(f"its version: {event['hello']}")}})
+                        self._process.kill()
                     self._events.put(event)
 
         stray_reader.join()
@@ -135,13 +140,16 @@ class Child:
         if code != 0 or not greeted:
             message = f"{self._program} ended with code {code}\n{said}"
             if code == _USAGE and not greeted:
-                message = (
-                    f"{self._program} is older than this package, which needs lockstep 0.9 or newer; "
-                    f"upgrade it, or name a newer one in $LOCKSTEP_PROGRAM\n  its answer to the flag --pipe: {said}"
-                )
+                message = self._refusal(f"its answer to the flag --pipe: {said}")
             self._events.put({"error": {"kind": "other", "message": message}})  # a Reply prefers the program's own
         self._events.put(None)
         self._ended.set()
+
+    def _refusal(self, evidence: str) -> str:
+        return (
+            f"{self._program} is older than this package, which needs lockstep {'.'.join(map(str, _OLDEST_PROGRAM))} or newer; "
+            f"upgrade it, or name a newer one in $LOCKSTEP_PROGRAM\n  {evidence}"
+        )
 
     def usable(self) -> bool:
         """Report whether the child runs and belongs to this process, which may be a fork of its parent."""
@@ -197,6 +205,12 @@ class Child:
             self._frames.put(None)
             self._process.kill()
             self._process.wait()
+
+
+def _is_too_old(version: str) -> bool:
+    """Report whether the program's release is too old. A custom build without a release number is accepted."""
+    release = re.match(r"v?(\d+)\.(\d+)", version)
+    return release is not None and (0, 0) < (int(release[1]), int(release[2])) < _OLDEST_PROGRAM
 
 
 def _start(function: Callable[..., None], *args: object) -> threading.Thread:

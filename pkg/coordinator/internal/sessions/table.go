@@ -88,15 +88,14 @@ func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
 	return t
 }
 
-// Enter opens a session for a worker, replacing any earlier session of that worker. It rejects a worker with a
-// different protocol version, and a worker whose id is in use by another live process.
+// Enter opens a session for a worker, replacing any earlier session of that worker. It rejects a worker with an
+// incompatible version, and a worker whose id is in use by another live process.
 func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
-	if hello.Edition != buildinfo.Protocol {
+	if err := t.checkVersion(hello); err != nil {
 		if auth.CheckWorkerName(ctx, hello.WorkerId) == nil {
 			t.refuse(hello)
 		}
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has protocol %d, but coordinator %s (version %s) has protocol %d: "+
-			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, t.ID, buildinfo.Version(), buildinfo.Protocol)
+		return nil, err
 	}
 	if err := auth.CheckWorkerName(ctx, hello.WorkerId); err != nil {
 		return nil, err
