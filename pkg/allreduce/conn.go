@@ -99,9 +99,6 @@ func newConn(m Membership, linger time.Duration) *Conn {
 	return c
 }
 
-// Membership returns the job, generation, rank and members with which the ring was joined.
-func (c *Conn) Membership() Membership { return c.m }
-
 // Ring returns a Ring that communicates over this connection. It overrides opts.Generation and opts.Members with the
 // values from the connection's Membership.
 func (c *Conn) Ring(opts Options) (*Ring, error) {

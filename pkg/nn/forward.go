@@ -18,8 +18,5 @@ func Check(path string, given map[string]any, fields []Field, catalogue []Entry)
 	return schema.Check(path, given, fields, catalogue)
 }
 
-// LayerFields calls schema.LayerFields.
-func LayerFields() []Field { return schema.LayerFields() }
-
 // HigherIsBetter calls objective.HigherIsBetter.
 func HigherIsBetter(name string) bool { return objective.HigherIsBetter(name) }

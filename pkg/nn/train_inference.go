@@ -21,9 +21,6 @@ func (t *Trainer) Sample(seed uint64, first, rows int) ([]float32, error) {
 	return t.exec.Sample(seed, first, rows)
 }
 
-// Decode calls Executor.Decode.
-func (t *Trainer) Decode(z []float32, rows int) ([]float32, error) { return t.exec.Decode(z, rows) }
-
 // Reconstruct calls Executor.Reconstruct.
 func (t *Trainer) Reconstruct(b *Batch) (seen, made []float32, err error) {
 	return t.exec.Reconstruct(b)

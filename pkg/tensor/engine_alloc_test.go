@@ -37,7 +37,6 @@ func TestNothingAllocates(t *testing.T) {
 				e.ScatterAddLanes(q, x, classes, 30, 900, rows)
 				e.ScatterAddLanes(rounded, x, classes, 30, 900, rows)
 			},
-			"PackInts":                func() { e.PackInts(where, q.Int, 8); e.UnpackInts(q.Int, where, 8) },
 			"ColSumLanes":             func() { e.ColSumLanes(q, x, 30, rows) },
 			"ConvForward":             func() { e.ConvForward(y, x, z, nil, c, ActReLU) },
 			"ConvBackwardInput":       func() { e.ConvBackwardInput(x, y, z, c) },

@@ -11,7 +11,7 @@ const int8Bias = 128
 func int8Variants(isa string) []*int8Kernels {
 	plain := int8Kernels{name: isa, transpose: int8Transpose_avx2, int8Limits: usualInt8Limits()}
 	vnni, hasVNNI := plain, false
-	vnni.name, vnni.dot = isa+"+vnni", true
+	vnni.name = isa + "+vnni"
 	switch isa {
 	case "avx2":
 		plain.plain, plain.paired, vnni.plain, vnni.paired = int8Forms_avx2()

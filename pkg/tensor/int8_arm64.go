@@ -20,7 +20,7 @@ func int8Variants(isa string) []*int8Kernels {
 		return []*int8Kernels{&plain}
 	}
 	sdot := plain
-	sdot.name, sdot.dot, sdot.mixed = isa+"+sdot", true, mixed_sdot()
+	sdot.name, sdot.mixed = isa+"+sdot", mixed_sdot()
 	sdot.plain.multiply, sdot.paired.multiply = int8Multiply_sdot(), int8Multiply_sdot()
 	if !cpu.ARM64.HasI8MM {
 		return []*int8Kernels{&plain, &sdot}

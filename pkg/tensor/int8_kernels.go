@@ -21,7 +21,6 @@ const (
 // int8Kernels is one implementation of the inner loops of int8 products.
 type int8Kernels struct {
 	name string
-	dot  bool // dot means that the kernels use dot product instructions.
 
 	// plain holds the kernels for GemmInt8, and paired holds the kernels for GemmInt8Mixed.
 	//
@@ -143,13 +142,6 @@ func (w *worker) int8Scratch() *int8Scratch {
 		}
 	}
 	return s
-}
-
-// HasInt8Dot reports whether GemmInt8 uses dot product instructions on this machine: VNNI on x86, or SDOT on arm64.
-// Their peak throughput is about four times that of float32.
-func HasInt8Dot() bool {
-	all := available()
-	return all[len(all)-1].int8.dot
 }
 
 // bestInt8 returns the fastest int8 kernels that this machine can run with the instruction set isa.

@@ -49,20 +49,3 @@ func (r *Rounding) within(v float64) bool {
 	size, _ := r.unit()
 	return math.Abs(v) <= 1<<30 && (r == nil || math.Abs(v) < float64(r.Limit)*size)
 }
-
-func sweepPackInts(c *trial) {
-	n, bits := c.length(), 8<<c.r.IntN(2)
-	a, b, sum := c.ints(n, -(1<<(bits-2))), c.ints(n, -(1<<(bits-2))), c.outInts(n)
-	words, more := c.outInts(PackedLen(n, bits)), c.outInts(PackedLen(n, bits))
-	c.e.PackInts(words, a, bits)
-	c.e.PackInts(more, b, bits)
-	for i, w := range more {
-		words[i] += w
-	}
-	c.e.UnpackInts(sum, words, bits)
-	for i, v := range sum {
-		if v != a[i]+b[i] {
-			c.t.Fatalf("%s: element %d of %d with %d bits is %d, want %d + %d", c.what, i, n, bits, v, a[i], b[i])
-		}
-	}
-}

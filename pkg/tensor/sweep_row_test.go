@@ -21,7 +21,6 @@ func rowSweeps() []sweep {
 		{[]string{"ChannelNormBackward", "ChannelNormSums", "ChannelNormInput"}, 240, sweepChannelNormBackward},
 		{[]string{"ChannelAffine"}, 120, sweepChannelAffine},
 		{[]string{"RowSums", "ArgMaxRows"}, 120, sweepRowSums},
-		{[]string{"AddRows"}, 120, sweepAddRows},
 		{[]string{"Transpose"}, 120, sweepTranspose},
 		{[]string{"Gather"}, 120, sweepGather},
 	}
@@ -454,14 +453,6 @@ func sweepRowSums(c *trial) {
 		}
 		return sumNum(x)
 	})
-}
-
-func sweepAddRows(c *trial) {
-	rows, cols := c.matrix()
-	x, row := c.out(rows*cols), c.in(cols)
-	c.batch(rows, func(from, to int) { c.e.AddRows(x[from*cols:to*cols], row, to-from, cols) })
-	was := c.was(x)
-	c.check("x", x, 1, func(i int) num { return exact(was[i]).add(exact(row[i%cols])) })
 }
 
 func sweepTranspose(c *trial) {

@@ -29,7 +29,6 @@ func elementSweeps() []sweep {
 		{[]string{"AddInt"}, 120, sweepAddInt},
 		{[]string{"Dequantise"}, 120, sweepDequantize},
 		{[]string{"Drain"}, 120, sweepDrain},
-		{[]string{"PackInts", "UnpackInts"}, 120, sweepPackInts},
 		{[]string{"Sum", "SumSquares"}, 120, sweepSums},
 		{[]string{"Dot", "MaxAbs"}, 120, sweepDot},
 		{[]string{"ToBF16", "FromBF16", "ToFP16", "FromFP16"}, 120, sweepHalf},

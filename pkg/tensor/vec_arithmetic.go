@@ -76,18 +76,6 @@ func (e *Engine) AddInt(dst, q []int32) {
 	e.each(e.k.opAddInt)
 }
 
-// AddRows adds one vector of cols elements to every row of the matrix x (rows, cols).
-func (e *Engine) AddRows(x, row []float32, rows, cols int) {
-	n := volume("AddRows", rows, cols)
-	need("AddRows", "x", len(x), n)
-	need("AddRows", "row", len(row), cols)
-	apart("AddRows", x[:n], row[:cols])
-	w := e.pool.workers[0]
-	for r := range rows {
-		w.add(x[r*cols:][:cols], row)
-	}
-}
-
 // add adds x to dst.
 func (w *worker) add(dst, x []float32) {
 	v := w.resetVec(len(dst))
