@@ -13,10 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // Job is the job file from which the trials of a search are derived.
@@ -62,7 +62,7 @@ func (j *Job) Study(s *Search, parallel int) *Study {
 // Objective returns the metric and the split by which the search ranks its trials. It uses the validation set if there
 // is one, then the test set, and otherwise the training set.
 func (j *Job) Objective(s *Search) Objective {
-	o := Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
+	o := Objective{Metric: s.Metric, Split: "training", Maximize: objective.HigherIsBetter(s.Metric)}
 	switch data := &j.Resolved.Data; {
 	case !data.Validation.IsZero():
 		o.Split = "validation"

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
@@ -127,7 +129,7 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	}
 	// Without a vocabulary, the rows of a loaded embedding may belong to other tokens than in the new data. Record such
 	// embeddings so that the user gets a warning.
-	if in := plan.Input().AllFeatures()[0]; g == nil && in.Tokens > 0 && in.Name == nn.InputName {
+	if in := plan.Input().AllFeatures()[0]; g == nil && in.Tokens > 0 && in.Name == record.InputName {
 		input, _ := plan.Ends()
 		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
 	}
@@ -224,7 +226,7 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 
 	// Drop the tensor that lists the outlier channels for int8 quantization, because each job selects its own from its
 	// initial weights.
-	tensors = slices.DeleteFunc(tensors, func(t safetensors.Tensor) bool { return t.Name == nn.OutlierTensor })
+	tensors = slices.DeleteFunc(tensors, func(t safetensors.Tensor) bool { return t.Name == graph.OutlierTensor })
 	for i, t := range tensors {
 		if d < withElements && t.F32 != nil {
 			tensors[i].F32 = []float32{}
