@@ -1,6 +1,9 @@
 package job
 
-import "github.com/lockstep-ml/lockstep/internal/base/rules"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+)
 
 // feature is something that a job may use, and that older releases lack.
 type feature struct {
@@ -16,6 +19,8 @@ func features() []feature {
 	return []feature{
 		{14, hasField("data.masks")},
 		{14, hasField("data.appended_at")},
+		{14, hasField("data.unseen")},
+		{14, hasNewSplitter},
 		{14, hasSplitField("column")},
 		{14, hasSplitField("copies")},
 		{14, stratifiesGroups},
@@ -43,6 +48,11 @@ func hasField(path string) func(*Spec) bool {
 // hasSplitField matches the jobs whose test set or validation set has the given setting.
 func hasSplitField(key string) func(*Spec) bool {
 	return func(s *Spec) bool { return s.Has("data.test."+key) || s.Has("data.validation."+key) }
+}
+
+// hasNewSplitter matches the jobs whose data.splitter release 0.11 rejects. Its format tagged lacks the field.
+func hasNewSplitter(s *Spec) bool {
+	return s.Data.Splitter == dataset.ContentSplitter || s.Data.Format == "tagged" && s.Has("data.splitter")
 }
 
 func stratifiesGroups(s *Spec) bool {

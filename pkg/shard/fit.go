@@ -34,6 +34,8 @@ type Fit struct {
 	// Splitter is the version of the algorithm that randomly chose the held-out records from the training file. It is 0
 	// for the first version, and also if no records were held out at random.
 	Splitter int `json:"splitter,omitempty"`
+	// Unseen is set if the held-out records were chosen by their content, which version 3 of that algorithm does.
+	Unseen *Unseen `json:"unseen,omitempty"`
 	// Separator is the character between the fields of the training table, such as ";". It is recorded only if the job
 	// sets a decimal separator (data.decimal), and is "" otherwise. That decimal separator then applies to files that
 	// have this field separator.
@@ -58,6 +60,15 @@ type Fit struct {
 	Forecast *Forecast `json:"forecast,omitempty"`
 	// Interactions is set only for the data of a recommender. Classes then holds the names of the items.
 	Interactions *Interactions `json:"interactions,omitempty"`
+}
+
+// Unseen describes records that a model was not trained on, without identifying any. They are the records whose hash,
+// as a fraction, is less than Below.
+type Unseen struct {
+	Below float64 `json:"below"`
+	Seed  uint64  `json:"seed,omitempty"`
+	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead.
+	Columns []string `json:"columns,omitempty"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That
@@ -146,6 +157,7 @@ func (f Fit) coded() Fit {
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
 	f.Padded, f.Splitter, f.Formatted = false, 0, false
+	f.Unseen = nil
 	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0 || c.SmoothedSeason > 0) {
 		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations, SmoothedSeason: c.SmoothedSeason}
 	} else {

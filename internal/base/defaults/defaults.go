@@ -98,7 +98,8 @@ type Table struct {
 	KeepsRelatedRows bool
 	// ObeysSplitColumn splits a table by the column that names the split of each row, if it has one.
 	ObeysSplitColumn bool
-	// TestsUnseenRows tests a continued model only on rows that its starting model was not trained on.
+	// TestsUnseenRows tests a continued model only on records that its starting model was not trained on. To make that
+	// possible, held-out records are drawn by their content.
 	TestsUnseenRows bool
 	// ValidatesChoices holds out a validation set for early stopping and hyperparameter searches if the job has none.
 	// Otherwise they choose by the test set.

@@ -116,6 +116,9 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	if err := p.complete(ctx, train, t, all.Train, spec.Preshuffle); err != nil {
 		return all, nil, err
 	}
+	if h := train.Holdout; h != nil { // Some formats assign their records only when they load them.
+		all.Train.Fit.Unseen, fitted.Fit.Unseen = h.Left, h.Left
+	}
 	// The other splits are encoded with the preprocessing that was fitted on the training split. Held-out splits keep
 	// the order of their files. The split for the final retraining on all records (see Spec.Refit) is preshuffled if
 	// the training split is.

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Spec holds the data section of a job.
@@ -35,8 +36,10 @@ type Spec struct {
 	// Refit means that the job ends by training again on all records of Train, including the held-out ones. It is false
 	// if no records are held out.
 	Refit bool
-	// Splitter is the version of the algorithm that holds out records at random. Zero selects the newest version.
+	// Splitter is the version of the algorithm that holds out records at random. Zero selects version 2.
 	Splitter int
+	// Unseen restricts the records that version 3 may hold out. It restricts nothing if Unseen.Below is 0 or 1.
+	Unseen shard.Unseen
 	// Preshuffle controls whether the training records are shuffled before they are stored. Held-out records always
 	// keep the order of their files.
 	Preshuffle Preshuffle
@@ -127,9 +130,11 @@ func NewSpec(n nn.Node) (Spec, error) {
 	if n.Kind == tables.TableName {
 		spec.Format = tables.Name
 	}
-	if a.Has("splitter") && a.Int("splitter") == core.FirstSplitter {
-		spec.Splitter = core.FirstSplitter
+	if a.Int("splitter") != core.ExactSplitter {
+		spec.Splitter = a.Int("splitter")
 	}
+	unseen := a.Mapping("unseen")
+	spec.Unseen = shard.Unseen{Below: unseen.Float("below"), Seed: unseen.Uint64("seed"), Columns: unseen.Texts("columns")}
 	spec.Refit = a.Has("refit") && a.Bool("refit") && (core.HeldOut(spec.Test) || core.HeldOut(spec.Validation))
 	if a.Has("name") {
 		checkName(spec, bad)

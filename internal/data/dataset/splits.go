@@ -30,10 +30,11 @@ func (s *Spec) validation() (v core.Split, ok bool) {
 // test split.
 func (s *Spec) splits() (train, test core.Split, ok bool) {
 	train = core.Split{Path: "data.train", Files: s.Train, Part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, Fitted: true, Refit: s.Refit}
-	train.Part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
+	train.Part.Group = s.Group()
 	train.Part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
-	if s.splitter() == core.ExactSplitter {
+	if s.splitter() >= core.ExactSplitter {
 		train.Holdout = s.holdout()
+		train.Holdout.ByContent = s.DrawsByContent()
 	}
 	train.Tails = [2]timeaxis.Tail{tailOf(s.Test, "data.test"), tailOf(s.Validation, "data.validation")}
 	if s.Test.IsZero() {
@@ -86,8 +87,8 @@ func tailOf(f Files, field string) timeaxis.Tail {
 	return timeaxis.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
 }
 
-// splitter returns the version of the random split algorithm, to be recorded in shard.Fit.Splitter. It is
-// core.ExactSplitter if the spec holds out a split of exact size, and 0 otherwise.
+// splitter returns the version of the random split algorithm, to be recorded in shard.Fit.Splitter. It is 0 unless the
+// spec holds out a split of exact size.
 func (s *Spec) splitter() int {
 	choose, given := s.hooks().Splitter, core.ExactSplitter
 	if choose == nil || !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) {
@@ -99,8 +100,26 @@ func (s *Spec) splitter() int {
 	if version := choose(s.Train.Path, given); version == 0 || version == core.FirstSplitter && !s.needsExactSplit() {
 		return 0
 	}
+	if s.Splitter == ContentSplitter && s.Test.Fraction+s.Validation.Fraction > 0 && s.Test.Folds == 0 && s.holdout().Time == "" {
+		return ContentSplitter
+	}
 	return core.ExactSplitter
 }
+
+// ContentSplitter is the value of Spec.Splitter that draws held-out records by their content.
+const ContentSplitter = core.ContentSplitter
+
+// DrawsByContent reports whether the spec draws its held-out records by their content.
+func (s *Spec) DrawsByContent() bool { return s.splitter() == ContentSplitter }
+
+// MayDrawByContent reports whether the spec would draw records by their content if it had ContentSplitter.
+func (s Spec) MayDrawByContent() bool {
+	s.Splitter = ContentSplitter
+	return Has(s.Format, "unseen") && s.DrawsByContent()
+}
+
+// Group returns the column whose groups stay in one split, or "".
+func (s *Spec) Group() string { return cmp.Or(s.Test.Group, s.Validation.Group) }
 
 // needsExactSplit reports whether the spec requests a kind of split that the first version of the random split
 // algorithm (core.FirstSplitter) does not support.
@@ -113,6 +132,6 @@ func (s *Spec) needsExactSplit() bool {
 }
 
 func (s *Spec) holdout() *core.Holdout {
-	return &core.Holdout{Test: s.Test, Validation: s.Validation, Group: cmp.Or(s.Test.Group, s.Validation.Group), Time: cmp.Or(s.Test.Time, s.Validation.Time),
+	return &core.Holdout{Test: s.Test, Validation: s.Validation, Unseen: s.Unseen, Group: s.Group(), Time: cmp.Or(s.Test.Time, s.Validation.Time),
 		Column: cmp.Or(s.Test.Column, s.Validation.Column), Copies: cmp.Or(s.Test.Copies, s.Validation.Copies)}
 }

@@ -98,7 +98,8 @@ func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 		}
 		return f
 	}
-	test = rule(s, s.Test) == rule(old, old.Test)
+	sameDraw := s.DrawsByContent() == old.DrawsByContent() && s.Unseen.Below == old.Unseen.Below
+	test = sameDraw && rule(s, s.Test) == rule(old, old.Test)
 	return test, test && rule(s, s.Validation) == rule(old, old.Validation)
 }
 

@@ -158,6 +158,39 @@ func (m *Model) Isolates(split shard.Split, records, train *shard.Manifest) bool
 	return same(shard.Train, train) || split != shard.Train && (same(shard.Test, records) || same(shard.Validation, records))
 }
 
+// Unseen returns a copy of the model's record of what it was not trained on. It returns nil if the model has none for
+// data of the given format.
+func (m *Model) Unseen(format string) *shard.Unseen {
+	if m.Training == nil || m.Training.Data.Format != format || m.Training.Data.Refit {
+		return nil
+	}
+	if u := m.Data.Fit.Unseen; u != nil && u.Below > 0 {
+		return new(*u)
+	}
+	return nil
+}
+
+// IsolatesUnseen is like Isolates, for a split that the new job draws at random under the restriction of data.unseen.
+// hashed is the job's own shard.Fit.Unseen.
+func (m *Model) IsolatesUnseen(data *dataset.Spec, hashed *shard.Unseen) bool {
+	if data.Unseen.Below == 1 { // The user has declared that all records are new.
+		return true
+	}
+	old := m.Unseen(data.Format)
+	if old == nil || hashed == nil || data.Unseen.Below == 0 || data.Unseen.Below > old.Below {
+		return false
+	}
+
+	// Renamed columns give the same hashes, but fewer or more columns do not.
+	sameHashes := hashed.Seed == old.Seed && len(hashed.Columns) == len(old.Columns) && data.Group() == m.Training.Data.Group()
+	drawn := shard.Test
+	if m.Training.Data.Test.Fraction == 0 {
+		drawn = shard.Validation
+	}
+	// The bound covers the model's ancestors only if its own split was isolated from them.
+	return sameHashes && (m.Splits[drawn].Isolated || m.Training.Start.Weights == "")
+}
+
 // IsolatesAppended is like Isolates, for a new job whose table has rows that were appended since this model was
 // trained. The job's data.appended_at then keeps the older rows in their splits.
 func (m *Model) IsolatesAppended(split shard.Split, data *dataset.Spec) bool {

@@ -31,7 +31,8 @@ func (j *Job) isolate(old *startmodel.Model) {
 	unrelated := old.Data == nil || old.Job != nil && old.Job.Data.Format != j.Spec.Data.Format
 	isolated := j.isolated[:0]
 	for name, s := range j.Splits() {
-		if unrelated || old.Isolates(name, s.Manifest, j.Train.Manifest) || old.IsolatesAppended(name, &j.Spec.Data) {
+		isUnseen := j.filesOf(name).Fraction > 0 && old.IsolatesUnseen(&j.Spec.Data, j.Train.Manifest.Fit.Unseen)
+		if unrelated || isUnseen || old.Isolates(name, s.Manifest, j.Train.Manifest) || old.IsolatesAppended(name, &j.Spec.Data) {
 			isolated = append(isolated, name)
 		}
 	}
@@ -42,7 +43,12 @@ func (j *Job) isolate(old *startmodel.Model) {
 	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
 }
 
-// SplitNote tells the user which rule decides the splits of a table, if its rows are not simply drawn at random.
+// filesOf returns the job's settings for the test set or the validation set.
+func (j *Job) filesOf(name shard.Split) dataset.Files {
+	return map[shard.Split]dataset.Files{shard.Test: j.Spec.Data.Test, shard.Validation: j.Spec.Data.Validation}[name]
+}
+
+// SplitNote tells the user which rule decides the splits, if the records are not simply drawn at random.
 // Otherwise it returns "".
 func (j *Job) SplitNote() string {
 	test, validation := j.Spec.Data.Test, j.Spec.Data.Validation
@@ -52,6 +58,9 @@ func (j *Job) SplitNote() string {
 	}
 	if at := j.Spec.Data.AppendedAt(); len(at) > 0 && at[len(at)-1] > 0 {
 		rules = append(rules, fmt.Sprintf("the first %d rows stay in the splits that they had before more were appended", at[len(at)-1]))
+	}
+	if below := j.Spec.Data.Unseen.Below; below > 0 && below < 1 {
+		rules = append(rules, "only records that the start model cannot have been trained on are held out")
 	}
 
 	_, isTable := j.Spec.Data.Options.(*dataset.CSV)
@@ -75,8 +84,7 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		if name == shard.Train || j.Spec.Start.Weights == "" || j.Isolated(name) {
 			continue
 		}
-		files := map[shard.Split]dataset.Files{shard.Test: j.Spec.Data.Test, shard.Validation: j.Spec.Data.Validation}[name]
-		if resolve.InTrainingFile(files) {
+		if resolve.InTrainingFile(j.filesOf(name)) {
 			drawn = append(drawn, string(name))
 		} else {
 			ownFiles = append(ownFiles, string(name))

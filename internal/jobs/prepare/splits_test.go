@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
@@ -152,7 +151,7 @@ func TestRowsOfAnEntityStayInOneSplit(t *testing.T) {
 	}
 }
 
-// These tables keep the random split, and still run on workers of older releases.
+// These tables keep the random split, in which repeated rows are drawn separately.
 func TestOrdinaryTablesKeepTheRandomSplit(t *testing.T) {
 	for _, c := range []struct {
 		name, header, warning string
@@ -194,8 +193,8 @@ func TestOrdinaryTablesKeepTheRandomSplit(t *testing.T) {
 			if note := j.SplitNote(); note != "" {
 				t.Errorf("the job has the note %q", note)
 			}
-			if level := j.Spec.FeatureLevel(); level != edition.First {
-				t.Errorf("the job needs the feature level %d", level)
+			if got := j.Test.Manifest.Records; got != 120 {
+				t.Errorf("the test set has %d rows, want exactly a fifth", got)
 			}
 			if c.warning != "" && warningsOf(j, c.warning) == nil {
 				t.Errorf("no warning %q in %v", c.warning, j.Warnings())
@@ -275,7 +274,9 @@ func TestSplitColumnWithAnotherValue(t *testing.T) {
 	}
 }
 
-func TestContinuedModelIsTestedOnUnseenRows(t *testing.T) {
+// A model that was split by position, as in version 0.11, does not record which rows it has not seen.
+func TestOldModelIsTestedOnUnseenRows(t *testing.T) {
+	const automaticTable = "name: job\ndata: {format: table, train: t.csv, target: y, splitter: 2}\nmodel: auto\n"
 	const continued = "name: job\ndata: {train: t.csv}\nmodel: first.safetensors\n"
 	root, old, added := t.TempDir(), measurements(1, 200), measurements(2, 100)
 	first, err := resolveTable(t, root, automaticTable, "a,b,y", old)

@@ -86,7 +86,7 @@ func (h *heir) sameTask() bool {
 // the loaded start weights depend. Every field counts as an encoding field unless the list below excludes it.
 func (h *heir) encodingFields() (fields []nn.Field) {
 	// These fields select the records.
-	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "appended_at", "stride", "season", "broken", "masks",
+	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "unseen", "appended_at", "stride", "season", "broken", "masks",
 		// These fields describe the syntax of the files.
 		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce",
 		// These fields choose the columns.

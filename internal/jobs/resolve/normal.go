@@ -88,7 +88,7 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 		return err
 	}
 	inheriting := []stage{{run: (*resolver).inherit}, {run: (*resolver).splitter}, {run: (*resolver).labels},
-		{run: (*resolver).masks}, {run: (*resolver).wholeImages}}
+		{run: (*resolver).masks}, {run: (*resolver).wholeImages}, {run: (*resolver).splitByContent}}
 	if err := trial.run(ctx, slices.Concat(inheriting, training)); err != nil {
 		return err
 	}

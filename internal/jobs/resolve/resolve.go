@@ -55,9 +55,13 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		labels,
 		masks,
 	}
+	byContent := stage{(*resolver).splitByContent, defaults.Default, "a job that continues the model can then find records that it has not seen"}
 	splitting = []stage{
+		byContent,
 		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
+		byContent, // The validation set may be the only one that is drawn at random.
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
+		{(*resolver).holdOutUnseen, defaults.StartModel, "the held-out records must be new to the model"},
 	}
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{

@@ -119,7 +119,8 @@ func (r *resolver) keepNumericInputs(d *draft.Draft) {
 
 // keepOldSplits handles a job that continues a model and draws its held-out rows at random. kept is true if the job's
 // table begins with the model's table, and is split in the same way. If rows have been appended, keepOldSplits also sets
-// data.appended_at. It returns an error if the job would be tested on the model's training rows.
+// data.appended_at. It returns an error if the job would be tested on the model's training rows, and holdOutUnseen
+// cannot prevent that.
 func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, appended bool, err error) {
 	if d.Has("data.appended_at") {
 		return slices.Max(append(d.Data.AppendedAt(), 0)) > 0, false, nil
@@ -139,13 +140,18 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 	trained := trainedOn(r.start)
 	rebuilt, rows, more := trained.Rebuild(ctx, data, r.root)
 	begins := rebuilt != nil && startmodel.Digest(rebuilt) == r.start.Splits[shard.Train].SHA256
-	if begins {
+	// The model's bound on unseen rows refers to its groups, so a changed table needs them too, if it has the column.
+	_, hasGroup := data.Options.(*dataset.CSV).Columns[old.Data.Group()]
+	hasGroup = hasGroup || r.table != nil && r.table.Column(old.Data.Group()) != nil
+	if begins || hasGroup && r.startBound(&data) != nil {
 		inheritRelatedRows(d, &old.Data)
 		if _, err := d.Apply(); err != nil {
 			return false, false, err
 		}
 	}
-	if sameTest, _ := d.Data.DrawsLike(&old.Data); begins && sameTest && !old.Data.Refit {
+	findsUnseen := r.findsUnseenRows(&d.Data)
+	sameTest, sameValidation := d.Data.DrawsLike(&old.Data)
+	if begins && sameTest && (sameValidation || !findsUnseen) && !old.Data.Refit {
 		borders := old.Data.AppendedAt()
 		if more {
 			borders = append(slices.Clone(borders), int(rows))
@@ -157,7 +163,7 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 		return true, more, nil
 	}
 
-	if !drawsTest || !begins && !trained.OccursIn(ctx, data, r.root) {
+	if findsUnseen || !drawsTest || !begins && !trained.OccursIn(ctx, data, r.root) {
 		return false, false, nil
 	}
 

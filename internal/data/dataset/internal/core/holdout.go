@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -10,26 +11,49 @@ import (
 
 // These are the versions of the algorithm that holds out records at random. FirstSplitter draws each record
 // independently, so the size of a split is only approximate, and in a split by group the fraction counts groups instead
-// of records. ExactSplitter makes splits of an exact size.
+// of records. ExactSplitter makes splits of an exact size, by the positions of the records in their file.
+// ContentSplitter does so by their content (see partition.Content), except for folds and splits by time.
 const (
-	FirstSplitter = 1
-	ExactSplitter = 2
+	FirstSplitter   = 1
+	ExactSplitter   = 2
+	ContentSplitter = 3
 )
 
 // SplitterField returns the schema of the job field that selects the version of the random split.
 func SplitterField() nn.Field {
-	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ExactSplitter),
-		Summary: "the version of the algorithm that splits records at random. Version 1 decides for each record independently, so the held-out fraction is only approximate"}
+	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ContentSplitter),
+		Summary: "the version of the algorithm that splits records at random. Version 1 decides for each record independently, so the held-out fraction is only approximate. " +
+			"Version 2 draws records by their position in the file, and version 3 by their content. From `version` 0.12 on, lockstep chooses 3"}
+}
+
+// UnseenField returns the schema of the job field that restricts the held-out sets of a continued model.
+func UnseenField() nn.Field {
+	return nn.Field{Name: "unseen", Type: nn.TypeMapping,
+		Summary: "restricts the held-out sets to records that the start model was not trained on. lockstep sets it when you continue a model with `splitter: 3`",
+		Fields: []nn.Field{
+			{Name: "below", Type: nn.TypeNumber, Above: Bound(0), Max: Bound(1),
+				Summary: "holds out only records whose hash, as a fraction, is below this bound. 1 declares that all records are new"},
+			{Name: "seed", Type: nn.TypeInteger, Min: Bound(-1 << 63), Max: Bound(1 << 64), Summary: "the seed of that hash"},
+			{Name: "columns", Type: nn.TypeTexts, Summary: "the columns of a table that are hashed, by default its inputs"},
+		}}
 }
 
 // Holdout assigns the records of the training file to the training, validation and test splits, with exact sizes. All
 // splits of that file share one Holdout, so that the assignment is computed only once.
 type Holdout struct {
 	Test, Validation Files
-	Group, Time      string               // the column to split by, if any
-	Column, Copies   string               // the values of Files.Column and Files.Copies, from whichever split sets them
-	roles            partition.Assignment // the split of each record; nil until Split.Assigned has computed it
-	sizes            partition.Sizes
+	Group, Time      string // the column to split by, if any
+	Column, Copies   string // the values of Files.Column and Files.Copies, from whichever split sets them
+	// ByContent selects ContentSplitter, and Unseen holds the job field of that name. The format sets Hashed to the
+	// columns that it hashes.
+	ByContent bool
+	Unseen    shard.Unseen
+	Hashed    []string
+
+	// Left describes the records that training leaves unseen. It is set by Split.Assigned, if ByContent is true.
+	Left  *shard.Unseen
+	roles partition.Assignment // the split of each record; nil until Split.Assigned has computed it
+	sizes partition.Sizes
 }
 
 // Size returns the number of records in the test or the validation set. It is valid after Split.Assigned has assigned
@@ -74,6 +98,9 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 	}
 	if h.roles == nil {
 		plan := partition.Plan{Test: holdoutOf(h.Test), Validation: holdoutOf(h.Validation)}
+		if h.ByContent {
+			plan.Content = h.newContent()
+		}
 		if err := add(&plan, s.Whole()); err != nil {
 			return s, err
 		}
@@ -82,9 +109,27 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 			return s, err
 		}
 		h.roles, h.sizes = roles, sizes
+		if c := plan.Content; c != nil {
+			h.Left = &shard.Unseen{Below: c.Bound(), Seed: c.Seed, Columns: h.Hashed}
+		}
 	}
 	s.Part.Roles, s.Part.Group = h.roles, ""
 	return s, nil
+}
+
+// isRestricted reports whether only some of the records may be held out, because a start model has seen the others.
+func (h *Holdout) isRestricted() bool { return h.ByContent && h.Unseen.Below > 0 && h.Unseen.Below < 1 }
+
+// newContent returns the settings for drawing records by their content. A new bound refers to the seed of the set that
+// is drawn first, because that set takes the lowest positions.
+func (h *Holdout) newContent() *partition.Content {
+	switch {
+	case h.isRestricted():
+		return partition.NewContent(h.Unseen.Below, h.Unseen.Seed)
+	case Drawn(h.Test):
+		return partition.NewContent(1, h.Test.Seed)
+	}
+	return partition.NewContent(1, h.Validation.Seed)
 }
 
 // Whole returns a split with all records of the same file as s, except those that the settings "skip" and "take" leave
@@ -110,23 +155,28 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	default:
 		return nil
 	}
+	if h.isRestricted() && sizes[partition.InTraining] > 0 {
+		return &Error{Path: "data.unseen", File: file, Msg: fmt.Sprintf(
+			"too few records are known to be new to the start model, which leaves none for %s. Name files of new records in data.test "+
+				"and data.validation. If the model has seen none of the records, use %s", empty, remedy.Set("data.unseen.below", 1))}
+	}
 	if h.Column != "" && h.Test.Folds == 0 {
 		return &Error{Path: h.ColumnField(), File: file, Msg: fmt.Sprintf(
 			"column %q leaves no rows for %s; mark some rows that have a target for it, or hold out a fraction instead", h.Column, empty)}
 	}
-	remedy, key := "lower the fraction", "group"
+	advice, key := "lower the fraction", "group"
 	if h.Test.Folds > 0 {
-		remedy = "use fewer folds"
+		advice = "use fewer folds"
 	}
 	if h.Time != "" {
 		key = "time"
 	}
 	if column := h.Group + h.Time; column != "" {
 		return &Error{Path: h.Field(key), File: file, Msg: fmt.Sprintf(
-			"column %q has too few values, which leaves none for %s; name a column with more values, or %s", column, empty, remedy)}
+			"column %q has too few values, which leaves none for %s; name a column with more values, or %s", column, empty, advice)}
 	}
 	if h.Test.Folds > 0 {
-		return &Error{Path: "data.test.folds", File: file, Msg: fmt.Sprintf("fold %d of %d leaves no records for %s; %s", h.Test.Fold, h.Test.Folds, empty, remedy)}
+		return &Error{Path: "data.test.folds", File: file, Msg: fmt.Sprintf("fold %d of %d leaves no records for %s; %s", h.Test.Fold, h.Test.Folds, empty, advice)}
 	}
 	return nil
 }

@@ -280,7 +280,10 @@ func (o *Images) sample(ctx context.Context, e *core.Env, s core.Split) (func(Fi
 	s, err = s.Assigned(func(plan *partition.Plan, _ core.Split) error {
 		plan.Key = partition.ByClass
 		addChosen(plan.Add)
-		return nil
+		if plan.Content == nil {
+			return nil
+		}
+		return o.hashFiles(ctx, e, s, chosen, plan.Content)
 	})
 	p = s.Part
 	if s.Holdout == nil {

@@ -96,7 +96,7 @@ func Format() core.Format {
 					Summary: "the version of the rules for reading image folders, which you normally leave out. Version 1 reads only .jpg, .jpeg and .png " +
 						"files, ignores their EXIF orientation, and treats hidden folders as classes. Version 3 normalizes class names to Unicode NFC, and lockstep " +
 						"chooses it for a new job whose class names need that"},
-				core.SplitterField()),
+				core.SplitterField(), core.UnseenField()),
 		},
 		Decode: Decode,
 	}

@@ -65,7 +65,7 @@ func Format() core.Format {
 			Summary: "data for fine-tuning a language model, optionally compressed. It can be a plain text file, or records in JSON Lines, JSON, " +
 				"Parquet, Excel or CSV. A record has `text`, `messages`, `prompt` and `completion`, ShareGPT's `conversations`, or Alpaca's `instruction`. In " +
 				"a conversation, only the answers count in the loss",
-			Fields: append(core.FilesFields("path"), core.SplitterField(), core.EncodingField(),
+			Fields: append(core.FilesFields("path"), core.SplitterField(), core.UnseenField(), core.EncodingField(),
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(maxLength),
 					Summary: "the maximum number of tokens per record. The default is 512 for plain text and 1024 for JSON and tables, or up to 4096 if the " +
 						"conversations need it. Longer documents are split. A conversation that is too long loses its later turns and then the middle of its prompt, " +

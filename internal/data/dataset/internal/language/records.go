@@ -66,14 +66,7 @@ func (x *parsedRecord) isAnsweredChat() bool {
 // examples calls f with each example of a split, in order. The split is a file or a glob pattern. The examples are
 // parsed in parallel.
 func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup chatMarkup, f func(*parsedRecord) error) error {
-	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
-		n := all.Part.Skip
-		return o.examples(ctx, e, all, chatMarkup{}, func(*parsedRecord) error {
-			plan.Add(n, "")
-			n++
-			return nil
-		})
-	})
+	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error { return o.addExamples(ctx, e, plan, all) })
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ type draw struct {
 	records []record // the records to choose from; never empty
 	keys    int      // number of distinct classes, bins, groups or times; every record's key is less than this
 	random  philox.Stream
+	content *Content // nil if the records are drawn by their numbers
 	hold    func(record)
 }
 
@@ -52,8 +53,12 @@ func sortByNumber(records []record) {
 // atRandom holds out a random selection of the records. If the records are labeled with classes and a fraction is held
 // out, it leaves at least one record of each class for training.
 func (d *draw) atRandom(classes bool) {
-	sortByNumber(d.records)
-	shuffle(d.random, d.records)
+	if d.content != nil {
+		d.content.sort(d.records, d.Seed)
+	} else {
+		sortByNumber(d.records)
+		shuffle(d.random, d.records)
+	}
 	if d.Folds > 0 {
 		d.randomFold()
 		return
@@ -69,7 +74,7 @@ func (d *draw) atRandom(classes bool) {
 		quotas = d.apportion(wanted, counts, quotas)
 	}
 	for _, r := range d.records {
-		if wanted > 0 && quotas[r.key] > 0 {
+		if wanted > 0 && quotas[r.key] > 0 && d.content.mayHold(r) {
 			d.hold(r)
 			wanted--
 			quotas[r.key]--
@@ -152,6 +157,11 @@ func (d *draw) cut(at int) int {
 
 // byGroup holds out randomly chosen groups, always keeping the records of a group together.
 func (d *draw) byGroup() {
+	if d.content != nil {
+		d.lowestGroups()
+		return
+	}
+
 	sizes := d.counts()
 	var groups []int
 	for group, size := range sizes {

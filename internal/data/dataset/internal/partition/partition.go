@@ -2,9 +2,10 @@
 // at random, stratified by class or value, by group, or by time. Every decision is a pure function of the seeds and the
 // records, so all workers agree on it.
 //
-// There are two splitters. The current one is Plan, which sees all records and produces splits of an exact size, or the
-// folds of a cross-validation. The first splitter draws each record independently, and is kept because stored jobs and
-// models depend on it. It consists of a Part without Roles, together with Stratifier and ChooseGroups.
+// There are three splitters. Plan sees all records and produces splits of an exact size, or the folds of a
+// cross-validation. It draws records by their numbers (version 2), or by their hashes if it has a Content (version 3).
+// The first splitter draws each record independently, and is kept because stored jobs and models depend on it. It
+// consists of a Part without Roles, together with Stratifier and ChooseGroups.
 package partition
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/philox"

@@ -73,6 +73,9 @@ const (
 type Plan struct {
 	Test, Validation Holdout
 	Key              Key
+	// Content, if not nil, draws the records by their hashes, which takes 24 more bytes per record. It supports neither
+	// folds nor times.
+	Content *Content
 
 	// These fields hold the records that have been added since the last call of Draw.
 	records []record
@@ -154,12 +157,19 @@ func (p *Plan) Draw() {
 	}
 	p.grow(p.records[len(p.records)-1].number)
 	roles, sizes := p.roles, &p.sizes
-	d := draw{records: p.records, keys: p.numberKeys()}
+	d := draw{keys: p.numberKeys(), content: p.Content}
+	if p.Content != nil && p.Key != ByGroup {
+		p.settleCopies()
+	}
+	d.records = p.records
+	affordable := p.affordable()
+
 	for i, h := range []Holdout{p.Test, p.Validation} {
 		if h.IsZero() || len(d.records) == 0 {
 			continue
 		}
 		role := []Role{InTest, InValidation}[i]
+		h.Fraction *= affordable
 		d.Holdout, d.random = h, philox.New(h.Seed, splitPurpose+philox.Purpose(i), 3, 0, 0)
 		d.hold = func(r record) { roles[r.number] = role }
 		switch p.Key {
@@ -180,6 +190,11 @@ func (p *Plan) Draw() {
 		})
 	}
 	sizes[InTraining] += len(d.records)
+	if c := p.Content; c != nil {
+		for _, r := range d.records {
+			c.lowest = min(c.lowest, c.position(r))
+		}
+	}
 	p.records, p.names, p.values = p.records[:0], nil, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 )
@@ -16,9 +17,6 @@ const (
 	// minCopies is the fraction of repeated rows below which copies are left alone. They cannot raise the accuracy by more
 	// than about that much.
 	minCopies = 0.01
-	// A table has few distinct rows if there are fewer than fewDistinct, or if each occurs more than manyRepeats times.
-	fewDistinct = 20
-	manyRepeats = 10
 	// The repeats must exceed their expected number by one of these factors. Columns are rarely independent, as the
 	// expectation assumes, so the factor is higher unless the repeats also have equal targets, as true copies do.
 	marginIfEqualTargets = 2
@@ -46,7 +44,7 @@ func HasCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (bool
 
 	distinct := rows * distinctFraction(&ofInputs)
 	repeats := rows - distinct
-	if err != nil || repeats < minCopies*rows || distinct < fewDistinct {
+	if err != nil || repeats < minCopies*rows || distinct < partition.FewDistinct {
 		return false, err
 	}
 
@@ -55,7 +53,7 @@ func HasCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (bool
 	if !equalTargets {
 		margin = marginOtherwise
 	}
-	if rows > manyRepeats*distinct && (!equalTargets || distinct < manyRepeats*fewDistinct) {
+	if rows > partition.ManyRepeats*distinct && (!equalTargets || distinct < partition.ManyRepeats*partition.FewDistinct) {
 		return false, nil
 	}
 

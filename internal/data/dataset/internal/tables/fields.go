@@ -44,7 +44,7 @@ func Format() core.Format {
 			Summary: "the maximum number of features that a `category` or `list` column is encoded into. If the column has more distinct values, the rare and the unseen values share one feature"},
 		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
-		imageField(), featuresField(), images.SkipUnlabeledField(), core.SplitterField())
+		imageField(), featuresField(), images.SkipUnlabeledField(), core.SplitterField(), core.UnseenField())
 	fields = append(fields, retrievalFields()...)
 	return core.Format{
 		Entry: nn.Entry{

@@ -34,7 +34,8 @@ func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key par
 	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended}
 	r.skipsMissing = h.Group != "" && !r.acrossParts
 
-	related := h.Group != "" || h.Copies == core.CopiesTogether || h.Copies == core.CopiesAppended
+	// A draw by content keeps copies together by itself.
+	related := h.Group != "" || h.Copies == core.CopiesTogether && !h.ByContent || h.Copies == core.CopiesAppended
 	if !related || r.acrossParts && len(s.opts.AppendedAt) == 0 {
 		return r, nil
 	}

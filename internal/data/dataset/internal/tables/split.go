@@ -74,7 +74,13 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 
 	marks, borders := marker{Holdout: h}, s.opts.AppendedAt
 	var at []int
+	var hasher *rowHasher
 	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
+		if hasher == nil && plan.Content != nil {
+			if hasher, err = newRowHasher(s.opts, h, plan, rows); err != nil {
+				return err
+			}
+		}
 		if at == nil && column != "" {
 			if at, err = rows.FindFor(field, []string{column}); err != nil {
 				return err
@@ -93,6 +99,9 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		}
 
 		plan.Expect(rows.Expected())
+		if hasher != nil {
+			plan.Content.SetHash(rows.Number, hasher.hash(rows))
+		}
 		switch key {
 		case partition.ByNothing:
 			plan.Add(rows.Number, "")

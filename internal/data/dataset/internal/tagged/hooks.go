@@ -7,7 +7,7 @@ import (
 
 func (o *Tagged) hooks() core.Hooks {
 	return core.Hooks{
-		// This format has only one version of the algorithm that draws held-out records.
+		// This format lacks the first version of the algorithm that draws held-out records.
 		Splitter:          func(string, int) int { return core.ExactSplitter },
 		Tokenizers:        o.Tokenizers,
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Tagged) { c.Tokenizers = nil }) },

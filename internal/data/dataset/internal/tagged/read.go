@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -56,7 +57,13 @@ func (r *row) failure() error {
 // read calls f with each sentence of a split. It includes invalid sentences, whose err field is set.
 func (o *Tagged) read(ctx context.Context, e *core.Env, s core.Split, f func(*row) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
-		return o.read(ctx, e, all, func(r *row) error { plan.Add(r.number, ""); return nil })
+		return o.read(ctx, e, all, func(r *row) error {
+			plan.Add(r.number, "")
+			if plan.Content != nil {
+				plan.Content.SetHash(r.number, stats.Fingerprint(strings.Join(r.Words, " ")))
+			}
+			return nil
+		})
 	})
 	if err != nil {
 		return err

@@ -63,7 +63,9 @@ func Format() core.Format {
 					"from the metadata of a Parquet file, or else from the training data"},
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(1 << 16),
 					Summary: "the maximum number of tokens per record. The default is the pretrained model's limit. A longer sentence is read in overlapping windows"},
-				core.TokenizersField()),
+				nn.Field{Name: "splitter", Type: nn.TypeInteger, Min: core.Bound(core.ExactSplitter), Max: core.Bound(core.ContentSplitter),
+					Summary: "the version of the algorithm that splits records at random, as in `csv`. This format has no version 1"},
+				core.UnseenField(), core.TokenizersField()),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
 			core.CheckEncoding(a.Text("encoding"), bad)

@@ -256,5 +256,8 @@ short cleaned-chats "data: {train: strays.jsonl, template: '$calls', $held}" 'mo
 short split-copies "data: {$numbers, target: c1, test: {fraction: 0.25, copies: together}, appended_at: 20}" "$mlp" 'loss: mse' 'optimizer: adam'
 freeze split-groups 'data: {train: flats.csv, target: sold, test: {fraction: 0.25, group: area, stratify: true}}' 'model: auto' 'epochs: 2'
 
+# Version 0.12 draws held-out records by their content.
+short split-content 'version: "0.12"' "data: {$numbers, target: c1, test: {fraction: 0.25}, validation: {fraction: 0.2}, unseen: {below: 0.6}}" "$mlp" 'loss: mse' 'optimizer: adam'
+
 # Version 0.12 stretches images, and has masks.
 short whole-images 'version: "0.12"' 'data: {format: images, train: photos, size: [9, 12], masks: ["*mask*.png"]}' "${pixels[@]}"

@@ -1,0 +1,41 @@
+package images
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
+)
+
+// hashFiles gives content the hash of each chosen image file. It hashes the bytes and not the name, so that an image
+// keeps its split if it is renamed or moved to another class.
+func (o *Images) hashFiles(ctx context.Context, e *core.Env, s core.Split, chosen []bool, content *partition.Content) error {
+	hashes := make([]uint64, len(chosen))
+	hash := func(f File) error {
+		bytes, _ := f.Read() // Ignore the error: it is reported when the image is decoded.
+		hashes[f.number] = stats.Fingerprint(bytes)
+		return nil
+	}
+
+	var readers errgroup.Group
+	readers.SetLimit(max(e.Threads, 1))
+	err := o.allFiles(ctx, e, s, func(f File) error {
+		switch {
+		case f.number >= int64(len(chosen)) || !chosen[f.number]:
+		case f.content != nil: // An image in an archive can be read only until the next one is visited.
+			return hash(f)
+		default:
+			readers.Go(func() error { return hash(f) })
+		}
+		return ctx.Err()
+	})
+	_ = readers.Wait() // The readers return no errors.
+
+	for number, hash := range hashes {
+		content.SetHash(int64(number), hash)
+	}
+	return err
+}

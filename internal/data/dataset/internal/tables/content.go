@@ -1,0 +1,87 @@
+package tables
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
+)
+
+// rowHasher computes the hashes by which the rows of a table are drawn (see partition.Content).
+type rowHasher struct {
+	inputs, group columnSet
+	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
+	skipsMissing bool
+}
+
+// newRowHasher chooses the columns to hash, and records them in h. It also gives the plan its rule for copies.
+func newRowHasher(o *CSV, h *core.Holdout, plan *partition.Plan, rows *tablefile.Rows) (*rowHasher, error) {
+	r := &rowHasher{skipsMissing: plan.Key != partition.ByGroup}
+	if h.Group != "" {
+		at, err := rows.FindFor(h.Field("group"), []string{h.Group})
+		if err != nil {
+			return nil, err
+		}
+		r.group = columnSet{{at[0], core.ColCategory}}
+	}
+
+	// Hash the same columns as the start model did. If some are missing, they have probably been renamed, so the
+	// job's own inputs take their place.
+	names, index := h.Unseen.Columns, rows.Index()
+	isMissing := func(name string) bool { _, ok := index[name]; return !ok }
+	if len(names) == 0 || slices.ContainsFunc(names, isMissing) {
+		inputs, _ := inputsAndTargets(o, rows)
+		slices.SortFunc(inputs, func(a, b typedColumn) int { return a.at - b.at })
+		names = nil
+		for _, c := range inputs {
+			names = append(names, rows.Names[c.at])
+		}
+	}
+	h.Hashed = names
+	for _, name := range names {
+		r.inputs = append(r.inputs, typedColumn{index[name], ColumnType(o, name)})
+	}
+
+	plan.Content.Together = func(rows, distinct int) bool {
+		// More frequent copies have the setting "together", unless HasCopies has found that chance explains them.
+		rare := float64(rows-distinct) < minCopies*float64(rows)
+		return h.Copies == core.CopiesTogether || h.Copies != core.CopiesApart && rare
+	}
+	return r, nil
+}
+
+// hash returns the hash of the current row's group, or else of its inputs.
+func (r *rowHasher) hash(rows *tablefile.Rows) uint64 {
+	if r.group == nil || r.skipsMissing && isMissing(rows, r.group[0].at, core.ColCategory) {
+		return r.inputs.content(rows)
+	}
+	return r.group.content(rows)
+}
+
+// content is like fingerprint, but gives the same hash if a later job reads a column as another type, or ignores it.
+// Stored models depend on its results.
+func (s columnSet) content(rows *tablefile.Rows) (hash uint64) {
+	for _, c := range s {
+		v, isNumber := rows.Plain(c.at)
+		if !isNumber && c.kind == core.ColNumber {
+			var err error
+			v, err = rows.Parse(c.at, rows.Field(c.at))
+			isNumber = err == nil && !math.IsNaN(v)
+		}
+
+		switch {
+		case isNumber:
+			hash += math.Float64bits(v)
+		case !isMissing(rows, c.at, core.ColNumber):
+			hash += stats.Fingerprint(strings.TrimSpace(rows.Field(c.at)))
+		default:
+			hash++
+		}
+		hash = stats.FingerprintWord(hash + 1)
+	}
+	return hash
+}
