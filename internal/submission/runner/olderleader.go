@@ -22,7 +22,7 @@ import (
 // know the job's version. It puts the resolved job into the request. The leader runs a resolved job unchanged, so the
 // model has the same hash as on any other cluster.
 func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
-	if defaults.Of(spec).Version != defaults.Newest || request.ValidateOnly {
+	if request.ValidateOnly {
 		return nil
 	}
 	leader := connect.OlderLeader(ctx, c.Nodes)
@@ -31,6 +31,9 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 	if err := checkConsecutive(leader); err != nil {
 		return usererr.Usage(err)
+	}
+	if defaults.Of(spec).Version != defaults.Newest {
+		return nil
 	}
 
 	// Resolving needs the data. If the job will use the cluster's own files, only the leader can resolve it.
@@ -63,14 +66,13 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 }
 
 // checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could
-// misinterpret the data settings of a resolved job.
+// misread the job, and lacks calls that this program relies on.
 func checkConsecutive(leader *pb.Coordinator) error {
-	previous := (defaults.Newest - 1).Release()
-	if buildinfo.CompareReleases(leader.GetVersion(), previous) >= 0 {
+	if !buildinfo.TooOld(leader.GetVersion()) {
 		return nil
 	}
-	return fmt.Errorf("the leader %s runs lockstep %s, which could misread a job of version %s; upgrade the cluster to %s or later, "+
-		"or submit with the program of the leader's release", leader.GetId(), leader.GetVersion(), defaults.Newest.Release(), previous)
+	return fmt.Errorf("the leader %s runs lockstep %s, which is too old for the commands of %s. Upgrade the cluster to %s or later, "+
+		"or submit with the program of the leader's release", leader.GetId(), leader.GetVersion(), buildinfo.Number, buildinfo.Previous)
 }
 
 // printChoices prints the defaults that were chosen when a job was resolved locally. The coordinator cannot report
