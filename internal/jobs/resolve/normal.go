@@ -93,7 +93,7 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 		return err
 	}
 
-	if full, err = withNeededEdition(full, trial.spec); err != nil {
+	if full, err = withNeededEdition(full, trial.spec, r.defaults().Edition); err != nil {
 		return err
 	}
 	normal, err := full.Normalized(func(path string) bool { return isStated(path) || trial.spec.Has(path) })
@@ -114,10 +114,18 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 
 // withNeededEdition keeps or sets the job field "edition" (the version of the numerics) if it has an effect, and
 // removes it otherwise. The second argument is the same job with its defaults filled in after that field was removed.
-func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
-	switch {
+// The third is the newest edition that the job's version chooses.
+func withNeededEdition(spec, trial *job.Spec, ofVersion int) (*job.Spec, error) {
+	switch numerics := edition.Numerics(spec.Edition); {
 	// The job opts out of a newer edition that it would otherwise get.
 	case spec.Edition == edition.First && trial.Edition > edition.First:
+		return spec, nil
+	// Editions 10 to 13 compute the same results, so all of them opt out by one spelling. That cannot be 10, which
+	// jobtext.File takes for a default.
+	case numerics < edition.Numerics(trial.Edition):
+		return spec.With(job.Setting{Path: "edition", Value: max(spec.Edition, 13)})
+	// The job asks for newer numerics than its version has.
+	case numerics > ofVersion:
 		return spec, nil
 	case trial.Has("edition"):
 		return spec.With(trial.Copy("edition"))
