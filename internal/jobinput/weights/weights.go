@@ -49,35 +49,6 @@ func wrapFieldError(path string, err error) error {
 	return &Error{Path: path, Msg: err.Error(), cause: err}
 }
 
-// Start is like [Load] with a nil manifest, so it cannot extend tensors for new words or classes.
-//
-// Deprecated: use Load.
-func Start(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) {
-	return Load(s, root, plan, nil)
-}
-
-// Load reads the weight file in a job's start section, and returns a plan that starts from those weights. If the job
-// has no start section, Load returns plan itself and a nil report.
-//
-// data is the manifest of the training data, and may be nil. Load uses it to extend tensors for words and classes that
-// the file was not trained on.
-//
-// Errors have the type *Error, to which job.Spec.Explain can add line and column numbers.
-func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.Plan, *Report, error) {
-	used, r, err := fromStart(&job.Spec{Start: *s}, root, plan, data, depthFor(plan))
-	if err != nil {
-		return nil, nil, err
-	}
-	if r == nil {
-		return plan, nil, nil
-	}
-	out, err := plan.StartFrom(used)
-	if err != nil {
-		return nil, nil, fieldErrorf("start", "%v", err)
-	}
-	return out, r, nil
-}
-
 // fromStart reads the file in start.weights, and returns its tensors that match tensors of the network. The depth d
 // determines whether they include their values.
 func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, d depth) ([]nn.Tensor, *Report, error) {
