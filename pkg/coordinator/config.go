@@ -59,7 +59,7 @@ type Config struct {
 	// With 0, the store may fill the whole disk, but while it is larger than 100 GiB, old files that are no longer
 	// needed are evicted. A negative value has the same effect, and also rejects all uploads.
 	SentData int64
-	// SharedCache means that all workers share this coordinator's ImageCache directory and read their training shards
+	// SharedCache means that all workers share this coordinator's DataCache directory and read their training shards
 	// from it. The shards are then not copied into the blob store.
 	SharedCache bool
 	// BaseInPlace means that this is a temporary cluster, which runs on one machine for the duration of one command.
@@ -70,9 +70,9 @@ type Config struct {
 	// `lockstep run`. It lists the data directories of other such coordinators, which may still be running. A job that
 	// one of them has begun or finished is continued instead of being trained from the beginning.
 	Siblings func() []Sibling
-	// ImageCache is the directory in which prepared datasets are cached. The nodes on one machine can share it. The
+	// DataCache is the directory in which prepared datasets are cached. The nodes on one machine can share it. The
 	// default is a subdirectory of DataDir. Jobs may not use its files as input.
-	ImageCache string
+	DataCache string
 	// Threads is the number of threads that prepare the data of a submitted job; 0 means GOMAXPROCS.
 	Threads int
 	// Children configures the child processes that parse submitted jobs and read their data. The lockstep commands

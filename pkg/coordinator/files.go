@@ -26,7 +26,7 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 	conf := c.conf
 	return filestore.Open(filestore.Config{
 		ID: conf.ID, Address: conf.Advertise, Dir: conf.DataDir, Limit: conf.SentData, Faults: conf.Faults, Log: c.log,
-		Prepared: conf.preparedDir(), KeepPrepared: conf.ImageCache != "", SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace,
+		Prepared: conf.preparedDir(), KeepPrepared: conf.DataCache != "", SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace,
 		Read: c.fsm.Read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
 		HandOver: c.handOverForSpace,
 		Workers: func() filestore.Workers {
@@ -44,7 +44,7 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 
 // preparedDir returns the directory for prepared datasets.
 func (c Config) preparedDir() string {
-	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
+	return cmp.Or(c.DataCache, filepath.Join(c.DataDir, "prepared"))
 }
 
 // disk returns the free and total space of the disk that holds DataDir.
@@ -144,7 +144,7 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
 		return intake.Files{}
 	}
-	private := append([]string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}, c.conf.Private...)
+	private := append([]string{c.conf.DataDir, c.conf.DataCache, c.conf.Security.Key, c.conf.PageToken}, c.conf.Private...)
 	if c.conf.Authority != "" { // List the CA key by its own path, because it may be a symlink to a file with any name.
 		private = append(private, secure.Files(c.conf.Authority, "ca").Key)
 	}

@@ -65,7 +65,7 @@ type Config struct {
 	// Private lists additional files that jobs may never read, such as a file that contains a token.
 	Private []string
 	// CacheSize limits the total size in bytes of all caches: checkpoints, models, shards, uploads and prepared
-	// datasets, including those in ImageCache. Only files that are in use or have no other copy may exceed the limit.
+	// datasets, including those in DataCache. Only files that are in use or have no other copy may exceed the limit.
 	//
 	// If it is 0, the limit is 100 GiB or half of the available disk space, whichever is less. The available space is
 	// the free space plus what the caches already occupy. This default is raised to the sum of SentData and ShardCache
@@ -78,9 +78,9 @@ type Config struct {
 	// dataset, and the cache must be large enough for the windows from which this worker reads. If it is 0, the limit
 	// is the smallest of 100 GiB, CacheSize, and half of the disk space that is free or already holds shards.
 	ShardCache int64
-	// ImageCache is a directory for caching prepared datasets, which the workers and coordinators on one machine can
+	// DataCache is a directory for caching prepared datasets, which the workers and coordinators on one machine can
 	// share. If it is empty, there is no shared cache. Jobs may not read its files as their data.
-	ImageCache string
+	DataCache string
 	// CopyCheckpoints is an S3 URL of the form s3://BUCKET/FOLDER. If it is set, checkpoints and models are copied
 	// there in addition to being stored on the coordinators. It must be the same on all workers.
 	CopyCheckpoints string

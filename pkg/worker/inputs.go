@@ -38,11 +38,11 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 // file system already, or are fetched from the user's upload.
 func (w *worker) allFiles(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
-		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.ImageCache, w.config.Secure.Key}, w.config.Private...)...)
+		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.DataCache, w.config.Secure.Key}, w.config.Private...)...)
 		if err != nil {
 			return nil, err
 		}
-		index := digest.Index(cmp.Or(w.config.ImageCache, w.disk.DataCache(0)))
+		index := digest.Index(cmp.Or(w.config.DataCache, w.disk.DataCache(0)))
 		return &files{a.DataRoot, scope.WithIndex(index), func() error { return nil }}, nil
 	}
 	return w.uploaded(ctx, a, nil)

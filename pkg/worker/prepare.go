@@ -112,7 +112,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 // fit parses the job file and derives the network's shapes from the dataset's manifests, as the coordinator did when it
 // accepted the job. It does not load any weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
-	decoding := dataset.Decoding{Cache: w.config.ImageCache, Threads: w.dataThreads}
+	decoding := dataset.Decoding{Cache: w.config.DataCache, Threads: w.dataThreads}
 	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
 	if err != nil {
 		return nil, local("job file: %w", err)

@@ -143,7 +143,7 @@ func (w *worker) run(ctx context.Context) (err error) {
 func (w *worker) openDisk() (err error) {
 	c := w.config
 	w.disk, err = disk.Open(disk.Config{
-		ID: c.ID, DataDir: c.DataDir, CheckpointDir: c.CheckpointDir, ContinueFrom: c.ContinueFrom, ImageCache: c.ImageCache, CopyCheckpoints: c.CopyCheckpoints,
+		ID: c.ID, DataDir: c.DataDir, CheckpointDir: c.CheckpointDir, ContinueFrom: c.ContinueFrom, DataCache: c.DataCache, CopyCheckpoints: c.CopyCheckpoints,
 		CacheSize: c.CacheSize, SentData: c.SentData, ShardCache: c.ShardCache, Faults: c.Faults, Log: c.Log, Outbox: w.outbox, Cluster: w.dialer,
 	})
 	return err

@@ -28,25 +28,25 @@ type (
 
 // These types are shared by all formats, and are documented in package core.
 type (
-	Count        = core.Count
-	Error        = core.Error
-	Errors       = core.Errors
-	Files        = core.Files
-	Forecast     = core.Forecast
-	Options      = core.Options
-	Part         = core.Part
-	PartColumn   = core.PartColumn
-	PartPictures = core.PartPictures
-	PartText     = core.PartText
-	Piece        = core.Piece
-	Record       = core.Record
-	Sentence     = core.Sentence
-	Skipped      = core.Skipped
-	Tokenizer    = core.Tokenizer
-	Tokens       = core.Tokens
-	Warning      = core.Warning
-	WarningLog   = core.WarningLog
-	Window       = core.Window
+	Count      = core.Count
+	Error      = core.Error
+	Errors     = core.Errors
+	Files      = core.Files
+	Forecast   = core.Forecast
+	Options    = core.Options
+	Part       = core.Part
+	PartColumn = core.PartColumn
+	PartImages = core.PartImages
+	PartText   = core.PartText
+	Piece      = core.Piece
+	Record     = core.Record
+	Sentence   = core.Sentence
+	Skipped    = core.Skipped
+	Tokenizer  = core.Tokenizer
+	Tokens     = core.Tokens
+	Warning    = core.Warning
+	WarningLog = core.WarningLog
+	Window     = core.Window
 )
 
 // These types belong to a single format, but other packages need them to build or to interpret its records.

@@ -261,7 +261,7 @@ func checkPlanes(m *shard.Manifest) error {
 func watch(p *Part, t *core.Table, m *shard.Manifest) {
 	if d := m.Input.Shape; m.Format == idx.Format().Name && len(d) == 3 {
 		// All images of an IDX file have the same size.
-		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}}
+		p.Pictures = &PartImages{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}}
 	}
 	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
 	// In format arrays, one class per record may also be stored with the shape (N, 1).

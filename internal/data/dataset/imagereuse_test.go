@@ -165,7 +165,7 @@ func TestDamagedImagesAreDecodedAgain(t *testing.T) {
 	}
 }
 
-func TestImageCacheMisses(t *testing.T) {
+func TestDataCacheMisses(t *testing.T) {
 	option := func(name string, value any) func(map[string]any, string, string) error {
 		return func(section map[string]any, _, _ string) error { section[name] = value; return nil }
 	}
@@ -194,7 +194,7 @@ func TestImageCacheMisses(t *testing.T) {
 	}
 }
 
-func TestImageCacheThatCannotBeWritten(t *testing.T) {
+func TestDataCacheThatCannotBeWritten(t *testing.T) {
 	root := numberedImages(t)
 	if n := inspectCached(t, numberedSection(".", 0.1), root, filepath.Join(root, "all.tar", "cache")); n != 40 {
 		t.Errorf("decoded %d images, want 40", n)
@@ -222,7 +222,7 @@ func TestReuseReportsItsStages(t *testing.T) {
 	}
 }
 
-func TestImageCacheKeepsNoRefusedSplit(t *testing.T) {
+func TestDataCacheKeepsNoRefusedSplit(t *testing.T) {
 	spec, root := decodeSpec(t, numberedSection(".", 0.01)), numberedImages(t)
 	spec.Decoding.Cache = t.TempDir()
 	for range 2 {
@@ -275,7 +275,7 @@ func streamedImages(t *testing.T, spec Spec, root string, m *shard.Manifest) (re
 	return records, *n
 }
 
-func TestStreamsUseTheImageCache(t *testing.T) {
+func TestStreamsUseTheDataCache(t *testing.T) {
 	for _, name := range []string{"intact", "damaged", "with broken images"} {
 		spec, root := decodeSpec(t, numberedSection(".", 0.1)), numberedImages(t)
 		m, _, err := Build(t.Context(), spec, root)

@@ -144,7 +144,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	f.Var(gibibytes{&conf.CacheSize}, "cache-size", "size limit of all caches together, in GiB: checkpoints, models, shards, uploads and --data-cache; the default shrinks to half of the disk space")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
 	f.Var(gibibytes{&conf.ShardCache}, "shard-cache", "size limit of the cache of dataset shards, in GiB; the default shrinks to half of the disk space")
-	addDataCacheFlag(f, &conf.ImageCache)
+	addDataCacheFlag(f, &conf.DataCache)
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "compute threads (default: all cores)")
 	f.Var(&w.priority, priority.Flag, "low, to yield the CPU to other programs, or normal (default: low if the worker has joined with a token)")

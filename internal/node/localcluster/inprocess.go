@@ -25,7 +25,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 	conf := c.config
 	err := c.spawn("c1", func(ctx context.Context, l net.Listener, dir string) error {
 		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, Security: c.security, DataDir: dir, Kinds: conf.Kinds,
-			ImageCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL, BaseInPlace: conf.BaseInPlace})
+			DataCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL, BaseInPlace: conf.BaseInPlace})
 	})
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 		name := fmt.Sprintf("w%d", i+1)
 		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
 			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Secure: c.security, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
-				Coordinators: c.addresses, ImageCache: conf.DataCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
+				Coordinators: c.addresses, DataCache: conf.DataCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
 				// Do not wait for the current step at shutdown, because nothing resumes from it.
 				StopTimeout: time.Millisecond})
 		})

@@ -179,7 +179,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.Listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
 		Security: secure.Config{Insecure: c.authority == "", Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m, p), WorkerTTL: c.ttl,
-		ImageCache: c.cache, SharedCache: c.cache != "", Authority: c.authority, TimeSlice: c.slice,
+		DataCache: c.cache, SharedCache: c.cache != "", Authority: c.authority, TimeSlice: c.slice,
 		Faults: machines.Faults{
 			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
@@ -191,7 +191,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Labels: m.labels, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
+		ID: m.id, Labels: m.labels, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, DataCache: c.cache, CacheSize: m.budget,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Available: m.available.Load, Speed: m.speed},
 	}

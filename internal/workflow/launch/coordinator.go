@@ -46,7 +46,7 @@ func (f *first) runCoordinator(ctx context.Context, listen string, security secu
 	conf := &node.Config
 	conf.ID, conf.Kinds = "c1", f.Kinds
 	conf.Listen, conf.Advertise = listen, f.access.address
-	conf.DataDir, conf.ImageCache = filepath.Join(state, coordinatorDir), f.DataCache
+	conf.DataDir, conf.DataCache = filepath.Join(state, coordinatorDir), f.DataCache
 	conf.Security.CA, conf.Security.Cert, conf.Security.Key = security.CA, security.Cert, security.Key
 	conf.PageToken = f.access.tokenFile()
 	conf.Siblings = func() []coordinator.Sibling { return f.siblings(state) }

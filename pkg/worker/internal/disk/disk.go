@@ -41,7 +41,7 @@ type Cluster interface {
 // Config configures a Disk. Outbox and Cluster connect it to the rest of the cluster. The other fields are documented
 // in worker.Config, under the same names.
 type Config struct {
-	ID, DataDir, CheckpointDir, ContinueFrom, ImageCache, CopyCheckpoints string
+	ID, DataDir, CheckpointDir, ContinueFrom, DataCache, CopyCheckpoints string
 
 	CacheSize, SentData, ShardCache int64
 

@@ -34,14 +34,14 @@ func (d *Disk) cached() []cachebudget.File {
 		datacache.Dir(d.path("cache")).Cached(since), d.sharedCached(since), []cachebudget.File{{Size: d.Memos.room.Load(), Class: cachebudget.Pinned}})
 }
 
-// sharedCached lists the files in the dataset cache that the processes on this machine share (Config.ImageCache).
+// sharedCached lists the files in the dataset cache that the processes on this machine share (Config.DataCache).
 func (d *Disk) sharedCached(since time.Time) []cachebudget.File {
 	if now := time.Now(); now.Before(since) {
 		since = now
 	}
-	files := datacache.Dir(d.conf.ImageCache).Cached(since.Add(-sharedUse))
+	files := datacache.Dir(d.conf.DataCache).Cached(since.Add(-sharedUse))
 	_, here := d.conf.Faults.DiskSpace(d.conf.DataDir)
-	_, there := d.conf.Faults.DiskSpace(d.conf.ImageCache)
+	_, there := d.conf.Faults.DiskSpace(d.conf.DataCache)
 	for i := range files {
 		// Assume that the data directory and the shared cache are on different disks if the disks' total sizes differ.
 		// Two disks of equal size are mistaken for one, which only causes extra evictions.

@@ -95,7 +95,7 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 	}
 	return &Shards{shardcache.New(ctx, shardcache.Config{
 		List: a.Shards, Store: d.shards, From: from, Online: d.conf.Cluster.Online, Rebuild: rebuild,
-		Local: []datacache.Dir{datacache.Dir(d.conf.ImageCache), datacache.Dir(d.path("cache"))},
+		Local: []datacache.Dir{datacache.Dir(d.conf.DataCache), datacache.Dir(d.path("cache"))},
 		Warn: func(advice string) {
 			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
 		},

@@ -119,17 +119,17 @@ func TestOrderOfEviction(t *testing.T) {
 // in a folder of the user are no cache.
 func TestOtherFolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Config{DataDir: t.TempDir(), ImageCache: t.TempDir(), CheckpointDir: t.TempDir(), CacheSize: 1}
+		c := Config{DataDir: t.TempDir(), DataCache: t.TempDir(), CheckpointDir: t.TempDir(), CacheSize: 1}
 		for name, age := range map[string]time.Duration{"old.shard": 2 * time.Hour, "recent.shard": time.Minute, "notes.txt": 2 * time.Hour} {
-			path := filepath.Join(c.ImageCache, name)
+			path := filepath.Join(c.DataCache, name)
 			if err := os.WriteFile(path, make([]byte, 10), 0o600); err != nil || os.Chtimes(path, time.Time{}, time.Now().Add(-age)) != nil {
 				t.Fatal(err)
 			}
 		}
 		d := open(t, c)
 		trained(t, d, "job", "succeeded", true)
-		left, _ := filepath.Glob(filepath.Join(c.ImageCache, "*"))
-		if !slices.Equal(left, []string{filepath.Join(c.ImageCache, "notes.txt"), filepath.Join(c.ImageCache, "recent.shard")}) {
+		left, _ := filepath.Glob(filepath.Join(c.DataCache, "*"))
+		if !slices.Equal(left, []string{filepath.Join(c.DataCache, "notes.txt"), filepath.Join(c.DataCache, "recent.shard")}) {
 			t.Errorf("left in the data cache: %v", left)
 		}
 		if saved, _ := checkpoint.List(c.CheckpointDir, "job"); len(saved) != 1 {

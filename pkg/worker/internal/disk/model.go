@@ -111,7 +111,7 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 // The last argument is nil if the file holds the whole model. Otherwise the file is a delta against pretrained weights,
 // and a process that wants the whole model adds the pretrained weights itself.
 func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
-	cache := datacache.Dir(d.conf.ImageCache)
+	cache := datacache.Dir(d.conf.DataCache)
 	path, err := filepath.Abs(path)
 	if err != nil || model.Size < minOffered {
 		return

@@ -32,7 +32,7 @@ type Part struct {
 	// Text summarizes the split's texts. It is nil if no text is read.
 	Text *PartText `json:"text,omitempty"`
 	// Pictures summarizes the split's images. It is nil if the records are not image files.
-	Pictures *PartPictures `json:"pictures,omitempty"`
+	Pictures *PartImages `json:"pictures,omitempty"`
 	// BitDepth is the recommended data.bit_depth, which preserves the contrast of the split's 16-bit images. It is 0
 	// unless the images are dim.
 	BitDepth int `json:"bit_depth,omitempty"`
@@ -250,8 +250,8 @@ func Frequent(words []Count, exist int) string {
 	return strings.Join(list, ", ")
 }
 
-// PartPictures summarizes the image files of a split.
-type PartPictures struct {
+// PartImages summarizes the image files of a split.
+type PartImages struct {
 	// Heights and Widths each hold the minimum and the maximum size in pixels, measured after any EXIF rotation.
 	Heights [2]int `json:"heights"`
 	Widths  [2]int `json:"widths"`
@@ -262,7 +262,7 @@ type PartPictures struct {
 }
 
 // String returns a one-line summary of the images.
-func (p *PartPictures) String() string {
+func (p *PartImages) String() string {
 	span := func(s [2]int) string {
 		if s[0] == s[1] {
 			return fmt.Sprint(s[0])

@@ -17,7 +17,7 @@ func addImage(p *core.Part, of *imagefile.Image) {
 	}
 	NoteBits(p, of)
 	if p.Pictures == nil {
-		p.Pictures = &core.PartPictures{Heights: [2]int{of.Height, of.Height}, Widths: [2]int{of.Width, of.Width}}
+		p.Pictures = &core.PartImages{Heights: [2]int{of.Height, of.Height}, Widths: [2]int{of.Width, of.Width}}
 	}
 	all := p.Pictures
 	all.Heights = [2]int{min(all.Heights[0], of.Height), max(all.Heights[1], of.Height)}
