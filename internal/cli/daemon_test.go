@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	defer os.RemoveAll(dir)
 	// These keep tests out of the user's caches and runs, and away from the cluster that they have joined.
 	for name, value := range map[string]string{"LOCKSTEP_DATA_CACHE": "", "LOCKSTEP_CHECKPOINT_DIR": training.NoCheckpoints, "LOCKSTEP_HOME": os.DevNull,
-		"LOCKSTEP_RUNS": filepath.Join(dir, "runs"), "LOCKSTEP_IMAGE_CACHE": filepath.Join(dir, "images")} {
+		"LOCKSTEP_RUNS": filepath.Join(dir, "runs")} {
 		if err := os.Setenv(name, value); err != nil {
 			panic(err)
 		}

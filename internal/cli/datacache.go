@@ -10,10 +10,8 @@ import (
 // dataCache returns the directory in which commands and their local clusters share prepared
 // datasets, or "" if there is none.
 func dataCache() string {
-	for _, name := range []string{"data-cache", "image-cache"} { // Earlier releases called the setting image-cache.
-		if dir, set := os.LookupEnv(config.Env(name)); set {
-			return dir
-		}
+	if dir, set := os.LookupEnv(config.Env("data-cache")); set {
+		return dir
 	}
 	dir, err := os.UserCacheDir()
 	if err != nil {

@@ -58,12 +58,7 @@ func addSettings(cmd *cobra.Command) upSettings {
 	var own []string
 	s.flags.VisitAll(func(f *pflag.Flag) { own = append(own, f.Name) })
 	never, always := inapplicable(true), inapplicable(false)
-	aliases := map[string]string{}
 	add := func(to *pflag.FlagSet, f *pflag.Flag) {
-		if name := config.AliasOf(f); name != "" {
-			aliases[f.Name] = name
-			return
-		}
 		if slices.Contains(own, f.Name) {
 			return
 		}
@@ -75,9 +70,6 @@ func addSettings(cmd *cobra.Command) upSettings {
 	}
 	daemon.Coordinator(nn.Kinds{}).Flags().VisitAll(func(f *pflag.Flag) { add(s.coordinator, f) })
 	daemon.Worker(nn.Kinds{}).Flags().VisitAll(func(f *pflag.Flag) { add(s.worker, f) })
-	for old, name := range aliases {
-		config.Alias(s.flags, old, name)
-	}
 	s.coordinator.Lookup("data-roots").Usage = "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: with --listen only the folder data in --dir, so other files are uploaded; else all)"
 	s.worker.Lookup("cache-size").Usage = "size limit of the caches of all workers together, in GiB; without it each worker has its own default"
 	cmd.SetUsageFunc(s.usage)

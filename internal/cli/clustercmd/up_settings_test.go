@@ -31,7 +31,7 @@ func checkedUp(t *testing.T, args, file string, env map[string]string) (*upComma
 }
 
 func TestSettingsReachTheirProcesses(t *testing.T) {
-	u, warnings, err := checkedUp(t, "--worker-ttl 30s --metrics-listen :9100 --id gpu --image-cache /cache --workers 4 --cache-size 10", "up-listen: 0.0.0.0\ndata-roots: [/a, '/b,c']\nworker-ttl: 9s",
+	u, warnings, err := checkedUp(t, "--worker-ttl 30s --metrics-listen :9100 --id gpu --data-cache /cache --workers 4 --cache-size 10", "up-listen: 0.0.0.0\ndata-roots: [/a, '/b,c']\nworker-ttl: 9s",
 		map[string]string{"LOCKSTEP_KEEP_FOR": "365d", "LOCKSTEP_STEP_TIMEOUT": "5m"})
 	if err != nil || warnings != "" || !u.listens() {
 		t.Fatal(err, warnings)
@@ -62,7 +62,7 @@ func TestUpAndJoinHaveEveryFlagOfTheDaemons(t *testing.T) {
 	translated := []string{"listen", "advertise", "join", "authority", "token", "id", "threads", "coordinators"}
 	check := func(passed *pflag.FlagSet) func(*pflag.Flag) {
 		return func(f *pflag.Flag) {
-			if u.settings.flags.Lookup(f.Name) == nil || passed.Lookup(f.Name) == nil && config.AliasOf(f) == "" && !slices.Contains(translated, f.Name) {
+			if u.settings.flags.Lookup(f.Name) == nil || passed.Lookup(f.Name) == nil && !slices.Contains(translated, f.Name) {
 				t.Errorf("up does not pass on --%s", f.Name)
 			}
 		}

@@ -23,13 +23,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/internal/userio/config"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 )
 
 func addDataCacheFlag(f *pflag.FlagSet, dir *string) {
 	f.StringVar(dir, "data-cache", "", "directory for prepared datasets, such as decoded images, up to 32 GiB; nodes that share it prepare a dataset only once")
-	config.Alias(f, "image-cache", "data-cache")
 }
 
 // common holds the settings that coordinators and workers share.

@@ -83,7 +83,7 @@ func (s *Service) writeSettings() error {
 	settings := map[string][]string{}
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		switch {
-		case !f.Changed || config.AliasOf(f) != "" || slices.Contains([]string{flagName, "config", "as", "unattended", "until-eof"}, f.Name):
+		case !f.Changed || slices.Contains([]string{flagName, "config", "as", "unattended", "until-eof"}, f.Name):
 		case s.kind == Worker && f.Name == "token":
 			// Do not save a worker's token, because the worker has already used it to join. If the user has given a new
 			// token, also remove the older one from the file, because it might belong to another cluster.

@@ -37,7 +37,7 @@ func run(m *testing.M, programs string) int {
 	}
 	defer os.RemoveAll(dir)
 	bin = dir
-	for variable, folder := range map[string]string{"LOCKSTEP_HOME": "home", "LOCKSTEP_RUNS": "runs", "LOCKSTEP_IMAGE_CACHE": "images", "LOCKSTEP_CHECKPOINT_DIR": "checkpoints"} {
+	for variable, folder := range map[string]string{"LOCKSTEP_HOME": "home", "LOCKSTEP_RUNS": "runs", "LOCKSTEP_DATA_CACHE": "images", "LOCKSTEP_CHECKPOINT_DIR": "checkpoints"} {
 		if err := os.Setenv(variable, filepath.Join(dir, folder)); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

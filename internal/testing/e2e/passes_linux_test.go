@@ -154,7 +154,7 @@ func TestSecondJobReadsNoTable(t *testing.T) {
 
 func TestSecondSubmissionReadsNoTable(t *testing.T) {
 	tier.From(t, tier.CI)
-	u, c := newUser(t), newCluster(t, 1, 1, "LOCKSTEP_IMAGE_CACHE=")
+	u, c := newUser(t), newCluster(t, 1, 1, "LOCKSTEP_DATA_CACHE=")
 	submit := func(settings ...string) ([]byte, int) {
 		return u.run(append([]string{"submit", "job.yaml", "-c", c.addresses[0], "--upload=always", "--fresh", "--out=out.safetensors"}, settings...)...)
 	}
@@ -237,7 +237,7 @@ func TestLargeModelIsReadFourTimes(t *testing.T) {
 // Nobody else could repair these files later.
 func TestTheLeaderVerifiesOnlyCopies(t *testing.T) {
 	tier.From(t, tier.All)
-	u, c := newUser(t), newCluster(t, 1, 0, "LOCKSTEP_IMAGE_CACHE=")
+	u, c := newUser(t), newCluster(t, 1, 0, "LOCKSTEP_DATA_CACHE=")
 	store := filepath.Join(c.dir, "c1")
 	c.startWorker("w1", "LOCKSTEP_DATA_ROOTS="+t.TempDir())
 	submit := []string{"submit", "job.yaml", "-c", c.addresses[0], "--upload=never", "--fresh", "--out=out.safetensors"}

@@ -56,7 +56,7 @@ func (r *readCounter) traced(name string, args ...string) []string {
 func (r *readCounter) expect(parses int, args ...string) {
 	r.t.Helper()
 	cmd := exec.CommandContext(r.t.Context(), "strace", r.traced("lockstep", args...)...)
-	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "LOCKSTEP_IMAGE_CACHE="+r.path("user"))
+	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "LOCKSTEP_DATA_CACHE="+r.path("user"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		r.t.Fatalf("%v: %v\n%s", args, err, out)
 	}
@@ -103,7 +103,7 @@ func TestClusterParsesOnce(t *testing.T) {
 	r := newReadCounter(t)
 	c := &cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, 1), procs: map[string]*exec.Cmd{}}
 	t.Cleanup(c.stop)
-	none := []string{"LOCKSTEP_IMAGE_CACHE="}
+	none := []string{"LOCKSTEP_DATA_CACHE="}
 	c.start("c1", "strace", none, r.traced("coordinator", "--id", "c1", "--listen", c.addresses[0], "--data-dir", filepath.Join(c.dir, "c1"))...)
 	for _, id := range []string{"w1", "w2"} {
 		c.start(id, "strace", none, r.traced("worker", c.workerArgs(id)...)...)

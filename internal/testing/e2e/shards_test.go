@@ -61,7 +61,7 @@ func writeLargeJob(t *testing.T) (file string) {
 
 // startSmallWorker starts a worker with a cache of some bytes, which reads neither the data files nor the leader's data cache.
 func (c *cluster) startSmallWorker(id string, cache int) {
-	c.start(id, program("worker"), nil, append(c.workerArgs(id), "--audit", "", "--image-cache", "", "--data-roots", c.t.TempDir(),
+	c.start(id, program("worker"), nil, append(c.workerArgs(id), "--audit", "", "--data-cache", "", "--data-roots", c.t.TempDir(),
 		"--shard-cache", strconv.FormatFloat(float64(cache)/(1<<30), 'f', -1, 64))...)
 }
 
@@ -80,7 +80,7 @@ func TestDatasetLargerThanTheCache(t *testing.T) {
 	tier.From(t, tier.All)
 	const cache = largeBytes / 5
 	file := writeLargeJob(t)
-	want := trainFile(t, file, []string{"LOCKSTEP_IMAGE_CACHE=" + t.TempDir()}, "--workers", "1")
+	want := trainFile(t, file, []string{"LOCKSTEP_DATA_CACHE=" + t.TempDir()}, "--workers", "1")
 	c := newCluster(t, 1, 0)
 	workers := []string{"w1", "w2", "w3"}
 	for _, id := range workers {
@@ -159,7 +159,7 @@ func writeImagesJob(t *testing.T) (file string) {
 func TestWorkersPrepareThroughAKill(t *testing.T) {
 	tier.From(t, tier.All)
 	file := writeImagesJob(t)
-	want := trainFile(t, file, []string{"LOCKSTEP_IMAGE_CACHE=" + t.TempDir()}, "--workers", "1")
+	want := trainFile(t, file, []string{"LOCKSTEP_DATA_CACHE=" + t.TempDir()}, "--workers", "1")
 	c := newCluster(t, 1, 2)
 	var answer *pb.SubmitResponse
 	submitted := make(chan error, 1)

@@ -90,40 +90,6 @@ const isolatedKey = "lockstep-isolated"
 // Isolated reports whether [Isolate] was called for a flag.
 func Isolated(f *pflag.Flag) bool { return f.Annotations[isolatedKey] != nil }
 
-// Alias adds a hidden alias, so that a flag's former name keeps working on the command line, in the environment and in
-// configuration files.
-func Alias(flags *pflag.FlagSet, old, name string) {
-	f := flags.Lookup(name)
-	flags.AddFlag(&pflag.Flag{Name: old, Value: alias{f.Value, f}, Hidden: true})
-}
-
-// alias is the pflag.Value of a flag's former name. Setting it sets the flag under its current name.
-type alias struct {
-	pflag.Value
-	of *pflag.Flag
-}
-
-func (a alias) Set(value string) error {
-	a.of.Changed = true
-	return a.Value.Set(value)
-}
-
-// isSet reports whether a flag has been given a value, under its current name or an alias.
-func isSet(f *pflag.Flag) bool {
-	if a, ok := f.Value.(alias); ok {
-		f = a.of
-	}
-	return f.Changed
-}
-
-// AliasOf returns the current name of the flag if f was added by [Alias]. Otherwise it returns "".
-func AliasOf(f *pflag.Flag) string {
-	if a, ok := f.Value.(alias); ok {
-		return a.of.Name
-	}
-	return ""
-}
-
 // apply sets the flags that are missing from the command line, first from the environment and then from the
 // configuration file. It reports all problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
@@ -145,7 +111,7 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 func ApplyEnv(flags *pflag.FlagSet, lookup func(string) (string, bool)) error {
 	var errs []error
 	flags.VisitAll(func(f *pflag.Flag) {
-		if isSet(f) || f.Name == "help" {
+		if f.Changed || f.Name == "help" {
 			return
 		}
 		name := Setting(f)
@@ -188,7 +154,7 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
 				setIfFits(cmd.Flags(), old, s.values, s.origin())
 			}
-		case f == nil || isSet(f):
+		case f == nil || f.Changed:
 		default:
 			if err := set(cmd.Flags(), f, s.values); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))

@@ -29,7 +29,6 @@ func run(t *testing.T, env map[string]string, file string, args ...string) (got,
 	work := &cobra.Command{Use: "work", RunE: func(*cobra.Command, []string) error { return nil }}
 	f := work.Flags()
 	f.StringVar(&g.Dir, "data-dir", "default", "")
-	Alias(f, "old-dir", "data-dir")
 	f.StringToStringVar(&g.Peers, "peers", nil, "")
 	f.StringSliceVar(&g.List, "coordinators", nil, "")
 	f.IntVar(&g.Count, "count", 1, "")
@@ -68,10 +67,6 @@ func TestPrecedence(t *testing.T) {
 		{"file of a Windows editor", nil, "\ufeffdata-dir: file\r\n", nil, "file"},
 		{"env before file", env, file, nil, "env"},
 		{"flag before env", env, file, []string{"--data-dir", "flag"}, "flag"},
-		{"old name in a file", nil, "old-dir: old\n", nil, "old"},
-		{"old env before file", map[string]string{"LOCKSTEP_OLD_DIR": "old"}, file, nil, "old"},
-		{"old flag before env", env, "", []string{"--old-dir", "old"}, "old"},
-		{"flag before old env and file", map[string]string{"LOCKSTEP_OLD_DIR": "old"}, "old-dir: old\n", []string{"--data-dir", "flag"}, "flag"},
 		{"an empty variable is a value", map[string]string{"LOCKSTEP_DATA_DIR": ""}, file, nil, ""},
 	} {
 		g, err := run(t, c.env, c.file, c.args...)

@@ -34,9 +34,6 @@ const originKey = "lockstep-origin"
 
 // recordOrigin records where a flag's value came from.
 func recordOrigin(f *pflag.Flag, o Origin) {
-	if a, ok := f.Value.(alias); ok {
-		recordOrigin(a.of, o)
-	}
 	if f.Annotations == nil {
 		f.Annotations = map[string][]string{}
 	}

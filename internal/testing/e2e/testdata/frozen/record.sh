@@ -15,7 +15,7 @@ code=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-export LOCKSTEP_HOME=$work/home LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
+export LOCKSTEP_HOME=$work/home LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
 for archive in "$here"/inputs/*.zip; do
 	unzip -qn "$archive"
 done

@@ -35,7 +35,7 @@ trap 'jobs -p | xargs -r kill -9; rm -rf "$work"' EXIT
 released() { git -C "$(git -C "$here" rev-parse --show-toplevel)" archive "$commit" "$@"; }
 released 'examples/*.yaml' | tar -x -C "$work"
 cd "$work"
-export LOCKSTEP_RUNS=$work/runs LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
+export LOCKSTEP_RUNS=$work/runs LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
 
 # The first release has no uploads, datasets, runs, searches or backups.
 first() { [ "$commit" = c049d14 ]; }

@@ -20,7 +20,7 @@ work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
 mkdir -p "$work/models/want"
 cd "$work/models"
-export HOME=$work LOCKSTEP_RUNS=none LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
+export HOME=$work LOCKSTEP_RUNS=none LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
 
 # record NAME ARGUMENTS… notes what a command prints.
 record() {
