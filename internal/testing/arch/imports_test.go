@@ -71,7 +71,7 @@ var libraries = map[string][]string{
 	"github.com/mattn/go-runewidth": {"internal/userio/wrap"},
 	"github.com/cenkalti/backoff":   {"internal/storage/retry"},
 	"github.com/minio":              {"internal/storage/remote"},
-	"github.com/spf13/cobra":        {"cmd", "internal/cli", "internal/node/daemon", "internal/userio/config", "internal/userio/wrap"},
+	"github.com/spf13/cobra":        {"cmd", "internal/cli", "internal/node/daemon", "internal/node/service", "internal/userio/config", "internal/userio/wrap"},
 	"testing":                       {"internal/testing/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/tier", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/transport/session/sessiontest"},
 }
 
