@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -48,10 +49,11 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 	reading, end := display.Reading(ctx, c.on.Log)
-	j, err := prepare.Resolve(reading, submitted, request.DataRoot)
+	given := jobfile.Job{Spec: submitted, Root: request.DataRoot}
+	j, err := given.Resolve(reading)
 	end()
 	if err != nil {
-		return usererr.Usage(err)
+		return err
 	}
 	// The leader would only complain of an unknown field, which the user has never written.
 	if j.FeatureLevel() == buildinfo.FeatureLevel {
