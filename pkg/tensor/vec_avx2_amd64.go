@@ -314,18 +314,6 @@ func vecGRUBack_avx2(p *vector)
 func vecRound_avx2(p *vector)
 
 //go:noescape
-func vecPush8_avx2(p *vector)
-
-//go:noescape
-func vecPop8_avx2(p *vector)
-
-//go:noescape
-func vecPush16_avx2(p *vector)
-
-//go:noescape
-func vecPop16_avx2(p *vector)
-
-//go:noescape
 func vecRowsMul_avx2(p *vectorTile)
 
 //go:noescape
@@ -509,10 +497,6 @@ func vectors_avx2() vectors {
 		opGRU:               vecGRU_avx2,
 		opGRUBack:           vecGRUBack_avx2,
 		opRound:             vecRound_avx2,
-		opPush8:             vecPush8_avx2,
-		opPop8:              vecPop8_avx2,
-		opPush16:            vecPush16_avx2,
-		opPop16:             vecPop16_avx2,
 		opRowsMul:           vecRowsMul_avx2,
 		opRowsTopOfPairs:    vecRowsTopOfPairs_avx2,
 		opRowsTop:           vecRowsTop_avx2,

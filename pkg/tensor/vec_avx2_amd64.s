@@ -14252,356 +14252,6 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPush8_avx2(p *vector)
-// Requires: AVX, AVX2, MMX+, POPCNT
-TEXT ·vecPush8_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Y0
-	VPSLLD     $0x08, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VPADDD     Y1, Y0, Y0
-	VMOVUPS    Y0, (BX)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMASKMOVPS (SI)(DX*1), Y0, Y1
-	VPSLLD     $0x08, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VPADDD     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part315Four
-	VMOVUPS    Y0, (CX)
-
-part315Four:
-	TESTL      $0x00000004, AX
-	JEQ        part315Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part315Two:
-	TESTL     $0x00000002, AX
-	JEQ       part315One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part315One:
-	TESTL  $0x00000001, AX
-	JEQ    part315None
-	VMOVSS X0, (CX)
-
-part315None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPop8_avx2(p *vector)
-// Requires: AVX, AVX2, MMX+, POPCNT
-TEXT ·vecPop8_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 64(AX), SI
-	MOVQ 8(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Y0
-	VPSLLD     $0x18, Y0, Y1
-	VPSRAD     $0x18, Y1, Y1
-	VPSUBD     Y1, Y0, Y0
-	VPSRAD     $0x08, Y0, Y0
-	VMOVUPS    Y1, (BX)(DX*1)
-	VMOVUPS    Y0, (SI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (DI)(DX*1), Y0, Y1
-	VPSLLD     $0x18, Y1, Y2
-	VPSRAD     $0x18, Y2, Y2
-	VPSUBD     Y2, Y1, Y1
-	VPSRAD     $0x08, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
-	VMOVAPS    Y2, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part316Four
-	VMOVUPS    Y2, (CX)
-
-part316Four:
-	TESTL      $0x00000004, AX
-	JEQ        part316Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part316Two:
-	TESTL     $0x00000002, AX
-	JEQ       part316One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part316One:
-	TESTL  $0x00000001, AX
-	JEQ    part316None
-	VMOVSS X2, (CX)
-
-part316None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part317Four
-	VMOVUPS   Y0, (CX)
-
-part317Four:
-	TESTL      $0x00000004, AX
-	JEQ        part317Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part317Two:
-	TESTL     $0x00000002, AX
-	JEQ       part317One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part317One:
-	TESTL  $0x00000001, AX
-	JEQ    part317None
-	VMOVSS X0, (CX)
-
-part317None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPush16_avx2(p *vector)
-// Requires: AVX, AVX2, MMX+, POPCNT
-TEXT ·vecPush16_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Y0
-	VPSLLD     $0x10, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VPADDD     Y1, Y0, Y0
-	VMOVUPS    Y0, (BX)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMASKMOVPS (SI)(DX*1), Y0, Y1
-	VPSLLD     $0x10, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VPADDD     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part318Four
-	VMOVUPS    Y0, (CX)
-
-part318Four:
-	TESTL      $0x00000004, AX
-	JEQ        part318Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part318Two:
-	TESTL     $0x00000002, AX
-	JEQ       part318One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part318One:
-	TESTL  $0x00000001, AX
-	JEQ    part318None
-	VMOVSS X0, (CX)
-
-part318None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPop16_avx2(p *vector)
-// Requires: AVX, AVX2, MMX+, POPCNT
-TEXT ·vecPop16_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 64(AX), SI
-	MOVQ 8(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Y0
-	VPSLLD     $0x10, Y0, Y1
-	VPSRAD     $0x10, Y1, Y1
-	VPSUBD     Y1, Y0, Y0
-	VPSRAD     $0x10, Y0, Y0
-	VMOVUPS    Y1, (BX)(DX*1)
-	VMOVUPS    Y0, (SI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (DI)(DX*1), Y0, Y1
-	VPSLLD     $0x10, Y1, Y2
-	VPSRAD     $0x10, Y2, Y2
-	VPSUBD     Y2, Y1, Y1
-	VPSRAD     $0x10, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
-	VMOVAPS    Y2, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part319Four
-	VMOVUPS    Y2, (CX)
-
-part319Four:
-	TESTL      $0x00000004, AX
-	JEQ        part319Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part319Two:
-	TESTL     $0x00000002, AX
-	JEQ       part319One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part319One:
-	TESTL  $0x00000001, AX
-	JEQ    part319None
-	VMOVSS X2, (CX)
-
-part319None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part320Four
-	VMOVUPS   Y0, (CX)
-
-part320Four:
-	TESTL      $0x00000004, AX
-	JEQ        part320Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part320Two:
-	TESTL     $0x00000002, AX
-	JEQ       part320One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part320One:
-	TESTL  $0x00000001, AX
-	JEQ    part320None
-	VMOVSS X0, (CX)
-
-part320None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
 // func vecRowsMul_avx2(p *vectorTile)
 // Requires: AVX, MMX+, POPCNT
 TEXT ·vecRowsMul_avx2(SB), $0-8
@@ -14649,29 +14299,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part321Four
+	JEQ        part315Four
 	VMOVUPS    Y0, (R10)
 
-part321Four:
+part315Four:
 	TESTL      $0x00000004, CX
-	JEQ        part321Two
+	JEQ        part315Two
 	VMOVUPS    X0, (R10)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R10
 
-part321Two:
+part315Two:
 	TESTL     $0x00000002, CX
-	JEQ       part321One
+	JEQ       part315One
 	VMOVLPS   X0, (R10)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R10
 
-part321One:
+part315One:
 	TESTL  $0x00000001, CX
-	JEQ    part321None
+	JEQ    part315None
 	VMOVSS X0, (R10)
 
-part321None:
+part315None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14988,29 +14638,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part322Four
+	JEQ        part316Four
 	VMOVUPS    Y0, (R12)
 
-part322Four:
+part316Four:
 	TESTL      $0x00000004, CX
-	JEQ        part322Two
+	JEQ        part316Two
 	VMOVUPS    X0, (R12)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R12
 
-part322Two:
+part316Two:
 	TESTL     $0x00000002, CX
-	JEQ       part322One
+	JEQ       part316One
 	VMOVLPS   X0, (R12)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R12
 
-part322One:
+part316One:
 	TESTL  $0x00000001, CX
-	JEQ    part322None
+	JEQ    part316None
 	VMOVSS X0, (R12)
 
-part322None:
+part316None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15126,57 +14776,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part323Four
+	JEQ         part317Four
 	VMOVUPS     Y1, (CX)
 
-part323Four:
+part317Four:
 	TESTL      $0x00000004, AX
-	JEQ        part323Two
+	JEQ        part317Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part323Two:
+part317Two:
 	TESTL     $0x00000002, AX
-	JEQ       part323One
+	JEQ       part317One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part323One:
+part317One:
 	TESTL  $0x00000001, AX
-	JEQ    part323None
+	JEQ    part317None
 	VMOVSS X1, (CX)
 
-part323None:
+part317None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part324Four
+	JEQ       part318Four
 	VMOVUPS   Y0, (CX)
 
-part324Four:
+part318Four:
 	TESTL      $0x00000004, AX
-	JEQ        part324Two
+	JEQ        part318Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part324Two:
+part318Two:
 	TESTL     $0x00000002, AX
-	JEQ       part324One
+	JEQ       part318One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part324One:
+part318One:
 	TESTL  $0x00000001, AX
-	JEQ    part324None
+	JEQ    part318None
 	VMOVSS X0, (CX)
 
-part324None:
+part318None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15301,113 +14951,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part325Four
+	JEQ         part319Four
 	VMOVUPS     Y2, (CX)
 
-part325Four:
+part319Four:
 	TESTL      $0x00000004, AX
-	JEQ        part325Two
+	JEQ        part319Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part325Two:
+part319Two:
 	TESTL     $0x00000002, AX
-	JEQ       part325One
+	JEQ       part319One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part325One:
+part319One:
 	TESTL  $0x00000001, AX
-	JEQ    part325None
+	JEQ    part319None
 	VMOVSS X2, (CX)
 
-part325None:
+part319None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part326Four
+	JEQ       part320Four
 	VMOVUPS   Y2, (CX)
 
-part326Four:
+part320Four:
 	TESTL      $0x00000004, AX
-	JEQ        part326Two
+	JEQ        part320Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part326Two:
+part320Two:
 	TESTL     $0x00000002, AX
-	JEQ       part326One
+	JEQ       part320One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part326One:
+part320One:
 	TESTL  $0x00000001, AX
-	JEQ    part326None
+	JEQ    part320None
 	VMOVSS X2, (CX)
 
-part326None:
+part320None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part327Four
+	JEQ       part321Four
 	VMOVUPS   Y1, (CX)
 
-part327Four:
+part321Four:
 	TESTL      $0x00000004, AX
-	JEQ        part327Two
+	JEQ        part321Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part327Two:
+part321Two:
 	TESTL     $0x00000002, AX
-	JEQ       part327One
+	JEQ       part321One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part327One:
+part321One:
 	TESTL  $0x00000001, AX
-	JEQ    part327None
+	JEQ    part321None
 	VMOVSS X1, (CX)
 
-part327None:
+part321None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part328Four
+	JEQ       part322Four
 	VMOVUPS   Y0, (CX)
 
-part328Four:
+part322Four:
 	TESTL      $0x00000004, AX
-	JEQ        part328Two
+	JEQ        part322Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part328Two:
+part322Two:
 	TESTL     $0x00000002, AX
-	JEQ       part328One
+	JEQ       part322One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part328One:
+part322One:
 	TESTL  $0x00000001, AX
-	JEQ    part328None
+	JEQ    part322None
 	VMOVSS X0, (CX)
 
-part328None:
+part322None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15532,113 +15182,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part329Four
+	JEQ         part323Four
 	VMOVUPS     Y2, (CX)
 
-part329Four:
+part323Four:
 	TESTL      $0x00000004, AX
-	JEQ        part329Two
+	JEQ        part323Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part329Two:
+part323Two:
 	TESTL     $0x00000002, AX
-	JEQ       part329One
+	JEQ       part323One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part329One:
+part323One:
 	TESTL  $0x00000001, AX
-	JEQ    part329None
+	JEQ    part323None
 	VMOVSS X2, (CX)
 
-part329None:
+part323None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part330Four
+	JEQ       part324Four
 	VMOVUPS   Y2, (CX)
 
-part330Four:
+part324Four:
 	TESTL      $0x00000004, AX
-	JEQ        part330Two
+	JEQ        part324Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part330Two:
+part324Two:
 	TESTL     $0x00000002, AX
-	JEQ       part330One
+	JEQ       part324One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part330One:
+part324One:
 	TESTL  $0x00000001, AX
-	JEQ    part330None
+	JEQ    part324None
 	VMOVSS X2, (CX)
 
-part330None:
+part324None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part331Four
+	JEQ       part325Four
 	VMOVUPS   Y1, (CX)
 
-part331Four:
+part325Four:
 	TESTL      $0x00000004, AX
-	JEQ        part331Two
+	JEQ        part325Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part331Two:
+part325Two:
 	TESTL     $0x00000002, AX
-	JEQ       part331One
+	JEQ       part325One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part331One:
+part325One:
 	TESTL  $0x00000001, AX
-	JEQ    part331None
+	JEQ    part325None
 	VMOVSS X1, (CX)
 
-part331None:
+part325None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part332Four
+	JEQ       part326Four
 	VMOVUPS   Y0, (CX)
 
-part332Four:
+part326Four:
 	TESTL      $0x00000004, AX
-	JEQ        part332Two
+	JEQ        part326Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part332Two:
+part326Two:
 	TESTL     $0x00000002, AX
-	JEQ       part332One
+	JEQ       part326One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part332One:
+part326One:
 	TESTL  $0x00000001, AX
-	JEQ    part332None
+	JEQ    part326None
 	VMOVSS X0, (CX)
 
-part332None:
+part326None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15815,29 +15465,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R13, R13
 	TESTL       $0x00000008, R13
-	JEQ         part333Four
+	JEQ         part327Four
 	VMOVUPS     Y6, (R14)
 
-part333Four:
+part327Four:
 	TESTL      $0x00000004, R13
-	JEQ        part333Two
+	JEQ        part327Two
 	VMOVUPS    X6, (R14)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R14
 
-part333Two:
+part327Two:
 	TESTL     $0x00000002, R13
-	JEQ       part333One
+	JEQ       part327One
 	VMOVLPS   X6, (R14)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R14
 
-part333One:
+part327One:
 	TESTL  $0x00000001, R13
-	JEQ    part333None
+	JEQ    part327None
 	VMOVSS X6, (R14)
 
-part333None:
+part327None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -15873,29 +15523,29 @@ part333None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part334Four
+	JEQ         part328Four
 	VMOVUPS     Y0, (R12)
 
-part334Four:
+part328Four:
 	TESTL      $0x00000004, CX
-	JEQ        part334Two
+	JEQ        part328Two
 	VMOVUPS    X0, (R12)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R12
 
-part334Two:
+part328Two:
 	TESTL     $0x00000002, CX
-	JEQ       part334One
+	JEQ       part328One
 	VMOVLPS   X0, (R12)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R12
 
-part334One:
+part328One:
 	TESTL  $0x00000001, CX
-	JEQ    part334None
+	JEQ    part328None
 	VMOVSS X0, (R12)
 
-part334None:
+part328None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y5, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -16028,57 +15678,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part335Four
+	JEQ         part329Four
 	VMOVUPS     Y1, (CX)
 
-part335Four:
+part329Four:
 	TESTL      $0x00000004, AX
-	JEQ        part335Two
+	JEQ        part329Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part335Two:
+part329Two:
 	TESTL     $0x00000002, AX
-	JEQ       part335One
+	JEQ       part329One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part335One:
+part329One:
 	TESTL  $0x00000001, AX
-	JEQ    part335None
+	JEQ    part329None
 	VMOVSS X1, (CX)
 
-part335None:
+part329None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part336Four
+	JEQ       part330Four
 	VMOVUPS   Y0, (CX)
 
-part336Four:
+part330Four:
 	TESTL      $0x00000004, AX
-	JEQ        part336Two
+	JEQ        part330Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part336Two:
+part330Two:
 	TESTL     $0x00000002, AX
-	JEQ       part336One
+	JEQ       part330One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part336One:
+part330One:
 	TESTL  $0x00000001, AX
-	JEQ    part336None
+	JEQ    part330None
 	VMOVSS X0, (CX)
 
-part336None:
+part330None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16147,29 +15797,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part337Four
+	JEQ         part331Four
 	VMOVUPS     Y0, (R11)
 
-part337Four:
+part331Four:
 	TESTL      $0x00000004, CX
-	JEQ        part337Two
+	JEQ        part331Two
 	VMOVUPS    X0, (R11)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R11
 
-part337Two:
+part331Two:
 	TESTL     $0x00000002, CX
-	JEQ       part337One
+	JEQ       part331One
 	VMOVLPS   X0, (R11)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R11
 
-part337One:
+part331One:
 	TESTL  $0x00000001, CX
-	JEQ    part337None
+	JEQ    part331None
 	VMOVSS X0, (R11)
 
-part337None:
+part331None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16310,29 +15960,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R11, R11
 	TESTL      $0x00000008, R11
-	JEQ        part338Four
+	JEQ        part332Four
 	VMOVUPS    Y6, (R12)
 
-part338Four:
+part332Four:
 	TESTL      $0x00000004, R11
-	JEQ        part338Two
+	JEQ        part332Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part338Two:
+part332Two:
 	TESTL     $0x00000002, R11
-	JEQ       part338One
+	JEQ       part332One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part338One:
+part332One:
 	TESTL  $0x00000001, R11
-	JEQ    part338None
+	JEQ    part332None
 	VMOVSS X6, (R12)
 
-part338None:
+part332None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -16359,29 +16009,29 @@ part338None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part339Four
+	JEQ        part333Four
 	VMOVUPS    Y0, (R10)
 
-part339Four:
+part333Four:
 	TESTL      $0x00000004, CX
-	JEQ        part339Two
+	JEQ        part333Two
 	VMOVUPS    X0, (R10)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R10
 
-part339Two:
+part333Two:
 	TESTL     $0x00000002, CX
-	JEQ       part339One
+	JEQ       part333One
 	VMOVLPS   X0, (R10)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R10
 
-part339One:
+part333One:
 	TESTL  $0x00000001, CX
-	JEQ    part339None
+	JEQ    part333None
 	VMOVSS X0, (R10)
 
-part339None:
+part333None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -16492,113 +16142,113 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part340Four
+	JEQ        part334Four
 	VMOVUPS    Y2, (CX)
 
-part340Four:
+part334Four:
 	TESTL      $0x00000004, AX
-	JEQ        part340Two
+	JEQ        part334Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part340Two:
+part334Two:
 	TESTL     $0x00000002, AX
-	JEQ       part340One
+	JEQ       part334One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part340One:
+part334One:
 	TESTL  $0x00000001, AX
-	JEQ    part340None
+	JEQ    part334None
 	VMOVSS X2, (CX)
 
-part340None:
+part334None:
 	VMOVMSKPS Y4, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y6, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part341Four
+	JEQ       part335Four
 	VMOVUPS   Y2, (CX)
 
-part341Four:
+part335Four:
 	TESTL      $0x00000004, AX
-	JEQ        part341Two
+	JEQ        part335Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part341Two:
+part335Two:
 	TESTL     $0x00000002, AX
-	JEQ       part341One
+	JEQ       part335One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part341One:
+part335One:
 	TESTL  $0x00000001, AX
-	JEQ    part341None
+	JEQ    part335None
 	VMOVSS X2, (CX)
 
-part341None:
+part335None:
 	VMOVMSKPS Y4, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part342Four
+	JEQ       part336Four
 	VMOVUPS   Y1, (CX)
 
-part342Four:
+part336Four:
 	TESTL      $0x00000004, AX
-	JEQ        part342Two
+	JEQ        part336Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part342Two:
+part336Two:
 	TESTL     $0x00000002, AX
-	JEQ       part342One
+	JEQ       part336One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part342One:
+part336One:
 	TESTL  $0x00000001, AX
-	JEQ    part342None
+	JEQ    part336None
 	VMOVSS X1, (CX)
 
-part342None:
+part336None:
 	VMOVMSKPS Y4, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part343Four
+	JEQ       part337Four
 	VMOVUPS   Y0, (CX)
 
-part343Four:
+part337Four:
 	TESTL      $0x00000004, AX
-	JEQ        part343Two
+	JEQ        part337Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part343Two:
+part337Two:
 	TESTL     $0x00000002, AX
-	JEQ       part343One
+	JEQ       part337One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part343One:
+part337One:
 	TESTL  $0x00000001, AX
-	JEQ    part343None
+	JEQ    part337None
 	VMOVSS X0, (CX)
 
-part343None:
+part337None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16662,113 +16312,113 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part344Four
+	JEQ        part338Four
 	VMOVUPS    Y3, (CX)
 
-part344Four:
+part338Four:
 	TESTL      $0x00000004, AX
-	JEQ        part344Two
+	JEQ        part338Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part344Two:
+part338Two:
 	TESTL     $0x00000002, AX
-	JEQ       part344One
+	JEQ       part338One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part344One:
+part338One:
 	TESTL  $0x00000001, AX
-	JEQ    part344None
+	JEQ    part338None
 	VMOVSS X3, (CX)
 
-part344None:
+part338None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part345Four
+	JEQ       part339Four
 	VMOVUPS   Y3, (CX)
 
-part345Four:
+part339Four:
 	TESTL      $0x00000004, AX
-	JEQ        part345Two
+	JEQ        part339Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part345Two:
+part339Two:
 	TESTL     $0x00000002, AX
-	JEQ       part345One
+	JEQ       part339One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part345One:
+part339One:
 	TESTL  $0x00000001, AX
-	JEQ    part345None
+	JEQ    part339None
 	VMOVSS X3, (CX)
 
-part345None:
+part339None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y2, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part346Four
+	JEQ       part340Four
 	VMOVUPS   Y2, (CX)
 
-part346Four:
+part340Four:
 	TESTL      $0x00000004, AX
-	JEQ        part346Two
+	JEQ        part340Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part346Two:
+part340Two:
 	TESTL     $0x00000002, AX
-	JEQ       part346One
+	JEQ       part340One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part346One:
+part340One:
 	TESTL  $0x00000001, AX
-	JEQ    part346None
+	JEQ    part340None
 	VMOVSS X2, (CX)
 
-part346None:
+part340None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part347Four
+	JEQ       part341Four
 	VMOVUPS   Y0, (CX)
 
-part347Four:
+part341Four:
 	TESTL      $0x00000004, AX
-	JEQ        part347Two
+	JEQ        part341Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part347Two:
+part341Two:
 	TESTL     $0x00000002, AX
-	JEQ       part347One
+	JEQ       part341One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part347One:
+part341One:
 	TESTL  $0x00000001, AX
-	JEQ    part347None
+	JEQ    part341None
 	VMOVSS X0, (CX)
 
-part347None:
+part341None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16926,57 +16576,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part348Four
+	JEQ        part342Four
 	VMOVUPS    Y1, (CX)
 
-part348Four:
+part342Four:
 	TESTL      $0x00000004, AX
-	JEQ        part348Two
+	JEQ        part342Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part348Two:
+part342Two:
 	TESTL     $0x00000002, AX
-	JEQ       part348One
+	JEQ       part342One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part348One:
+part342One:
 	TESTL  $0x00000001, AX
-	JEQ    part348None
+	JEQ    part342None
 	VMOVSS X1, (CX)
 
-part348None:
+part342None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part349Four
+	JEQ       part343Four
 	VMOVUPS   Y0, (CX)
 
-part349Four:
+part343Four:
 	TESTL      $0x00000004, AX
-	JEQ        part349Two
+	JEQ        part343Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part349Two:
+part343Two:
 	TESTL     $0x00000002, AX
-	JEQ       part349One
+	JEQ       part343One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part349One:
+part343One:
 	TESTL  $0x00000001, AX
-	JEQ    part349None
+	JEQ    part343None
 	VMOVSS X0, (CX)
 
-part349None:
+part343None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17032,57 +16682,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part350Four
+	JEQ        part344Four
 	VMOVUPS    Y1, (CX)
 
-part350Four:
+part344Four:
 	TESTL      $0x00000004, AX
-	JEQ        part350Two
+	JEQ        part344Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part350Two:
+part344Two:
 	TESTL     $0x00000002, AX
-	JEQ       part350One
+	JEQ       part344One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part350One:
+part344One:
 	TESTL  $0x00000001, AX
-	JEQ    part350None
+	JEQ    part344None
 	VMOVSS X1, (CX)
 
-part350None:
+part344None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part351Four
+	JEQ       part345Four
 	VMOVUPS   Y0, (CX)
 
-part351Four:
+part345Four:
 	TESTL      $0x00000004, AX
-	JEQ        part351Two
+	JEQ        part345Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part351Two:
+part345Two:
 	TESTL     $0x00000002, AX
-	JEQ       part351One
+	JEQ       part345One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part351One:
+part345One:
 	TESTL  $0x00000001, AX
-	JEQ    part351None
+	JEQ    part345None
 	VMOVSS X0, (CX)
 
-part351None:
+part345None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17202,29 +16852,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part352Four
+	JEQ         part346Four
 	VMOVUPS     Y0, (CX)
 
-part352Four:
+part346Four:
 	TESTL      $0x00000004, AX
-	JEQ        part352Two
+	JEQ        part346Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part352Two:
+part346Two:
 	TESTL     $0x00000002, AX
-	JEQ       part352One
+	JEQ       part346One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part352One:
+part346One:
 	TESTL  $0x00000001, AX
-	JEQ    part352None
+	JEQ    part346None
 	VMOVSS X0, (CX)
 
-part352None:
+part346None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17354,57 +17004,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part353Four
+	JEQ        part347Four
 	VMOVUPS    Y1, (CX)
 
-part353Four:
+part347Four:
 	TESTL      $0x00000004, AX
-	JEQ        part353Two
+	JEQ        part347Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part353Two:
+part347Two:
 	TESTL     $0x00000002, AX
-	JEQ       part353One
+	JEQ       part347One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part353One:
+part347One:
 	TESTL  $0x00000001, AX
-	JEQ    part353None
+	JEQ    part347None
 	VMOVSS X1, (CX)
 
-part353None:
+part347None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part354Four
+	JEQ       part348Four
 	VMOVUPS   Y0, (CX)
 
-part354Four:
+part348Four:
 	TESTL      $0x00000004, AX
-	JEQ        part354Two
+	JEQ        part348Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part354Two:
+part348Two:
 	TESTL     $0x00000002, AX
-	JEQ       part354One
+	JEQ       part348One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part354One:
+part348One:
 	TESTL  $0x00000001, AX
-	JEQ    part354None
+	JEQ    part348None
 	VMOVSS X0, (CX)
 
-part354None:
+part348None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17497,85 +17147,85 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part355Four
+	JEQ        part349Four
 	VMOVUPS    Y1, (CX)
 
-part355Four:
+part349Four:
 	TESTL      $0x00000004, AX
-	JEQ        part355Two
+	JEQ        part349Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part355Two:
+part349Two:
 	TESTL     $0x00000002, AX
-	JEQ       part355One
+	JEQ       part349One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part355One:
+part349One:
 	TESTL  $0x00000001, AX
-	JEQ    part355None
+	JEQ    part349None
 	VMOVSS X1, (CX)
 
-part355None:
+part349None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part356Four
+	JEQ       part350Four
 	VMOVUPS   Y0, (CX)
 
-part356Four:
+part350Four:
 	TESTL      $0x00000004, AX
-	JEQ        part356Two
+	JEQ        part350Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part356Two:
+part350Two:
 	TESTL     $0x00000002, AX
-	JEQ       part356One
+	JEQ       part350One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part356One:
+part350One:
 	TESTL  $0x00000001, AX
-	JEQ    part356None
+	JEQ    part350None
 	VMOVSS X0, (CX)
 
-part356None:
+part350None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part357Four
+	JEQ       part351Four
 	VMOVUPS   Y0, (CX)
 
-part357Four:
+part351Four:
 	TESTL      $0x00000004, AX
-	JEQ        part357Two
+	JEQ        part351Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part357Two:
+part351Two:
 	TESTL     $0x00000002, AX
-	JEQ       part357One
+	JEQ       part351One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part357One:
+part351One:
 	TESTL  $0x00000001, AX
-	JEQ    part357None
+	JEQ    part351None
 	VMOVSS X0, (CX)
 
-part357None:
+part351None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17677,85 +17327,85 @@ rest:
 	VMOVAPS    Y8, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part358Four
+	JEQ        part352Four
 	VMOVUPS    Y2, (CX)
 
-part358Four:
+part352Four:
 	TESTL      $0x00000004, AX
-	JEQ        part358Two
+	JEQ        part352Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part358Two:
+part352Two:
 	TESTL     $0x00000002, AX
-	JEQ       part358One
+	JEQ       part352One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part358One:
+part352One:
 	TESTL  $0x00000001, AX
-	JEQ    part358None
+	JEQ    part352None
 	VMOVSS X2, (CX)
 
-part358None:
+part352None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part359Four
+	JEQ       part353Four
 	VMOVUPS   Y1, (CX)
 
-part359Four:
+part353Four:
 	TESTL      $0x00000004, AX
-	JEQ        part359Two
+	JEQ        part353Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part359Two:
+part353Two:
 	TESTL     $0x00000002, AX
-	JEQ       part359One
+	JEQ       part353One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part359One:
+part353One:
 	TESTL  $0x00000001, AX
-	JEQ    part359None
+	JEQ    part353None
 	VMOVSS X1, (CX)
 
-part359None:
+part353None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part360Four
+	JEQ       part354Four
 	VMOVUPS   Y0, (CX)
 
-part360Four:
+part354Four:
 	TESTL      $0x00000004, AX
-	JEQ        part360Two
+	JEQ        part354Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part360Two:
+part354Two:
 	TESTL     $0x00000002, AX
-	JEQ       part360One
+	JEQ       part354One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part360One:
+part354One:
 	TESTL  $0x00000001, AX
-	JEQ    part360None
+	JEQ    part354None
 	VMOVSS X0, (CX)
 
-part360None:
+part354None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17868,113 +17518,113 @@ rest:
 	VMOVAPS    Y9, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part361Four
+	JEQ        part355Four
 	VMOVUPS    Y3, (CX)
 
-part361Four:
+part355Four:
 	TESTL      $0x00000004, AX
-	JEQ        part361Two
+	JEQ        part355Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part361Two:
+part355Two:
 	TESTL     $0x00000002, AX
-	JEQ       part361One
+	JEQ       part355One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part361One:
+part355One:
 	TESTL  $0x00000001, AX
-	JEQ    part361None
+	JEQ    part355None
 	VMOVSS X3, (CX)
 
-part361None:
+part355None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part362Four
+	JEQ       part356Four
 	VMOVUPS   Y1, (CX)
 
-part362Four:
+part356Four:
 	TESTL      $0x00000004, AX
-	JEQ        part362Two
+	JEQ        part356Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part362Two:
+part356Two:
 	TESTL     $0x00000002, AX
-	JEQ       part362One
+	JEQ       part356One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part362One:
+part356One:
 	TESTL  $0x00000001, AX
-	JEQ    part362None
+	JEQ    part356None
 	VMOVSS X1, (CX)
 
-part362None:
+part356None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part363Four
+	JEQ       part357Four
 	VMOVUPS   Y0, (CX)
 
-part363Four:
+part357Four:
 	TESTL      $0x00000004, AX
-	JEQ        part363Two
+	JEQ        part357Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part363Two:
+part357Two:
 	TESTL     $0x00000002, AX
-	JEQ       part363One
+	JEQ       part357One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part363One:
+part357One:
 	TESTL  $0x00000001, AX
-	JEQ    part363None
+	JEQ    part357None
 	VMOVSS X0, (CX)
 
-part363None:
+part357None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part364Four
+	JEQ       part358Four
 	VMOVUPS   Y0, (CX)
 
-part364Four:
+part358Four:
 	TESTL      $0x00000004, AX
-	JEQ        part364Two
+	JEQ        part358Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part364Two:
+part358Two:
 	TESTL     $0x00000002, AX
-	JEQ       part364One
+	JEQ       part358One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part364One:
+part358One:
 	TESTL  $0x00000001, AX
-	JEQ    part364None
+	JEQ    part358None
 	VMOVSS X0, (CX)
 
-part364None:
+part358None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -18071,85 +17721,85 @@ rest:
 	VMOVAPS    Y7, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part365Four
+	JEQ        part359Four
 	VMOVUPS    Y2, (CX)
 
-part365Four:
+part359Four:
 	TESTL      $0x00000004, AX
-	JEQ        part365Two
+	JEQ        part359Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part365Two:
+part359Two:
 	TESTL     $0x00000002, AX
-	JEQ       part365One
+	JEQ       part359One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part365One:
+part359One:
 	TESTL  $0x00000001, AX
-	JEQ    part365None
+	JEQ    part359None
 	VMOVSS X2, (CX)
 
-part365None:
+part359None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part366Four
+	JEQ       part360Four
 	VMOVUPS   Y1, (CX)
 
-part366Four:
+part360Four:
 	TESTL      $0x00000004, AX
-	JEQ        part366Two
+	JEQ        part360Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part366Two:
+part360Two:
 	TESTL     $0x00000002, AX
-	JEQ       part366One
+	JEQ       part360One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part366One:
+part360One:
 	TESTL  $0x00000001, AX
-	JEQ    part366None
+	JEQ    part360None
 	VMOVSS X1, (CX)
 
-part366None:
+part360None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part367Four
+	JEQ       part361Four
 	VMOVUPS   Y0, (CX)
 
-part367Four:
+part361Four:
 	TESTL      $0x00000004, AX
-	JEQ        part367Two
+	JEQ        part361Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part367Two:
+part361Two:
 	TESTL     $0x00000002, AX
-	JEQ       part367One
+	JEQ       part361One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part367One:
+part361One:
 	TESTL  $0x00000001, AX
-	JEQ    part367None
+	JEQ    part361None
 	VMOVSS X0, (CX)
 
-part367None:
+part361None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -18323,29 +17973,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part368Four
+	JEQ        part362Four
 	VMOVUPS    Y0, (CX)
 
-part368Four:
+part362Four:
 	TESTL      $0x00000004, AX
-	JEQ        part368Two
+	JEQ        part362Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part368Two:
+part362Two:
 	TESTL     $0x00000002, AX
-	JEQ       part368One
+	JEQ       part362One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part368One:
+part362One:
 	TESTL  $0x00000001, AX
-	JEQ    part368None
+	JEQ    part362None
 	VMOVSS X0, (CX)
 
-part368None:
+part362None:
 done:
 	VZEROUPPER
 	RET
@@ -18488,29 +18138,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part369Four
+	JEQ        part363Four
 	VMOVUPS    Y0, (CX)
 
-part369Four:
+part363Four:
 	TESTL      $0x00000004, AX
-	JEQ        part369Two
+	JEQ        part363Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part369Two:
+part363Two:
 	TESTL     $0x00000002, AX
-	JEQ       part369One
+	JEQ       part363One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part369One:
+part363One:
 	TESTL  $0x00000001, AX
-	JEQ    part369None
+	JEQ    part363None
 	VMOVSS X0, (CX)
 
-part369None:
+part363None:
 done:
 	VZEROUPPER
 	RET

@@ -314,18 +314,6 @@ func vecGRUBack_avx512(p *vector)
 func vecRound_avx512(p *vector)
 
 //go:noescape
-func vecPush8_avx512(p *vector)
-
-//go:noescape
-func vecPop8_avx512(p *vector)
-
-//go:noescape
-func vecPush16_avx512(p *vector)
-
-//go:noescape
-func vecPop16_avx512(p *vector)
-
-//go:noescape
 func vecRowsMul_avx512(p *vectorTile)
 
 //go:noescape
@@ -509,10 +497,6 @@ func vectors_avx512() vectors {
 		opGRU:               vecGRU_avx512,
 		opGRUBack:           vecGRUBack_avx512,
 		opRound:             vecRound_avx512,
-		opPush8:             vecPush8_avx512,
-		opPop8:              vecPop8_avx512,
-		opPush16:            vecPush16_avx512,
-		opPop16:             vecPop16_avx512,
 		opRowsMul:           vecRowsMul_avx512,
 		opRowsTopOfPairs:    vecRowsTopOfPairs_avx512,
 		opRowsTop:           vecRowsTop_avx512,

@@ -314,18 +314,6 @@ func vecGRUBack_neon(p *vector)
 func vecRound_neon(p *vector)
 
 //go:noescape
-func vecPush8_neon(p *vector)
-
-//go:noescape
-func vecPop8_neon(p *vector)
-
-//go:noescape
-func vecPush16_neon(p *vector)
-
-//go:noescape
-func vecPop16_neon(p *vector)
-
-//go:noescape
 func vecRowsMul_neon(p *vector)
 
 //go:noescape
@@ -543,10 +531,6 @@ func vectors_neon() vectors {
 		opGRU:             vecGRU_neon,
 		opGRUBack:         vecGRUBack_neon,
 		opRound:           vecRound_neon,
-		opPush8:           vecPush8_neon,
-		opPop8:            vecPop8_neon,
-		opPush16:          vecPush16_neon,
-		opPop16:           vecPop16_neon,
 		opRowsMul: func(t *vectorTile) {
 			v := t.vector
 			for i := range uintptr(t.rows) {

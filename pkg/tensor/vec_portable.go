@@ -3073,66 +3073,6 @@ func vecRound(v *vector) {
 	}
 }
 
-// vecPush8 is p = x<<8 + y in integers.
-func vecPush8(v *vector) {
-	x := unsafe.Slice((*uint32)(v.x), v.n)
-	y := unsafe.Slice((*uint32)(v.y), v.n)
-	p := unsafe.Slice((*uint32)(v.p), v.n)
-	for i := range v.n {
-		v0 := x[i]
-		v1 := v0 << 8
-		v2 := y[i]
-		v3 := v1 + v2
-		p[i] = v3
-	}
-}
-
-// vecPop8 is p = the low 8 bits of x with their sign, q = (x - p)>>8.
-func vecPop8(v *vector) {
-	x := unsafe.Slice((*uint32)(v.x), v.n)
-	p := unsafe.Slice((*uint32)(v.p), v.n)
-	q := unsafe.Slice((*uint32)(v.q), v.n)
-	for i := range v.n {
-		v0 := x[i]
-		v1 := v0 << 24
-		v2 := uint32(int32(v1) >> 24)
-		v3 := v0 - v2
-		v4 := uint32(int32(v3) >> 8)
-		p[i] = v2
-		q[i] = v4
-	}
-}
-
-// vecPush16 is p = x<<16 + y in integers.
-func vecPush16(v *vector) {
-	x := unsafe.Slice((*uint32)(v.x), v.n)
-	y := unsafe.Slice((*uint32)(v.y), v.n)
-	p := unsafe.Slice((*uint32)(v.p), v.n)
-	for i := range v.n {
-		v0 := x[i]
-		v1 := v0 << 16
-		v2 := y[i]
-		v3 := v1 + v2
-		p[i] = v3
-	}
-}
-
-// vecPop16 is p = the low 16 bits of x with their sign, q = (x - p)>>16.
-func vecPop16(v *vector) {
-	x := unsafe.Slice((*uint32)(v.x), v.n)
-	p := unsafe.Slice((*uint32)(v.p), v.n)
-	q := unsafe.Slice((*uint32)(v.q), v.n)
-	for i := range v.n {
-		v0 := x[i]
-		v1 := v0 << 16
-		v2 := uint32(int32(v1) >> 16)
-		v3 := v0 - v2
-		v4 := uint32(int32(v3) >> 16)
-		p[i] = v2
-		q[i] = v4
-	}
-}
-
 // vecRowsMul is p = x * y.
 func vecRowsMul(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -4185,10 +4125,6 @@ type vectors struct {
 	opGRU               func(*vector)     // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
 	opGRUBack           func(*vector)     // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
 	opRound             func(*vector)     // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
-	opPush8             func(*vector)     // p = x<<8 + y in integers
-	opPop8              func(*vector)     // p = the low 8 bits of x with their sign, q = (x - p)>>8
-	opPush16            func(*vector)     // p = x<<16 + y in integers
-	opPop16             func(*vector)     // p = the low 16 bits of x with their sign, q = (x - p)>>16
 	opRowsMul           func(*vectorTile) // p = x * y
 	opRowsTopOfPairs    func(*vectorTile) // total = the greatest |x| + |y| and |z| + |u|
 	opRowsTop           func(*vectorTile) // total = the greatest |x|
@@ -4367,10 +4303,6 @@ func vectors_portable() vectors {
 		opGRU:             vecGRU,
 		opGRUBack:         vecGRUBack,
 		opRound:           vecRound,
-		opPush8:           vecPush8,
-		opPop8:            vecPop8,
-		opPush16:          vecPush16,
-		opPop16:           vecPop16,
 		opRowsMul: func(t *vectorTile) {
 			v := t.vector
 			for i := range uintptr(t.rows) {
