@@ -203,7 +203,7 @@ bench-recovery: # measure the recovery time after kills
 bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NETWORKS, with FLAGS such as -avx2 (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
 	go build -o dist/lockstep ./cmd/lockstep
 	f=bench/results/large-train/$$(go run ./bench/large cpu)$(if $(filter -avx2,$(FLAGS)),-as-avx2) && $(if $(NETWORKS),,rm -f $$f.json &&) \
-		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -results $$f.json -out $$f.md $(FLAGS) $(NETWORKS)
+		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -compile -results $$f.json -out $$f.md $(FLAGS) $(NETWORKS)
 	go run ./bench/large chart
 bench-large bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 

@@ -32,9 +32,10 @@ const (
 
 // bar is one bar of the chart, which shows the result for one network on one CPU.
 type bar struct {
-	title, precision string
-	// ratios holds lockstep's throughput in its default precision divided by PyTorch's in float32, for each pair of
-	// runs.
+	title string
+	// precision is lockstep's default precision, and opponent is the PyTorch setting with the fastest steps.
+	precision, opponent string
+	// ratios holds lockstep's throughput divided by PyTorch's, for each pair of runs.
 	ratios []float64
 }
 
@@ -112,7 +113,9 @@ func lastCommit(files []results) string {
 func (all results) bars(commit string) (c cpuBars) {
 	for _, n := range networks() {
 		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() && n.group != promptsGroup {
-			c.cpu, c.bars = r.Conditions.CPU, append(c.bars, bar{n.title, r.precision(), r.ratios(r.byDefault(), theirs, stepRate)})
+			_, peer := r.opponents()
+			c.cpu = r.Conditions.CPU
+			c.bars = append(c.bars, bar{n.title, r.precision(), r.settingOf(peer), r.ratios(r.byDefault(), peer, stepRate)})
 		}
 	}
 	slices.SortStableFunc(c.bars, func(a, b bar) int { return cmp.Compare(bench.Median(b.ratios), bench.Median(a.ratios)) })
@@ -138,8 +141,8 @@ func chart(all []cpuBars) []byte {
 	fmt.Fprintf(&w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" font-family="sans-serif" font-size="13" fill="#24292f">
 <rect width="100%%" height="100%%" rx="6" fill="#fff"/>
 `, chartWidth, bottom+chartFoot)
-	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Training steps per second, relative to eager PyTorch in float32")
-	drawText(&w, 16, 46, `fill="#57606a"`, "Equal work, in lockstep's default precision. Bars are medians, and lines span the runs. Longer is faster.")
+	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Training steps per second, relative to PyTorch's fastest setting")
+	drawText(&w, 16, 46, `fill="#57606a"`, "Each bar names lockstep's default precision and PyTorch's setting. Bars are medians, and lines span the runs.")
 	y := chartTop
 	for _, c := range all {
 		drawText(&w, 16, y+17, `font-weight="bold"`, c.cpu)
@@ -168,7 +171,7 @@ func (b bar) draw(w io.Writer, a axis, y int) {
 	fmt.Fprintf(w, `<rect x="%d" y="%d" width="%.1f" height="16" fill="#56b4e9"/>`, barsLeft, y+4, a.x(bench.Median(b.ratios))-barsLeft)
 	fmt.Fprintf(w, `<path d="M%.1f %dH%.1f" stroke="#24292f"/>`, a.x(slices.Min(b.ratios)), y+12, a.x(slices.Max(b.ratios)))
 	drawText(w, barsLeft-8, y+17, `text-anchor="end"`, b.title)
-	drawText(w, barsLeft+6, y+16, `font-size="11"`, b.precision)
+	drawText(w, barsLeft+6, y+16, `font-size="11"`, b.precision+" vs. "+b.opponent)
 }
 
 func drawText(w io.Writer, x float64, y int, attributes, text string) {

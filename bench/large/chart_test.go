@@ -23,10 +23,11 @@ func TestChartShowsTheRecordedResults(t *testing.T) {
 
 func TestChartHasSteadyJobsInTheirDefaultPrecision(t *testing.T) {
 	measured := func(steps int, mixedByDefault bool) result {
-		return result{Work: work{Steps: steps}, MixedByDefault: mixedByDefault, Runs: map[string][]run{ours: {{Rate: 1}}, mixed: {{Rate: 3}}, theirs: {{Rate: 2}}}}
+		return result{Work: work{Steps: steps}, MixedByDefault: mixedByDefault, Trial: trial{"default": 1},
+			Runs: map[string][]run{ours: {{Rate: 1}}, mixed: {{Rate: 3}}, theirs: {{Rate: 2}}}}
 	}
 	got := results{"resnet18": measured(13, false), "vit": measured(20, true), "smollm2": measured(12, true)}.bars("").bars
-	if want := []bar{{"ViT-B/16, full", "mixed", []float64{1.5}}, {"ResNet-18", "float32", []float64{0.5}}}; !reflect.DeepEqual(got, want) {
+	if want := []bar{{"ViT-B/16, full", "mixed", "float32, default BLAS", []float64{1.5}}, {"ResNet-18", "float32", "float32, default BLAS", []float64{0.5}}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("bars %v, want %v", got, want)
 	}
 }

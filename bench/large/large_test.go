@@ -3,6 +3,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -124,7 +126,7 @@ func TestResultsMerge(t *testing.T) {
 	}
 	var tables strings.Builder
 	all.report(&tables)
-	if want := "| *geometric mean of 2: group main* | | | | | **2.00** | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
+	if want := "| *geometric mean of 2: group main* | | | | | **2.00** | | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
 		t.Errorf("no line %s in\n%s", want, &tables)
 	}
 	if _, err := readResults(path, "another"); err == nil {
@@ -134,20 +136,26 @@ func TestResultsMerge(t *testing.T) {
 
 func TestTablesNameTheFastestSettings(t *testing.T) {
 	for _, c := range []struct {
-		trial          trial
-		float32, mixed string
+		trial            trial
+		byDefault, mixed string
 	}{
-		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 1.0 |", "| float32, default BLAS | 2.00 | **3.00** (one pair) |"},
-		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| float32, oneDNN | 1.0 | 1.0 |", "| bfloat16 autocast | 4.00 | **1.50** (one pair) |"},
+		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 2.0 | **2.00** (one pair) | float32, default BLAS | 3.00 | 2.00 | **1.50** (one pair) |", "| float32, default BLAS | 2.00 | **3.00** (one pair) |"},
+		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| bfloat16 autocast | 1.0 | 2.0 | **2.00** (one pair) | bfloat16 autocast | 3.00 | 4.00 | **0.75** (one pair) |", "| bfloat16 autocast | 4.00 | **1.50** (one pair) |"},
 	} {
 		rates := map[string]float64{setFloat32: 3, "precision=mixed": 6, "--setting=default": 2, "--setting=oneDNN": 2.5, "--setting=bfloat16": 4}
 		r := result{Work: work{Steps: minSteps}, Trial: c.trial, Runs: map[string][]run{}}
 		for _, s := range (comparison{}).sides(task{}, c.trial) {
-			r.Runs[s.name] = []run{{Seconds: 1, Rate: rates[strings.Join(s.args, " ")], Memory: 1e6}}
+			seconds := 1.0
+			if s.name == r.eagerPeer() {
+				seconds = 2
+			} else if isPeer(s.name) {
+				seconds = 3
+			}
+			r.Runs[s.name] = []run{{Seconds: seconds, Rate: rates[strings.Join(s.args, " ")], Memory: 1e6}}
 		}
 		var tables strings.Builder
 		results{"minilm": r}.report(&tables)
-		for _, want := range []string{"16 tokens | float32 " + c.float32, "16 tokens | 6.00 " + c.mixed + " **1.00** (one pair) | **2.00** (one pair) | 1.00 |"} {
+		for _, want := range []string{"16 tokens | float32 " + c.byDefault, "16 tokens | 6.00 " + c.mixed + " **2.00** (one pair) | **2.00** (one pair) | 1.00 |"} {
 			if !strings.Contains(tables.String(), want) {
 				t.Errorf("no %s in\n%s", want, &tables)
 			}
@@ -189,6 +197,51 @@ func TestDefaultPrecisionLeads(t *testing.T) {
 	}
 }
 
+func TestJobAndStepsHaveTheirOwnOpponents(t *testing.T) {
+	c := comparison{onlyDefault: true, compile: true, otherBuilds: []string{"old"}}
+	r := result{Work: work{Steps: minSteps}, OnlyDefault: true, Trial: trial{"default": 2, bfloat16: 1}, Runs: map[string][]run{
+		ours:                          {{Seconds: 10, Rate: 12}},
+		"lockstep, build old":         {{Seconds: 16, Rate: 9}},
+		"bfloat16 autocast":           {{Seconds: 20, Rate: 4}},
+		"bfloat16 autocast, compiled": {{Seconds: 90, Rate: 6}},
+	}}
+	sides := c.sides(task{}, r.Trial)
+	if len(sides) != len(r.Runs) {
+		t.Errorf("the sides are %+v, want the %d that have runs", sides, len(r.Runs))
+	}
+	for _, s := range sides {
+		if r.Runs[s.name] == nil {
+			t.Errorf("%s runs, although the comparison does not need it", s.name)
+		}
+	}
+
+	var tables strings.Builder
+	results{"minilm": r}.report(&tables)
+	for _, want := range []string{
+		"| bfloat16 autocast | 10.0 | 20.0 | **2.00** (one pair) | bfloat16 autocast, compiled | 12.0 | 6.00 | **2.00** (one pair) |",
+		"| lockstep, build old | 16.0 | **1.25** (one pair) | 9.00 | **1.50** (one pair) |",
+	} {
+		if !strings.Contains(tables.String(), want) {
+			t.Errorf("no %s in\n%s", want, &tables)
+		}
+	}
+}
+
+// A job that never finishes compiling must end at its limit, together with the processes that it has started.
+func TestCompilingHasATimeLimit(t *testing.T) {
+	python := filepath.Join(t.TempDir(), "python")
+	if err := os.WriteFile(python, []byte("#!/bin/sh\nsleep 3600 &\nwait\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	c := comparison{setup: &setup{python: python}, compileLimit: 50 * time.Millisecond}
+	earlier := result{Runs: map[string][]run{theirs: {{Exit: 0.01}}}}
+
+	_, err := c.runSide(t.Context(), task{}, side{name: "compiled", compiled: true}, earlier)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the error is %v, want a timeout", err)
+	}
+}
+
 func TestEveryLibraryMustConfirmAVX2(t *testing.T) {
 	lines := []string{"ATen AVX2", "MKL_VERBOSE oneMKL (Intel(R) AVX2) enabled processors", "onednn_verbose,v1,info,cpu,isa:Intel AVX2"}
 	output := strings.Join(lines, "\n")
@@ -208,8 +261,13 @@ func TestLossesMustAgree(t *testing.T) {
 		peer    float64
 		agrees  bool
 	}{{false, 2.301, true}, {false, 2.32, false}, {true, 2.32, true}, {true, 2.6, false}, {true, 0, false}, {true, math.NaN(), false}} {
-		if err := (task{network: network{dropout: c.dropout}, start: start{loss: 2.3}}).checkFirstLoss(c.peer); (err == nil) != c.agrees {
+		if err := (task{network: network{dropout: c.dropout}, start: start{loss: 2.3}}).checkFirstLoss(c.peer, false); (err == nil) != c.agrees {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+	for peer, agrees := range map[float64]bool{2.31: true, 2.35: false} {
+		if err := (task{start: start{loss: 2.3}}).checkFirstLoss(peer, true); (err == nil) != agrees {
+			t.Errorf("%v in bfloat16: %v", peer, err)
 		}
 	}
 	if got := testLosses(4.706, 2.562) + ", " + testLosses(2.301, 2.319); got != "**4.706 / 2.562**, 2.301 / 2.319" {

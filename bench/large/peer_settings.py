@@ -35,20 +35,35 @@ def candidates() -> list[str]:
 def trial(task: Task, batch: int) -> dict[str, float]:
     """Returns the median seconds of a forward and backward pass in each setting.
 
-    The settings take turns on the same batches: one to warm up, and then at least two, for at least five seconds.
+    The settings take turns on the same batches: one to warm up, and then at least two, for at least five seconds. A
+    setting that is clearly slower than another drops out, and the trial ends as soon as only one is left.
     """
-    seconds: dict[str, list[float]] = {setting: [] for setting in candidates()}
+    # The very first pass also pays for mapping memory. Give it to the setting that is usually fastest, so that this
+    # cost cannot make the others drop out.
+    seconds: dict[str, list[float]] = {setting: [] for setting in reversed(candidates())}
     if len(seconds) == 1:
         return {DEFAULT: 0.0}
     task.model.train()
+    remaining = list(seconds)
     for x, target in itertools.chain.from_iterable(task.data.train.batches(batch) for _ in itertools.count()):
-        for setting, times in seconds.items():
+        for setting in remaining:
             began = time.perf_counter()
             with use(setting):
                 loss = task.loss(task.model(x), target)
             loss.backward()
             task.model.zero_grad()
-            times.append(time.perf_counter() - began)
-        if len(seconds[DEFAULT]) > 2 and sum(seconds[DEFAULT][1:]) > 5:
+            seconds[setting].append(time.perf_counter() - began)
+        remaining = contenders({setting: seconds[setting] for setting in remaining})
+        times = seconds[remaining[0]]
+        if len(remaining) == 1 or (len(times) > 2 and sum(times[1:]) > 5):
             break
-    return {setting: statistics.median(times[1:]) for setting, times in seconds.items()}
+    return {setting: statistics.median(times[1:] or times) for setting, times in seconds.items()}
+
+
+def contenders(seconds: dict[str, list[float]]) -> list[str]:
+    """Returns the settings that may still be the fastest, given the times of equally many passes in each."""
+    best = min(min(times) for times in seconds.values())
+    warm = all(len(times) > 1 for times in seconds.values())
+    # A first pass also creates kernels, which takes longer in some settings than in others.
+    limit = 1.3 * best if warm else 1.5 * best + 2
+    return [setting for setting, times in seconds.items() if min(times) <= limit]

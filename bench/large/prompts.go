@@ -75,7 +75,9 @@ func chatSource(model string) source {
 
 // reportPrompts writes the table that divides the speedup of a job with a shared prompt into its causes.
 func reportPrompts(w io.Writer, rows []row) {
-	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.Runs[unshared] == nil || r.Runs[ours] == nil || r.Runs[mixed] == nil })
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
+		return r.Runs[unshared] == nil || r.Runs[ours] == nil || r.Runs[mixed] == nil || r.Runs[theirs] == nil
+	})
 	if len(rows) == 0 {
 		return
 	}
@@ -83,7 +85,7 @@ func reportPrompts(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## Shared prompts
 
-lockstep computes a prompt that all records share once per step, and PyTorch computes it for every record. The speedup is the product of three
+lockstep computes a prompt that all records share once per step, and PyTorch computes it for every record. The speedup over PyTorch in float32 is the product of three
 factors. The first compares the programs when both compute every record in full and in float32. The second is what lockstep then gains by
 sharing the prompt, and the third is what it gains on top of that with int8 products.
 

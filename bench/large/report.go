@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -43,6 +44,7 @@ func (all results) report(w io.Writer) {
 	}
 	if len(rows) > 0 {
 		reportSpeed(w, rows)
+		reportContestants(w, rows)
 		reportMixed(w, rows)
 		reportPrompts(w, rows)
 		reportWork(w, rows)
@@ -74,11 +76,11 @@ func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }
 
-// headline compares lockstep in its default precision with PyTorch in float32. It returns the speed-up of the whole
-// job, the ratio of the training throughput, and the ratio of the peak memory.
-func (r result) headline() [3]float64 {
-	side := r.byDefault()
-	return [3]float64{bench.Median(r.ratios(theirs, side, seconds)), bench.Median(r.ratios(side, theirs, stepRate)), bench.Median(r.ratios(side, theirs, megabytes))}
+// gains compares a run of lockstep with PyTorch at its fastest. For each pair of runs, it returns the speed-up of the
+// whole job, the ratio of the training throughput, and the ratio of the peak memory.
+func (r result) gains(side string) [3][]float64 {
+	job, steps := r.opponents()
+	return [3][]float64{r.ratios(job, side, seconds), r.ratios(side, steps, stepRate), r.ratios(side, job, megabytes)}
 }
 
 // withRange formats the median and the range of the ratios.
@@ -95,29 +97,23 @@ func (r result) settingOf(side string) string {
 	if side != theirs {
 		return side
 	}
-	inFloat32, _ := r.Trial.fastest()
-	if len(r.Trial) == 0 {
+	inFloat32, overall := r.Trial.fastest()
+	switch {
+	case len(r.Trial) == 0:
 		return inFloat32.String() + " (no trial)"
+	case r.Runs[r.eagerPeer()] == nil:
+		return fmt.Sprintf("%s (%s was faster in the trial, but did not run)", inFloat32, overall)
 	}
 	return inFloat32.String()
 }
 
-// fastestPeer returns the key in r.Runs of the PyTorch setting with the highest throughput.
-func (r result) fastestPeer() string {
-	best := theirs
-	for side := range r.Runs {
-		if side != ours && side != mixed && side != unshared && r.median(side, stepRate) > r.median(best, stepRate) {
-			best = side
-		}
-	}
-	return best
-}
-
 func reportSpeed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
-The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work.
+The time from the command to the model on disk, of `+"`lockstep train`"+` and of a PyTorch script that does the same work.
 lockstep runs in the precision that the job gets with nothing set.
-PyTorch runs in the float32 setting that was fastest in a trial. A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
+It is compared with PyTorch's fastest setting of any precision, which is chosen separately for the whole job and for the steps.
+PyTorch is eager unless the setting says "compiled". Its memory is that of the fastest whole job.
+A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
 The step ratio compares the records per second of the same runs, after a warm-up and without evaluation.
 Ratios are medians over pairs of runs, with their range. [The method](../../large/README.md) has the details.
 `)
@@ -125,16 +121,18 @@ Ratios are medians over pairs of runs, with their range. [The method](../../larg
 		fmt.Fprintf(w, "\n**Rows marked \"only N steps\" are rough**: a job needs %d steps to be sure of %d steady ones. They are in no mean, and not in the chart.\n", minSteps, minSteadySteps)
 	}
 	fmt.Fprint(w, `
-| network | lockstep's precision | PyTorch's setting | lockstep, s | PyTorch, s | **speedup** | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
-|---|---|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| network | lockstep's precision | PyTorch's fastest job | lockstep, s | PyTorch, s | **speedup** | PyTorch's fastest steps | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
+|---|---|---|---:|---:|---:|---|---:|---:|---:|---:|---:|---:|
 `)
 	first := 0
 	for i, r := range rows {
 		side := r.byDefault()
-		fmt.Fprintf(w, "| %s | %s | %s | %.1f | %.1f | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.label(), r.precision(), r.settingOf(theirs),
-			r.median(side, seconds), r.median(theirs, seconds), withRange(r.ratios(theirs, side, seconds)),
-			digits(r.median(side, stepRate)), digits(r.median(theirs, stepRate)), withRange(r.ratios(side, theirs, stepRate)),
-			r.median(side, megabytes), r.median(theirs, megabytes), r.headline()[2])
+		job, steps := r.opponents()
+		gains := r.gains(side)
+		fmt.Fprintf(w, "| %s | %s | %s | %.1f | %.1f | %s | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.label(), r.precision(),
+			r.settingOf(job), r.median(side, seconds), r.median(job, seconds), withRange(gains[0]),
+			r.settingOf(steps), digits(r.median(side, stepRate)), digits(r.median(steps, stepRate)), withRange(gains[1]),
+			r.median(side, megabytes), r.median(job, megabytes), bench.Median(gains[2]))
 		if i+1 == len(rows) || rows[i+1].group != r.group {
 			reportMean(w, "group "+r.group, rows[first:i+1])
 			first = i + 1
@@ -153,12 +151,38 @@ func reportMean(w io.Writer, title string, rows []row) {
 	}
 	var columns [3][]float64
 	for _, r := range rows {
-		for i, ratio := range r.headline() {
-			columns[i] = append(columns[i], ratio)
+		for i, ratios := range r.gains(r.byDefault()) {
+			columns[i] = append(columns[i], bench.Median(ratios))
 		}
 	}
-	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | | **%.2f** | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
+	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | | **%.2f** | | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
 		stat.GeometricMean(columns[0], nil), stat.GeometricMean(columns[1], nil), stat.GeometricMean(columns[2], nil))
+}
+
+// reportContestants writes a table of every program and setting that ran.
+func reportContestants(w io.Writer, rows []row) {
+	fmt.Fprint(w, `
+## All runs
+
+The ratios compare each run with PyTorch at its fastest, as above. Other builds of lockstep run with their own defaults.
+torch.compile was not tried on a network that has no row for it.
+
+| network | program | s | **speedup** | records/s | **step ratio** | MB |
+|---|---|---:|---:|---:|---:|---:|
+`)
+	for _, r := range rows {
+		for _, side := range slices.Sorted(maps.Keys(r.Runs)) {
+			program, gains := side, r.gains(side)
+			if isPeer(side) {
+				program = "PyTorch, " + r.settingOf(side)
+			}
+			fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s | %s | %.0f |\n", r.label(), program, r.median(side, seconds), withRange(gains[0]),
+				digits(r.median(side, stepRate)), withRange(gains[1]), r.median(side, megabytes))
+		}
+		if r.CompileFailure != "" {
+			fmt.Fprintf(w, "| %s | PyTorch, compiled: torch.compile %s | | | | | |\n", r.label(), r.CompileFailure)
+		}
+	}
 }
 
 // reportMixed writes the table that compares lockstep's mixed precision with its own float32, and with PyTorch's
@@ -169,7 +193,7 @@ func reportMixed(w io.Writer, rows []row) {
 
 lockstep with `+"`precision: mixed`"+`, against PyTorch in its fastest setting of any precision, and against its own float32.
 
-| network | records/s | PyTorch's setting | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | **step ratio to float32** | memory over float32 | test loss, mixed / float32 | step ratio with both programs in float32 |
+| network | records/s | PyTorch's fastest steps | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | **step ratio to float32** | memory over float32 | test loss, mixed / float32 | step ratio with both programs in float32 |
 |---|---:|---|---:|---:|---:|---:|---:|---:|---:|
 `)
 	for _, r := range rows {
@@ -181,10 +205,11 @@ lockstep with `+"`precision: mixed`"+`, against PyTorch in its fastest setting o
 			fmt.Fprintf(w, "| %s | %s | | | | | | | | |\n", r.label(), missing)
 			continue
 		}
-		peer := r.fastestPeer()
+		_, peer := r.opponents()
+		gains := r.gains(mixed)
 		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s ", r.label(), digits(r.median(mixed, stepRate)),
-			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(r.ratios(mixed, peer, stepRate)), withRange(r.ratios(peer, mixed, seconds)))
-		if r.Runs[ours] == nil {
+			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(gains[1]), withRange(gains[0]))
+		if r.Runs[ours] == nil || r.Runs[theirs] == nil {
 			fmt.Fprintf(w, "| %s | | | |\n", missing)
 			continue
 		}
@@ -198,7 +223,7 @@ func reportWork(w io.Writer, rows []row) {
 ## The work
 
 The steps, epochs, records and parameters were checked to be equal in both programs, and so were the training tokens where a row counts them.
-In rows with a first loss, which is in float32, both start from the same weights and take the records in the same order.
+PyTorch's numbers are from its fastest whole job. In rows with a first loss, which lockstep computes in float32, both start from the same weights and take the records in the same order.
 Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
 Cells with two numbers are lockstep / PyTorch.
 
@@ -207,7 +232,8 @@ Cells with two numbers are lockstep / PyTorch.
 `)
 	for _, r := range rows {
 		side := r.byDefault()
-		a, b := r.Runs[side][0], r.Runs[theirs][0]
+		peer, _ := r.opponents()
+		a, b := r.Runs[side][0], r.Runs[peer][0]
 		tokens, firstLosses, repeats := "–", "–", "–"
 		if r.Tokens > 0 {
 			tokens = fmt.Sprint(r.Tokens)
@@ -220,7 +246,7 @@ Cells with two numbers are lockstep / PyTorch.
 		}
 		fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %d | %d | %d | %s | %s | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.label(), r.Batch, r.Work.Steps, r.Work.Epochs,
 			tokens, r.Work.Records, r.Work.TestRecords, r.Work.Trained, firstLosses, testLosses(a.Loss, b.Loss), float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
-			r.median(side, toExit), r.median(theirs, toExit), slices.Max(r.values(side, otherLoad)), slices.Max(r.values(theirs, otherLoad)))
+			r.median(side, toExit), r.median(peer, toExit), slices.Max(r.values(side, otherLoad)), slices.Max(r.values(peer, otherLoad)))
 	}
 }
 

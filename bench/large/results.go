@@ -3,10 +3,13 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 )
 
 // results holds the measurements of the subcommand train, by network name.
@@ -22,6 +25,8 @@ type result struct {
 	FirstLoss      float64          `json:"first_loss,omitempty"`   // FirstLoss is lockstep's loss in the first training step.
 	Trial          trial            `json:"trial"`
 	Runs           map[string][]run `json:"runs"` // Runs holds the repeated runs of each program and setting.
+	// CompileFailure tells why there is no run with torch.compile, if that was tried.
+	CompileFailure string `json:"compile_failure,omitempty"`
 }
 
 // byDefault returns the key in r.Runs for lockstep in the precision that it chooses by default.
@@ -30,6 +35,22 @@ func (r result) byDefault() string {
 		return mixed
 	}
 	return ours
+}
+
+// eagerPeer returns the key in r.Runs for PyTorch in the setting that was fastest in the trial.
+func (r result) eagerPeer() string {
+	_, overall := r.Trial.fastest()
+	return overall.side().name
+}
+
+// opponents returns the keys in r.Runs of the PyTorch settings with the fastest whole job and with the fastest steps.
+// They may differ, because torch.compile can speed up the steps and still lose more time by compiling.
+func (r result) opponents() (job, steps string) {
+	peers := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Runs)), func(side string) bool { return !isPeer(side) })
+	by := func(of func(run) float64) func(a, b string) int {
+		return func(a, b string) int { return cmp.Compare(r.median(a, of), r.median(b, of)) }
+	}
+	return slices.MinFunc(peers, by(seconds)), slices.MaxFunc(peers, by(stepRate))
 }
 
 // precision returns the precision that lockstep chooses for the job by default.

@@ -29,7 +29,7 @@ type setup struct {
 
 func newSetup(flags *flag.FlagSet) *setup {
 	var s setup
-	flags.StringVar(&s.lockstep, "lockstep", "dist/lockstep", "the program")
+	flags.StringVar(&s.lockstep, "lockstep", "dist/lockstep", "the program; earlier builds to compare it with may precede it, as in OLD,NEW")
 	flags.StringVar(&s.python, "python", "python3", "a Python interpreter with torch, torchvision, transformers and peft")
 	flags.IntVar(&s.pairs, "pairs", 3, "number of alternating runs; the table shows medians")
 	return &s
@@ -141,6 +141,9 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 	model := filepath.Join(dir, "model.safetensors")
 	cmd := exec.CommandContext(ctx, s.python, append(t.peerArgs(s.peerThreads(), flags...), "--out", model)...)
 	cmd.Env = append(peerEnviron(cmd), "HF_HUB_OFFLINE=1", "TORCHINDUCTOR_CACHE_DIR="+dir)
+	// torch.compile starts compilers. If the job is canceled, end them too, so that they do not disturb the next run.
+	cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	var report peerReport
 	r, err := measure(cmd, &report)
 	if err != nil {

@@ -19,6 +19,14 @@ const bfloat16 setting = "bfloat16"
 
 func (s setting) flag() string { return "--setting=" + string(s) }
 
+// side returns the contestant that runs eager PyTorch in this setting.
+func (s setting) side() side {
+	if s == bfloat16 {
+		return side{name: s.String(), args: []string{s.flag()}}
+	}
+	return side{name: theirs, args: []string{s.flag()}}
+}
+
 // String returns the setting's label in the result tables.
 func (s setting) String() string {
 	switch s {

@@ -138,6 +138,7 @@ func (t *trainer) writePixels(w *bufio.Writer) error {
 // and their dropout layers use different random numbers.
 const (
 	firstLossTolerance = 0.001
+	bfloat16Tolerance  = 0.01
 	dropoutTolerance   = 0.05
 	testLossTolerance  = 0.05
 )
@@ -145,9 +146,12 @@ const (
 func agree(a, b, tolerance float64) bool { return math.Abs(a-b) <= tolerance*max(a, b) }
 
 // checkFirstLoss compares the losses of the first step. It returns an error unless the given loss, which is PyTorch's,
-// is close to lockstep's.
-func (t task) checkFirstLoss(peer float64) error {
+// is close to lockstep's float32 loss.
+func (t task) checkFirstLoss(peer float64, inBfloat16 bool) error {
 	tolerance := firstLossTolerance
+	if inBfloat16 {
+		tolerance = bfloat16Tolerance
+	}
 	if t.dropout {
 		tolerance = dropoutTolerance
 	}

@@ -21,9 +21,10 @@ import (
 
 // side is one contestant in the comparison: lockstep or PyTorch, with particular settings.
 type side struct {
-	name string
-	peer bool
-	args []string // args holds flags for peer.py, or overrides for lockstep's job file.
+	name     string
+	args     []string // args holds flags for peer.py, or overrides for lockstep's job file.
+	program  string   // program is the path of another build of lockstep. It is empty for the build that is measured.
+	compiled bool     // compiled is true for PyTorch with torch.compile.
 }
 
 // These are the names of the main contestants. Additional PyTorch runs are named after their settings.
@@ -33,15 +34,21 @@ const (
 	theirs = "PyTorch" // PyTorch in its fastest float32 setting
 	// unshared is lockstep in float32 when it computes a shared prompt for every record, as PyTorch does.
 	unshared = "lockstep, whole records"
+	// otherBuild, followed by the path of a program, is another build of lockstep with its own defaults.
+	otherBuild = "lockstep, build "
 )
+
+// isPeer reports whether the contestant with this name is PyTorch.
+func isPeer(name string) bool { return !strings.HasPrefix(name, ours) }
 
 // comparison holds the flags of the subcommand train.
 type comparison struct {
 	*setup
-	length                              time.Duration
+	length, compileLimit                time.Duration
 	batch                               int
 	compile, avx2, onlyDefault, noTrial bool
-	file                                string
+	file, trials                        string
+	otherBuilds                         []string // otherBuilds holds the paths of further builds of lockstep.
 }
 
 // compareTraining compares whole jobs with PyTorch.
@@ -51,9 +58,11 @@ func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error
 	flags.DurationVar(&c.length, "length", 3*time.Minute, "about the time of PyTorch for each job on two cores; a job has at least 13 steps")
 	flags.IntVar(&c.batch, "batch", 0, "global batch, if not that of the job; -batch 2 -length 0 tests the benchmark itself")
 	flags.BoolVar(&c.compile, "compile", false, "also run PyTorch's fastest setting with torch.compile")
+	flags.DurationVar(&c.compileLimit, "compile-limit", 10*time.Minute, "give up on a compiled job that takes this much longer than the eager one")
 	flags.BoolVar(&c.avx2, "avx2", false, "restrict both programs to AVX2")
-	flags.BoolVar(&c.onlyDefault, "only-default", false, "run lockstep only in the precision that the job gets with nothing set")
+	flags.BoolVar(&c.onlyDefault, "only-default", false, "run lockstep only with nothing set, and PyTorch only in its fastest setting")
 	flags.BoolVar(&c.noTrial, "no-trial", false, "choose PyTorch's setting by the trial in -results; without one, use its default")
+	flags.StringVar(&c.trials, "trials", "", "with -no-trial, a JSON file of measurements whose trials are used instead of those in -results")
 	flags.StringVar(&c.file, "results", "", "a JSON file of measurements: the chosen networks are replaced in it, and the tables show all")
 	return func(ctx context.Context, w io.Writer) error { return c.run(ctx, w, flags.Args()) }
 }
@@ -64,9 +73,22 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 	if err != nil {
 		return err
 	}
+	programs := strings.Split(c.lockstep, ",")
+	c.otherBuilds, c.lockstep = programs[:len(programs)-1], programs[len(programs)-1]
+
 	now := c.conditions(names)
 	all, err := readResults(c.file, now.CPU)
-	if err = errors.Join(err, c.begin(ctx, w)); err != nil {
+	if err != nil {
+		return err
+	}
+	tried, err := readResults(cmp.Or(c.trials, c.file), now.CPU)
+	if err != nil {
+		return err
+	}
+	if c.trials != "" && len(tried) == 0 {
+		return fmt.Errorf("%s is missing or has no measurements; set -trials to a file that -results has written", c.trials)
+	}
+	if err := c.begin(ctx, w); err != nil {
 		return err
 	}
 	if c.avx2 {
@@ -77,7 +99,7 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 	}
 	var failures []error // Collect errors and continue, so that one failing network does not waste the whole run.
 	for _, n := range chosen {
-		r, err := c.compare(ctx, n.withBatch(c.batch), all[n.name].Trial)
+		r, err := c.compare(ctx, n.withBatch(c.batch), tried[n.name].Trial)
 		if ctx.Err() != nil {
 			failures = append(failures, ctx.Err())
 			break
@@ -86,7 +108,7 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 			fmt.Fprintln(os.Stderr, n.name, "failed:", err)
 			failures = append(failures, fmt.Errorf("%s failed; see above", n.name))
 		}
-		if len(r.Runs[r.byDefault()]) == c.pairs && len(r.Runs[theirs]) == c.pairs {
+		if len(r.Runs) > 0 {
 			r.Conditions = now
 			all[n.name] = r
 			failures = append(failures, all.write(c.file))
@@ -126,28 +148,29 @@ func (c comparison) conditions(names []string) conditions {
 }
 
 // sides returns the programs and settings with which to run a job. The first is lockstep in its default precision, and
-// the second is PyTorch in float32.
+// the second is PyTorch in its fastest eager setting.
 func (c comparison) sides(t task, trial trial) []side {
 	inFloat32, overall := trial.fastest()
-	byDefault, other := side{ours, false, []string{setFloat32}}, side{mixed, false, []string{"precision=mixed"}}
+	byDefault, other := side{name: ours, args: []string{setFloat32}}, side{name: mixed, args: []string{"precision=mixed"}}
 	if t.mixedByDefault {
 		byDefault, other = side{name: mixed}, byDefault
 	}
-	sides := []side{byDefault, {theirs, true, []string{inFloat32.flag()}}}
+	sides := []side{byDefault, overall.side()}
+
+	for _, program := range c.otherBuilds {
+		sides = append(sides, side{name: otherBuild + program, program: program})
+	}
 	if !c.onlyDefault {
 		sides = append(sides, other)
-		if t.group == promptsGroup {
-			sides = append(sides, side{unshared, false, []string{setFloat32, "shared_prefix=false"}})
+		if overall != inFloat32 {
+			sides = append(sides, inFloat32.side())
 		}
-	} else if !t.mixedByDefault {
-		// The remaining PyTorch settings are only compared with lockstep's mixed precision, which does not run here.
-		return sides
-	}
-	if overall != inFloat32 {
-		sides = append(sides, side{overall.String(), true, []string{overall.flag()}})
+		if t.group == promptsGroup {
+			sides = append(sides, side{name: unshared, args: []string{setFloat32, "shared_prefix=false"}})
+		}
 	}
 	if c.compile && t.compiles() {
-		sides = append(sides, side{overall.String() + ", compiled", true, []string{overall.flag(), "--compile"}})
+		sides = append(sides, side{name: overall.String() + ", compiled", args: []string{overall.flag(), "--compile"}, compiled: true})
 	}
 	return sides
 }
@@ -192,8 +215,8 @@ func (c comparison) chooseTrial(ctx context.Context, t task, recorded trial) (tr
 }
 
 // alternate runs the job with each program and setting in turn, and reverses their order after every round. A failure
-// of lockstep's default precision or of PyTorch's float32 ends the comparison. If another variant fails, the remaining
-// ones continue.
+// of lockstep's default precision or of PyTorch's fastest eager setting ends the comparison. If another variant fails,
+// the remaining ones continue. A failure of torch.compile is recorded in the result, and is not an error.
 func (c comparison) alternate(ctx context.Context, t task, trial trial) (r result, failed error) {
 	r = result{Work: t.work, Batch: t.batch, Tokens: t.start.tokens.Count, FirstLoss: t.start.loss,
 		MixedByDefault: t.mixedByDefault, OnlyDefault: c.onlyDefault, Trial: trial, Runs: map[string][]run{}}
@@ -203,13 +226,20 @@ func (c comparison) alternate(ctx context.Context, t task, trial trial) (r resul
 			if len(r.Runs[s.name]) < pair { // Skip a variant that has failed in an earlier round.
 				continue
 			}
-			measured, err := c.runSide(ctx, t, s)
+			measured, err := c.runSide(ctx, t, s, r)
 			switch {
 			case err == nil:
 				r.Runs[s.name] = append(r.Runs[s.name], measured)
 				fmt.Fprintf(os.Stderr, "%s, %d steps, %s: %.1f s, other load %.2f\n", t.name, t.Steps, s.name, measured.Seconds, measured.Others)
-			case s.name == r.byDefault() || s.name == theirs:
+			case s.name == r.byDefault() || s.name == r.eagerPeer():
 				return result{}, err
+			case s.compiled:
+				r.CompileFailure = "failed"
+				if errors.Is(err, context.DeadlineExceeded) {
+					r.CompileFailure = fmt.Sprint("took more than ", c.compileLimit)
+				}
+				fmt.Fprintf(os.Stderr, "%s: torch.compile %s: %v\n", t.name, r.CompileFailure, err)
+				delete(r.Runs, s.name)
 			default:
 				failed = errors.Join(failed, err)
 				delete(r.Runs, s.name)
@@ -225,19 +255,29 @@ func (c comparison) alternate(ctx context.Context, t task, trial trial) (r resul
 	return r, failed
 }
 
-func (s *setup) runSide(ctx context.Context, t task, side side) (run, error) {
-	if !side.peer {
-		r, err := s.runLockstep(ctx, t, side.args...)
+// runSide runs the job once with one contestant. earlier holds the runs so far. They include an eager run of PyTorch
+// before the first compiled one, whose time limit depends on it.
+func (c comparison) runSide(ctx context.Context, t task, side side, earlier result) (run, error) {
+	if !isPeer(side.name) {
+		build := setup{lockstep: cmp.Or(side.program, c.lockstep), threads: c.threads}
+		r, err := build.runLockstep(ctx, t, side.args...)
 		if err == nil && r.timed.steps() < minSteadySteps {
 			err = fmt.Errorf("the trace of %s has %d steady steps, but a step ratio needs %d", t.name, r.timed.steps(), minSteadySteps)
 		}
 		return r, err
 	}
-	r, err := s.runPeer(ctx, t, side.args...)
-	if err == nil && side.name == theirs {
-		err = t.checkFirstLoss(r.FirstLoss)
+
+	if side.compiled {
+		eager := time.Duration(earlier.median(earlier.eagerPeer(), toExit) * float64(time.Second))
+		limited, cancel := context.WithTimeout(ctx, eager+c.compileLimit)
+		defer cancel()
+		ctx = limited
 	}
-	return r, err
+	r, err := c.runPeer(ctx, t, side.args...)
+	if err != nil {
+		return r, errors.Join(err, ctx.Err())
+	}
+	return r, t.checkFirstLoss(r.FirstLoss, slices.Contains(side.args, bfloat16.flag()))
 }
 
 // cpuName returns the name under which this CPU's results are stored, such as amd-epyc-avx2. The name ends with the
