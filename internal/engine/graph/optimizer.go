@@ -100,7 +100,7 @@ func lambKind() optimizerKind {
 	decay := schema.Number("weight_decay", 0.01, "adds weight_decay*w to the update before it is scaled").AtLeast(0)
 	return optimizerKind{
 		Entry: optimizerEntry("lamb", "adam with an adaptive rate for each tensor, for very large batches", 0.001, adamFields(decay)...),
-		fit:   func(a schema.Args) optim.Rule { return optim.LAMB{Adam: newAdam(a, true)} },
+		fit:   func(a schema.Args) optim.Rule { return optim.LAMB(newAdam(a, true)) },
 	}
 }
 

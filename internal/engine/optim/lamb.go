@@ -10,7 +10,15 @@ import (
 //
 //	r  = m/(1-beta1^t) / (sqrt(v/(1-beta2^t)) + epsilon) + decay*w
 //	w -= lr * |w|/|r| * r        (|w|/|r| is 1 if either is 0)
-type LAMB struct{ Adam }
+//
+// It has Adam's settings and state, but does not embed Adam, because Adam's fast paths would be wrong for it.
+type LAMB Adam
+
+// Slots implements Rule.
+func (o LAMB) Slots() []string { return Adam(o).Slots() }
+
+// Moments implements Rule.
+func (o LAMB) Moments() Moments { return Adam(o).Moments() }
 
 // Update implements Rule.
 func (o LAMB) Update(u *Update) {
