@@ -101,6 +101,32 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 	}
 }
 
+// The optimizer skips the state of rows that no step has looked up. A trainer that is given another trainer's state must
+// find the rows that the other one has looked up.
+func TestRestoredRowsKeepTheirMomentum(t *testing.T) {
+	spec, in, batch := pairsOfIDs(graph.MinSparse/24+1, 24, makeNode("adamw"))
+	sparse := mustPlan(t, spec, in)
+	spec.GlobalBatch = 0
+	want, got := newTrainer(t, mustPlan(t, spec, in), 18, 3), newTrainer(t, sparse, 18, 3)
+	train := func(tr *Trainer, steps ...int) {
+		t.Helper()
+		for _, s := range steps {
+			if _, _, err := step([]*Trainer{tr}, []*Batch{batch(s)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+
+	train(want, 0, 1)
+	train(got, 2)
+	if err := got.SetState(want.State()); err != nil {
+		t.Fatal(err)
+	}
+	train(want, 3, 4)
+	train(got, 3, 4)
+	sameState(t, want, got)
+}
+
 // sameLaneSums checks that from the same state, in each of three steps, the quantized lanes of two plans have the same sums.
 func sameLaneSums(t *testing.T, dense, sparse *Plan, batch func(step int) *Batch) {
 	t.Helper()

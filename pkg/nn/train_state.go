@@ -90,8 +90,8 @@ func (t *Trainer) SetParams(from []Tensor) error {
 // State returns everything that determines how training continues: the parameters, the optimizer state, the gradient
 // exponents, the number of updates, and the state of early stopping and of the plateau schedule.
 //
-// The tensors are views, so writing to them changes the state. Frozen parameters from Plan.StartFrom belong to the
-// plan, and must not be written. The OutlierTensor is a copy.
+// The tensors are views, so writing to them changes the state. After the next step, call State again before you write.
+// Frozen parameters from Plan.StartFrom belong to the plan, and must not be written. The OutlierTensor is a copy.
 func (t *Trainer) State() []Tensor { return t.state(true) }
 
 // Checkpoint is like State, but replaces the frozen parameters by their hash, the tensor "frozen.sha256". That is

@@ -68,6 +68,7 @@ func TestNothingAllocates(t *testing.T) {
 			"RMSprop":     func() { e.RMSProp(x, y, z, nil, u, RMSPropStep{Centred: true}) },
 			"Adadelta":    func() { e.Adadelta(x, y, z, u, AdadeltaStep{}) },
 			"Dequantise":  func() { e.Dequantise(x, where, 2); e.AddLane(q, 1, x) },
+			"AdamDrain":   func() { e.AdamDrain(x, y, z, integers(u), 2, 3, AdamStep{}); e.SumSquaresInt(where, 2) },
 			"Drain":       func() { e.Drain(x, integers(y), 2, 3) },
 			"sums":        func() { e.Dot(x, y); e.SumSquares(x); e.MaxAbs(x); e.Sum(x) },
 		} {

@@ -116,6 +116,8 @@ func calls(e *Engine) map[string]call {
 		"ActBackward":                  {args: []any{f32(5), f32(5), f32(5), []float32(nil), ActGELU}, free: "0"},
 		"ActBackwardSlope":             {args: []any{f32(5), f32(5), []float32(nil), f32(5), ActELU, float32(2)}, free: "0"},
 		"Sum":                          {args: []any{f32(5)}, free: "0"},
+		"SumSquaresInt":                {args: []any{i32(5), float32(2)}, free: "0"},
+		"AdamDrain":                    {args: []any{f32(5), f32(5), f32(5), i32(5), float32(2), float32(3), AdamStep{}}, free: "0"},
 		"SumSquares":                   {args: []any{f32(5)}, free: "0"},
 		"Dot":                          {args: []any{f32(5), f32(5)}, free: "0"},
 		"MaxAbs":                       {args: []any{f32(5)}, free: "0"},

@@ -1,9 +1,12 @@
 package tensor
 
+import "slices"
+
 func trainingSweeps() []sweep {
 	return []sweep{
 		{[]string{"SGD"}, 200, sweepSGD},
 		{[]string{"Adam"}, 150, sweepAdam},
+		{[]string{"AdamDrain", "SumSquaresInt"}, 60, sweepIntegerSums},
 		{[]string{"RMSProp"}, 200, sweepRMSProp},
 		{[]string{"Adadelta"}, 150, sweepAdadelta},
 		{[]string{"LSTMForward", "LSTMBackward"}, 200, sweepLSTM},
@@ -40,6 +43,35 @@ func sweepSGD(c *trial) {
 		}
 		return exact(wasW[i]).sub(exact(s.LR).mul(step))
 	})
+}
+
+// sweepIntegerSums compares the operations that read integer sums with the separate passes that they replace.
+func sweepIntegerSums(c *trial) {
+	n := c.length() + sumsRun*c.r.IntN(3)
+	s := AdamStep{Decay: 0.01 * float32(c.r.IntN(2)), Beta1: 0.9, Rest1: 0.1, Beta2: 0.99, Rest2: 0.01, Shrink: 0.999, Step: 0.1, Root: 1.5, Epsilon: 1e-6}
+	const scale, factor = 1.3e-9, 0.7
+	w, m, v, q := c.out(n), c.out(n), c.out(n), c.out(n)
+	copy(integers(q), c.ints(n, -1<<31))
+	for i := range v {
+		v[i] = abs32(v[i])
+	}
+
+	g := make([]float32, n)
+	c.e.Dequantise(g, integers(q), scale)
+	if got, want := c.e.SumSquaresInt(integers(q), scale), c.e.SumSquares(g); got != want {
+		c.t.Fatalf("%s: the sum of squares is %v, want %v", c.what, got, want)
+	}
+
+	wantW, wantM, wantV := slices.Clone(w), slices.Clone(m), slices.Clone(v)
+	c.e.Scale(g, factor)
+	c.e.Adam(wantW, wantM, wantV, g, s)
+	c.batch(n, func(from, to int) {
+		c.e.AdamDrain(w[from:to], m[from:to], v[from:to], integers(q[from:to]), scale, factor, s)
+	})
+	c.check("w", w, 1, func(i int) num { return exact(wantW[i]) })
+	c.check("m", m, 1, func(i int) num { return exact(wantM[i]) })
+	c.check("v", v, 1, func(i int) num { return exact(wantV[i]) })
+	c.check("q", q, 1, func(int) num { return exact(0) })
 }
 
 func sweepAdam(c *trial) {

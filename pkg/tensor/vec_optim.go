@@ -54,9 +54,14 @@ func (e *Engine) Adam(w, m, v, g []float32, s AdamStep) {
 	apart("Adam", v[:len(w)], g)
 	a := e.args(w, w, g, m, v)
 	a.q, a.r = start(m), start(v)
+	s.set(a)
+	e.each(e.k.opAdam)
+}
+
+// set stores the coefficients in the arguments of the kernel opAdam.
+func (s *AdamStep) set(a *vector) {
 	a.s0, a.s1, a.s2, a.s3, a.s4 = bits(s.Decay), bits(s.Beta1), bits(s.Rest1), bits(s.Beta2), bits(s.Rest2)
 	a.s5, a.s6, a.s7, a.s8 = bits(s.Shrink), bits(s.Step), bits(s.Root), bits(s.Epsilon)
-	e.each(e.k.opAdam)
 }
 
 // RMSPropStep holds the coefficients for one update of RMSprop. With Rho and Rest set to 1, it describes an update of

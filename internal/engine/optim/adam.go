@@ -32,7 +32,15 @@ func (Adam) Slots() []string { return []string{"mean", "variance"} }
 func (Adam) Moments() Moments { return Moments{First: 0, Second: 1} }
 
 // Update implements Rule.
-func (o Adam) Update(u *Update) {
+func (o Adam) Update(u *Update) { u.Engine.Adam(u.W, u.Slots[0], u.Slots[1], u.G, o.step(u)) }
+
+// Drain implements Drainer.
+func (o Adam) Drain(u *Update, sums []int32, scale, factor float32) {
+	u.Engine.AdamDrain(u.W, u.Slots[0], u.Slots[1], sums, scale, factor, o.step(u))
+}
+
+// step returns the coefficients of an update.
+func (o Adam) step(u *Update) tensor.AdamStep {
 	o.Beta1 = cmp.Or(u.Momentum, o.Beta1)
 	step, root := float64(u.LR)/(1-detmath.Power(o.Beta1, u.T)), math.Sqrt(1-detmath.Power(o.Beta2, u.T))
 	if u.Lazy {
@@ -44,7 +52,7 @@ func (o Adam) Update(u *Update) {
 	if o.Decoupled {
 		s.Decay, s.Shrink = 0, 1-float32(u.LR*s.Decay)
 	}
-	u.Engine.Adam(u.W, u.Slots[0], u.Slots[1], u.G, s)
+	return s
 }
 
 // Rest implements Rester. It is the fast path for weights whose gradient and moments are all zero.

@@ -24,6 +24,12 @@ type Rester interface {
 	Rest(u *Update) bool
 }
 
+// Drainer is a [Rule] that can read the gradient directly from its integer sums, which saves a pass over memory.
+type Drainer interface {
+	// Drain has the same effect as [tensor.Engine.Drain] into u.G followed by Update, but does not use u.G.
+	Drain(u *Update, sums []int32, scale, factor float32)
+}
+
 // Update holds the arguments for one optimizer step on a parameter tensor, or on a part of one.
 type Update struct {
 	Engine *tensor.Engine

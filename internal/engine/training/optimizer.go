@@ -77,6 +77,7 @@ func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
 // Reset restores the state that the optimizer has before the first update.
 func (o *Optimizer) Reset() {
 	o.RestartAverage()
+	o.passes.active.stale.Store(true)
 	for _, slots := range o.Slots {
 		for _, s := range slots {
 			// Do not write to a state array that is already zero. Pages that were never written take no physical
@@ -217,7 +218,9 @@ func (o *Optimizer) SlotsOf(slots [][]float32, j int) [][]float32 {
 }
 
 // SlotTensors returns the optimizer's state arrays for all parameters, with the names that they have in a checkpoint.
+// The caller may write to them until the next update.
 func (o *Optimizer) SlotTensors() (all []graph.Tensor) {
+	o.passes.active.stale.Store(true)
 	for n, net := range o.Plan.Nets {
 		for i, name := range net.Rule.Slots() {
 			for j, p := range o.Plan.Params {

@@ -1,7 +1,6 @@
 package training
 
 import (
-	"bytes"
 	"math"
 	"slices"
 
@@ -21,6 +20,7 @@ type updater struct {
 	opt    *Optimizer
 	pieces []piece
 	tasks  []updateTask // each task processes a contiguous range of the pieces
+	active activeRows
 
 	// The remaining fields are the arguments of the current pass.
 	measuring bool // measuring means that the pass only sums the squares of the gradient for its norm, and updates nothing.
@@ -50,7 +50,9 @@ type updateTask struct {
 	// parts holds the range of elements that is currently being updated. It has one slice of the weights, and one of
 	// each optimizer state array.
 	parts [][]float32
-	args  optim.Update
+	// gathered is like parts, but holds copies of the rows that updateActive selects.
+	gathered [][]float32
+	args     optim.Update
 
 	// direction is Muon's orthogonalized update for the current range of elements, if Muon updates this parameter.
 	direction []float32
@@ -70,8 +72,10 @@ func newUpdater(o *Optimizer) *updater {
 		pieces, arrays = pieces+p.Params[j].Size()/p.Updates().PieceSize(j)+1, max(arrays, 1+len(p.Rule(j).Slots()))
 	}
 	u := &updater{opt: o, pieces: make([]piece, 0, pieces), tasks: make([]updateTask, tasksPerThread*o.Eng.Threads())}
+	u.active.allocate(p)
 	for i := range u.tasks {
-		u.tasks[i] = updateTask{updater: u, arrays: make([][]float32, 0, arrays), parts: make([][]float32, 0, arrays)}
+		u.tasks[i] = updateTask{updater: u, arrays: make([][]float32, 0, arrays), parts: make([][]float32, 0, arrays),
+			gathered: make([][]float32, 0, arrays)}
 	}
 	return u
 }
@@ -93,6 +97,7 @@ func (u *updater) norm(g *Gradient, net *graph.Network, clipValue float64) float
 func (u *updater) update(g *Gradient, net *graph.Network, number int, lrFactor float64, clipScale float32) {
 	u.measuring, u.grad, u.net, u.number, u.lrFactor = false, g, net, number, lrFactor
 	u.clipScale = clipScale
+	u.active.begin(u.opt.Plan)
 	u.pass()
 }
 
@@ -149,9 +154,7 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 		scratch := eng.Scratch(o.Plan.Updates().ScratchSize(p.param))
 		g, spare := scratch[:p.to-p.from], scratch[p.to-p.from:]
 		if u.measuring {
-			u.grad.Mean(eng, g, p.param, p.from)
-			clipValues(g, u.clipValue)
-			t.own[i].squares = eng.SumSquares(g)
+			t.own[i].squares = t.squares(p, g)
 			continue
 		}
 		t.arrays, t.parts = o.SlotsOf(append(t.arrays[:0], o.Params.Values[p.param]), p.param), t.parts[:0]
@@ -164,6 +167,16 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 			t.updateRange(p, g)
 		}
 	}
+}
+
+// squares returns the sum of the squares of a piece's mean gradient, after clipping its elements. g is scratch memory.
+func (t *updateTask) squares(p piece, g []float32) float64 {
+	if t.opt.Plan.Spec.Exact && t.clipValue == 0 {
+		return t.eng.SumSquaresInt(t.grad.Views[p.param].Int[p.from:p.to], t.grad.unit(p.param))
+	}
+	t.grad.Mean(t.eng, g, p.param, p.from)
+	clipValues(g, t.clipValue)
+	return t.eng.SumSquares(g)
 }
 
 // updateRows updates a piece of an embedding table under a lazy optimizer, which changes only the rows that the step
@@ -190,16 +203,19 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 		t.parts = append(t.parts, a[p.from:p.to])
 	}
 	switch {
+	case t.param.Sparse():
+		if !t.updateActive(p, g) {
+			t.grad.Expand(t.eng, g, p.param, p.from)
+			t.apply(g, t.clipScale)
+		}
+	case t.drain(p):
 	// If the job does not clip individual elements (clip_value), clipping by norm can be folded into the conversion of
 	// the sums to float32.
-	case !t.param.Sparse() && t.net.Training.ClipValue == 0:
+	case t.net.Training.ClipValue == 0:
 		t.grad.take(t.eng, g, p.param, p.from, t.clipScale)
 		t.apply(g, 1)
-	case !t.param.Sparse():
+	default:
 		t.grad.take(t.eng, g, p.param, p.from, 1)
-		t.apply(g, t.clipScale)
-	case !t.updateUntouched(p):
-		t.grad.Expand(t.eng, g, p.param, p.from)
 		t.apply(g, t.clipScale)
 	}
 	if ema := t.opt.EMA; ema != nil {
@@ -207,22 +223,14 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 	}
 }
 
-// updateUntouched tries a fast path for a piece of an embedding table whose rows no step has ever looked up, and
-// reports whether it has updated the piece. The gradient and the optimizer state of such rows are zero. The fast path
-// never writes that state, so it takes neither physical memory nor bandwidth. Not every update rule has a fast path.
-func (t *updateTask) updateUntouched(p piece) bool {
-	rule, ok := t.net.Rule.(optim.Rester)
-	if from, to := t.grad.touched(p.param, p.from, p.to); !ok || from < to || t.net.WholeTensors() || t.net.Training.L1 > 0 {
+// drain updates a piece of a dense parameter directly from its integer sums, and reports whether it has done so. That
+// is possible only if the rule supports it, and if nothing but clip_norm changes the gradient first.
+func (t *updateTask) drain(p piece) bool {
+	rule, ok := t.opt.Plan.Rule(t.index).(optim.Drainer)
+	if s := &t.net.Training; !ok || !t.opt.Plan.Spec.Exact || s.ClipValue != 0 || s.L1 > 0 {
 		return false
 	}
-	for _, slot := range t.parts[1:] {
-		if !allZero(slot) {
-			return false
-		}
-	}
-	if !rule.Rest(t.arguments(nil)) {
-		return false
-	}
+	rule.Drain(t.arguments(nil), t.grad.Views[p.param].Int[p.from:], t.grad.unit(p.param), t.clipScale)
 	LimitNorms(t.eng, t.parts[0], t.param, t.net.Training.MaxNorm)
 	return true
 }
@@ -253,18 +261,6 @@ func regularize(eng *tensor.Engine, g, w []float32, prm *graph.Param, net *graph
 	if s.L1 > 0 && len(prm.Shape) > 1 {
 		addL1(g, w, float32(float64(s.L1)*prm.Decay))
 	}
-}
-
-// allZero reports whether all bits of x are 0. It returns as soon as it finds a nonzero bit.
-func allZero(x []float32) bool {
-	b := as[byte](x)
-	var zeros [1 << 10]byte
-	for chunk := range slices.Chunk(b, len(zeros)) {
-		if !bytes.Equal(chunk, zeros[:len(chunk)]) {
-			return false
-		}
-	}
-	return true
 }
 
 // clipValues limits the absolute values of g, unless the limit is 0.
