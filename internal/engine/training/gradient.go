@@ -136,22 +136,6 @@ type Gradient struct {
 	Prefix *PrefixSums
 }
 
-// skew returns the offset from the start of a cache line, in elements, at which the flat gradient array should begin.
-// It picks the offset that aligns the most gradient data with cache lines.
-//
-// The bias of the last layer comes first in that array. Without the offset, a bias of an odd size would misalign the
-// gradients of all other layers, and their matrix products would read and write across cache lines.
-func skew(p *graph.Plan) int {
-	const line = 16
-	var aligned [line]int
-	for _, j := range p.Order {
-		if prm := &p.Params[j]; !prm.Sparse() {
-			aligned[(line-prm.DenseAt%line)%line] += prm.Size()
-		}
-	}
-	return slices.Index(aligned[:], slices.Max(aligned[:]))
-}
-
 // NewGradient allocates the gradient accumulators for a rank that computes at most maxLanes lanes (slices of the
 // batch).
 func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes int) *Gradient {
@@ -159,16 +143,14 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), meanFactor: make([]float64, len(p.Nets))}
 	g.Prefix = newPrefixSums(p, mem)
 	g.Reset()
-	if p.Spec.Exact {
-		from := skew(p)
-		g.Ints = mem.Int32(from + p.Dense)[from:][:p.Dense:p.Dense]
+	dense := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Params[j].Sparse() })
+	if sums := p.AllocateFlat(mem, dense); p.Spec.Exact {
+		g.Ints = as[int32](sums)
 	} else {
-		g.Floats = mem.Float32(p.Dense)
+		g.Floats = sums
 	}
-	for _, j := range p.Order {
-		if !p.Params[j].Sparse() {
-			g.Views[j] = g.dense(j)
-		}
+	for _, j := range dense {
+		g.Views[j] = g.dense(j)
 	}
 	if p.QuantizedSteps() {
 		g.Quantizer = newQuantizer(g)

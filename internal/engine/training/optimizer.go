@@ -61,12 +61,9 @@ func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *O
 // allocateSlot allocates state array k of network n, such as Adam's first moment. It gives a part of the array to each
 // parameter whose update rule uses it.
 func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
-	p, size := o.Plan, 0
+	p := o.Plan
 	params := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Network(j) != &p.Nets[n] || k >= len(p.Rule(j).Slots()) })
-	for _, j := range params {
-		size += p.Params[j].Size()
-	}
-	slot := mem.Float32(size)
+	slot := p.AllocateFlat(mem, params)
 	rest := slot
 	for _, j := range params {
 		o.slotsOf[j], rest = append(o.slotsOf[j], rest[:p.Params[j].Size()]), rest[p.Params[j].Size():]
