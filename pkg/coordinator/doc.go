@@ -1,6 +1,6 @@
-// Package coordinator implements the control plane of a cluster. It replicates the state machine of internal/cluster with
-// Raft, keeps a session with every worker, carries out the scheduling decisions of cluster.Plan, and serves the users'
-// RPCs.
+// Package coordinator implements the control plane of a cluster. It replicates the state machine of internal/cluster
+// with Raft, keeps a session with every worker, carries out the scheduling decisions of cluster.Plan, and serves the
+// users' RPCs.
 //
 // # Terms
 //
@@ -115,8 +115,8 @@
 //  3. Add the RPC to the table in rpcs.go, which says who may call it, whether the leader must handle it, and what is
 //     logged. An RPC that is missing there is denied. Record the same answers in testdata/rpcs.txt, or a test fails.
 //  4. If the handler changes a job, it must also call jobs.checkOwner, or any user could change any job.
-//  5. If the RPC changes the replicated state, add an operation to internal/cluster (for example in ops_user.go), list it in
-//     command.go there, and commit it with propose (propose.go).
+//  5. If the RPC changes the replicated state, add an operation to internal/cluster (for example in ops_user.go), list
+//     it in command.go there, and commit it with propose (propose.go).
 //  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file
 //     and the role agree. For an RPC that users call, add a method to pkg/client.
 //

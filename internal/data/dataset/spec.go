@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tagged"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/text"
+	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -65,8 +66,8 @@ func (s *Spec) hooks() core.Hooks {
 // classFormat is the nn.Entry.Class of the formats in the Catalogue.
 const classFormat = "format"
 
-// formats returns all data formats, sorted by name. To add a format, create a package in internal/data/dataset/internal and list
-// it here.
+// formats returns all data formats, sorted by name. To add a format, create a package in
+// internal/data/dataset/internal and list it here.
 func formats() []core.Format {
 	return []core.Format{arrays.Format(), tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
@@ -103,7 +104,7 @@ func Decode(section map[string]any) (Spec, error) {
 		}
 	}
 	data := nn.Field{Name: "data", Type: nn.TypeFormat}
-	args, wrong := nn.Check("", map[string]any{data.Name: given}, []nn.Field{data}, Catalogue())
+	args, wrong := schema.Check("", map[string]any{data.Name: given}, []nn.Field{data}, Catalogue())
 	if len(wrong) > 0 {
 		return Spec{}, errorsOf(wrong)
 	}
@@ -150,7 +151,7 @@ func NewSpec(n nn.Node) (Spec, error) {
 	return spec, nil
 }
 
-// errorsOf converts the validation errors from nn.Check to Errors.
+// errorsOf converts the validation errors from schema.Check to Errors.
 func errorsOf(errs nn.Errors) Errors {
 	var out Errors
 	for _, e := range errs {
