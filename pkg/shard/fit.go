@@ -67,7 +67,8 @@ type Fit struct {
 type Unseen struct {
 	Below float64 `json:"below"`
 	Seed  uint64  `json:"seed,omitempty"`
-	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead.
+	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
+	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`
 }
 

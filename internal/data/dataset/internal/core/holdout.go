@@ -34,7 +34,7 @@ func UnseenField() nn.Field {
 			{Name: "below", Type: nn.TypeNumber, Above: Bound(0), Max: Bound(1),
 				Summary: "holds out only records whose hash, as a fraction, is below this bound. 1 declares that all records are new"},
 			{Name: "seed", Type: nn.TypeInteger, Min: Bound(-1 << 63), Max: Bound(1 << 64), Summary: "the seed of that hash"},
-			{Name: "columns", Type: nn.TypeTexts, Summary: "the columns of a table that are hashed, by default its inputs"},
+			{Name: "columns", Type: nn.TypeTexts, Summary: "the columns of a table that are hashed, by default its inputs. For conversations, `[answers]` hashes the answers as well as the prompts"},
 		}}
 }
 
@@ -117,14 +117,14 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 	return s, nil
 }
 
-// isRestricted reports whether only some of the records may be held out, because a start model has seen the others.
-func (h *Holdout) isRestricted() bool { return h.ByContent && h.Unseen.Below > 0 && h.Unseen.Below < 1 }
+// IsRestricted reports whether only some of the records may be held out, because a start model has seen the others.
+func (h *Holdout) IsRestricted() bool { return h.ByContent && h.Unseen.Below > 0 && h.Unseen.Below < 1 }
 
 // newContent returns the settings for drawing records by their content. A new bound refers to the seed of the set that
 // is drawn first, because that set takes the lowest positions.
 func (h *Holdout) newContent() *partition.Content {
 	switch {
-	case h.isRestricted():
+	case h.IsRestricted():
 		return partition.NewContent(h.Unseen.Below, h.Unseen.Seed)
 	case Drawn(h.Test):
 		return partition.NewContent(1, h.Test.Seed)
@@ -155,7 +155,7 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	default:
 		return nil
 	}
-	if h.isRestricted() && sizes[partition.InTraining] > 0 {
+	if h.IsRestricted() && sizes[partition.InTraining] > 0 {
 		return &Error{Path: "data.unseen", File: file, Msg: fmt.Sprintf(
 			"too few records are known to be new to the start model, which leaves none for %s. Name files of new records in data.test "+
 				"and data.validation. If the model has seen none of the records, use %s", empty, remedy.Set("data.unseen.below", 1))}

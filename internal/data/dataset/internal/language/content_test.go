@@ -65,3 +65,28 @@ func TestChangedExamplesAreTestedOnUnseenOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestChangedExamplesAreHashedLikeTheOldOnes(t *testing.T) {
+	answer := func(prompt, n int) string {
+		return fmt.Sprintf(`{"prompt": "Topic %d", "completion": "id %d"}`, prompt, 1000*prompt+n)
+	}
+	// With 3 answers for each prompt, the prompts alone are hashed. With 12, the answers are hashed too.
+	var few, many []string
+	for prompt := range 50 {
+		for n := range 12 {
+			many = append(many, answer(prompt, n))
+		}
+		few = append(few, answer(prompt, 0), answer(prompt, 1), answer(prompt, 2))
+	}
+
+	for name, c := range map[string]struct{ old, changed []string }{"more answers": {few, many}, "fewer answers": {many, few}} {
+		trained, _, left := splitByContent(t, c.old, shard.Unseen{})
+		_, test, _ := splitByContent(t, c.changed, left)
+		if len(test) < len(c.changed)/10 {
+			t.Errorf("%s: only %d of %d examples are tested", name, len(test), len(c.changed))
+		}
+		if i := slices.IndexFunc(test, func(id int) bool { return slices.Contains(trained, id) }); i >= 0 {
+			t.Errorf("%s: example %d is tested, but has been trained on", name, test[i])
+		}
+	}
+}

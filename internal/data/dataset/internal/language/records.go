@@ -66,7 +66,7 @@ func (x *parsedRecord) isAnsweredChat() bool {
 // examples calls f with each example of a split, in order. The split is a file or a glob pattern. The examples are
 // parsed in parallel.
 func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup chatMarkup, f func(*parsedRecord) error) error {
-	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error { return o.addExamples(ctx, e, plan, all) })
+	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error { return o.addExamples(ctx, e, plan, s.Holdout, all) })
 	if err != nil {
 		return err
 	}
