@@ -187,8 +187,10 @@ func (m *Model) IsolatesUnseen(data *dataset.Spec, hashed *shard.Unseen) bool {
 	if m.Training.Data.Test.Fraction == 0 {
 		drawn = shard.Validation
 	}
-	// The bound covers the model's ancestors only if its own split was isolated from them.
-	return sameHashes && (m.Splits[drawn].Isolated || m.Training.Start.Weights == "")
+	// The bound covers the model's ancestors only if its own split was isolated from them. A declaration that all records
+	// were new does not count, because the ancestors' bound then had no part in it.
+	coversAncestors := m.Splits[drawn].Isolated && m.Training.Data.Unseen.Below != 1
+	return sameHashes && (coversAncestors || m.Training.Start.Weights == "")
 }
 
 // IsolatesAppended is like Isolates, for a new job whose table has rows that were appended since this model was

@@ -189,4 +189,12 @@ func TestTableWithoutUnseenRowsIsRefused(t *testing.T) {
 	if warned := warningsOf(declared, "may have been trained on"); warned != nil {
 		t.Errorf("warnings about %v", warned)
 	}
+
+	// The second model's bound says nothing about the rows of the first model.
+	trainTo(t, declared, 1, "first.safetensors")
+	merged, err := resolveTable(t, root, continuedTable, "a,b,y", slices.Concat(measurements(1, 200), measurements(2, 100)))
+	noError(t, err)
+	if merged.Isolated(shard.Test) {
+		t.Error("the test set counts as unseen, although it may have training rows of the first model")
+	}
 }
