@@ -42,6 +42,8 @@ func (m *Model) EvaluateFiles(ctx context.Context, files Files) (e *Evaluation, 
 
 // EvaluateSet evaluates the model on a set of records that are encoded like its training data. The results are
 // bit-identical to those that training reports for the same records.
+//
+// EvaluateSet is intended only for use within this module. Other programs call [Model.EvaluateFiles].
 func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation, error) {
 	m = cmp.Or(m.pairs, m)
 	spec := m.parts.Job

@@ -139,6 +139,34 @@ func TestEffectsShowCells(t *testing.T) {
 	}
 }
 
+func TestStreamLabeledReadsTheTargets(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "t.csv")
+	if err := os.WriteFile(file, []byte("n,y\n1,no\n2,yes\n3,no\n5,yes\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m := untrainedModel(t, dir, "data: {train: t.csv, format: csv, target: y, columns: {y: category}}\nmodel: [{dense: 2}]")
+
+	s, err := m.StreamLabeled(Files{Path: file})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, columns, err := m.Importances(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(columns) != 1 {
+		t.Errorf("got the importances %v, want that of column n", columns)
+	}
+
+	if s, err = m.StreamFile(file); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := m.Importances(t.Context(), s); err == nil {
+		t.Error("Importances accepted a stream without targets")
+	}
+}
+
 // untrainedModel returns a classifier with its initial weights.
 func untrainedModel(t *testing.T, dir, sections string) *Model {
 	t.Helper()

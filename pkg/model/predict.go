@@ -47,13 +47,13 @@ func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	return out, errors.Join(bad, err)
 }
 
-// PredictRecords applies the model to records that are already encoded. They must be copies from dataset.Record.Clone,
+// PredictRecords applies the model to records that are already encoded. They must be copies from Record.Clone,
 // because a stream reuses its buffers. The records may come from different streams, so that a server can batch its
 // requests.
 //
 // The prediction for a record with an error contains only the record's location. If a record's probabilities are NaN,
 // PredictRecords sets that record's Err field.
-func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) {
+func (m *Model) PredictRecords(records []*Record) ([]Prediction, error) {
 	values, err := m.borrowValues()
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func DigestOf(m *shard.Manifest) DataDigest {
 	return d
 }
 
-// ProvenanceOf returns the provenance of the model that a job trains.
+// ProvenanceOf returns the provenance of the model that a job trains. It is intended only for use within this module.
 func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	spec, err := job.Reader{Kinds: j.Spec.Net.Custom}.Decode("model", j.Spec.Canonical(), nil)
 	if err == nil {

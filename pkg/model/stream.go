@@ -9,6 +9,9 @@ type (
 	// [Model.StreamFile] or [Model.StreamLabeled]. It opens its files only while it is read, so it needs no closing.
 	Stream = dataset.Stream
 
+	// Record is one encoded record of a [Stream]. [Model.PredictRecords] takes copies of records.
+	Record = dataset.Record
+
 	// Files specifies where labeled records are. Most formats need only the field Path.
 	Files = dataset.Files
 
