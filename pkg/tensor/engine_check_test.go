@@ -41,6 +41,7 @@ func calls(e *Engine) map[string]call {
 		"QuantizeInt8":                 {args: []any{NewInt8Matrix(4, 3), f32(12), 0, 4}},
 		"GemmInt8":                     {args: []any{f32(6), f32(8), NewInt8Matrix(4, 3), product}},
 		"GemmInt8Mixed":                {args: []any{f32(6), f32(8), NewInt8Matrix(4, 3), product}},
+		"AddLowRank":                   {args: []any{f32(6), f32(8), Gemm{M: 2, N: 3, K: 4, LowRank: &LowRank{Rank: 2, Down: f32(8), Up: f32(6), H: f32(4)}}}},
 		"GatherInt8":                   {args: []any{f32(6), NewInt8Matrix(4, 3), i32(2)}, free: "1"},
 		"GemmMixed":                    {args: []any{f32(6), f32(8), f32(12), product}},
 		"GemmLanesMixed":               {args: []any{exact, f32(12), f32(18), 6, 9, rows}},

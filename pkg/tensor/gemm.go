@@ -18,6 +18,9 @@ type Gemm struct {
 	// Outliers optionally lists the channels that GemmInt8, GemmInt8Mixed and GemmMixed compute in float32 instead of
 	// quantizing them.
 	Outliers *Outliers
+	// LowRank optionally describes an update that GemmInt8 and GemmInt8Mixed add to C, after the activation. Other
+	// products ignore it, so call AddLowRank after them.
+	LowRank *LowRank
 }
 
 // These constants decide when a product with a transposed B is narrow. With at most narrowColumns columns, a row of C

@@ -33,17 +33,32 @@ func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Fo
 	sizeC, sizeA, _ := g.check(op, len(c), len(a), rows*cols)
 	apart(op, c[:sizeC], a[:sizeA], g.Bias)
 
+	if g.LowRank != nil {
+		g.checkLowRank(op, c[:sizeC], a[:sizeA])
+	}
+
+	// With few rows, A and C stay in the caches anyway, and it would not pay to transpose the update's matrices.
+	// With a high rank, the update's products are not memory-bound, and are faster as a whole.
+	fused := g.LowRank != nil && g.M >= e.k.int8.minRows && g.LowRank.Rank <= e.k.thinSide
+	if fused {
+		defer e.int8.lowRank.reset()
+		e.setLowRank(c, a, &g)
+	}
 	if len(g.outliers()) > 0 {
 		e.int8WithOutliers(op, c, a, *b, form, &g)
-		return
+	} else {
+		e.multiplyInt8(c, a, b, form, &g)
 	}
-	e.multiplyInt8(c, a, b, form, &g)
+	if g.LowRank != nil && !fused {
+		e.addLowRank(c, a, &g)
+	}
 }
 
 // int8Jobs is the state of the current int8 operation of an engine.
 type int8Jobs struct {
 	fill    int8Fill
 	product int8Product
+	lowRank lowRankJobs
 	records []float32 // records holds the quantized A.
 	oneHot  [Int8Block]float32
 }
@@ -69,6 +84,7 @@ type int8Product struct {
 	unitRows      int
 	parts         int
 	outliers      outlierPart
+	lowRank       lowRankPart
 }
 
 // int8Input is the job that quantizes A for an int8 product. Threads divide the rows.
@@ -91,7 +107,7 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	e.int8.records = grow(e.int8.records, p.depth*p.blockStep/4)
 	for i := 0; i < g.M; i += slab {
 		p.M, p.a, p.c, p.records = min(slab, g.M-i), a[i*g.Lda:], c[i*g.Ldc:], bytesOf(e.int8.records)
-		p.outliers = e.outliers.from(i, 0)
+		p.outliers, p.lowRank = e.outliers.from(i, 0), lowRankPart{&e.int8.lowRank, i}
 		p.parts = threadsFor(p.M*p.K, e.k.eachPart, min(e.threads, p.M))
 		e.pool.run((*int8Input)(p), p.parts)
 		p.split(e.k, e.threads)
@@ -137,6 +153,7 @@ func (p *int8Input) part(w *worker, part int) {
 		rows := interval{i, min(i+outlierRows, own.to)}
 		p.quantize(w, rows)
 		p.outliers.read(w, rows)
+		p.lowRank.read(w, rows)
 	}
 }
 
@@ -159,6 +176,9 @@ func (p *int8Input) quantize(w *worker, rows interval) {
 	}
 }
 
+// finishRows is the number of rows of a unit that an int8 product writes to C at once.
+const finishRows = 48
+
 func (p *int8Product) part(w *worker, part int) {
 	s := w.int8Scratch()
 	s.sums = grow(s.sums, p.unitRows*Int8Block)
@@ -174,10 +194,15 @@ func (p *int8Product) part(w *worker, part int) {
 			p.multiplyRows(w, i, k, rows)
 		}
 
-		unit, cols := interval{i, i + rows}, interval{j * Int8Block, min((j+1)*Int8Block, p.N)}
-		p.outliers.begin(w, unit, cols)
-		p.finish(w, i, cols.from, rows)
-		p.outliers.end(unit, cols)
+		// Up to four operations write to the unit, so run them on a few rows at a time, which stay in L1.
+		cols := interval{j * Int8Block, min((j+1)*Int8Block, p.N)}
+		for at := 0; at < rows; at += finishRows {
+			strip := interval{i + at, i + min(at+finishRows, rows)}
+			p.outliers.begin(w, strip, cols)
+			p.finish(w, s.sums[at*Int8Block:], strip.from, cols.from, strip.len())
+			p.outliers.end(strip, cols)
+			p.lowRank.add(w, strip, cols)
+		}
 	}
 }
 
@@ -245,11 +270,11 @@ func (s *int8Scratch) selectForGrouped(f *int8Form) (suits bool) {
 	return suits
 }
 
-// finish undoes the Hadamard rotation of the worker's sums and writes them to C, starting at row i and column j. It
+// finish undoes the Hadamard rotation of some rows of sums and writes them to C, starting at row i and column j. It
 // also applies Accumulate, the bias and the activation.
-func (p *int8Product) finish(w *worker, i, j, rows int) {
+func (p *int8Product) finish(w *worker, sums []float32, i, j, rows int) {
 	s, c, cols := &w.int8, p.c[i*p.Ldc+j:], min(Int8Block, p.N-j)
-	s.rows = int8Rows{dst: start(s.sums), dstStep: 4 * Int8Block, src: start(s.sums), srcStep: 4 * Int8Block, factors: pointer(p.out, j), n: rows}
+	s.rows = int8Rows{dst: start(sums), dstStep: 4 * Int8Block, src: start(sums), srcStep: 4 * Int8Block, factors: pointer(p.out, j), n: rows}
 	if cols == Int8Block {
 		s.rows.dst, s.rows.dstStep, s.rows.load, s.rows.bias = start(c), uintptr(4*p.Ldc), flag(p.Accumulate), pointer(p.Bias, j)
 	}
@@ -257,7 +282,7 @@ func (p *int8Product) finish(w *worker, i, j, rows int) {
 	for r := range rows {
 		row := c[r*p.Ldc:][:cols]
 		if cols < Int8Block {
-			p.finishEdge(row, s.sums[r*Int8Block:], j)
+			p.finishEdge(row, sums[r*Int8Block:], j)
 		}
 		if p.Act != ActNone {
 			w.actForward(row, row, p.Act)

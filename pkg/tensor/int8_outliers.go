@@ -86,18 +86,23 @@ func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm,
 		g.Accumulate, g.Bias = true, nil
 	}
 
-	// Transpose the weights once here, because otherwise every tile would transpose them again.
-	if exact.TransB && !exact.narrow() {
-		s.transposed = grow(s.transposed, exact.N*exact.K)
-		e.Transpose(s.transposed, weights, exact.N, exact.K)
-		weights, exact.TransB = s.transposed, false
-	}
-	exact.complete()
-	s.product.set(to, from, weights, &exact)
+	e.setPiecewise(&s.product, to, from, weights, &exact, &s.transposed)
 
 	s.channels, s.transB = g.outliers(), g.TransB
 	defer func() { s.channels, s.product, s.wide = nil, product{}, Strided{} }()
 	quantized()
+}
+
+// setPiecewise initializes p for a product that will be computed in many small pieces. If b is stored transposed, it
+// transposes b into the given buffer, because otherwise every piece would do that again. g.Ldb must be 0.
+func (e *Engine) setPiecewise(p *product, c, a, b []float32, g *Gemm, buffer *[]float32) {
+	if g.TransB && !g.narrow() {
+		*buffer = grow(*buffer, g.N*g.K)
+		e.Transpose(*buffer, b, g.N, g.K)
+		b, g.TransB = *buffer, false
+	}
+	g.complete()
+	p.set(c, a, b, g)
 }
 
 // outlierPart is a view of the float32 outlier product for one slab of a quantized product. The slab starts at (row,

@@ -85,10 +85,12 @@ func (l LoRA) input(p *Pass) (x, mask []float32) {
 
 // Forward implements Layer.
 func (l LoRA) Forward(p *Pass) {
-	eng, rows, h := p.Engine(), p.Rows()*l.base.Each, p.Keep(0)
-	x, _ := l.input(p)
-	eng.Gemm(h, x, p.Param(l.a), tensor.Gemm{M: rows, N: l.rank, K: l.base.In, TransB: true})
-	eng.Scale(h, l.scale)
+	x, mask := l.input(p)
+	if mask == nil {
+		l.forward(p, p.Param(l.a))
+		return
+	}
+	l.down(p, p.Keep(0), x, p.Param(l.a), tensor.Gemm{K: l.base.In, TransB: true})
 	l.Recompute(p)
 }
 
@@ -97,26 +99,54 @@ func (l LoRA) Forward(p *Pass) {
 func (LoRA) Recomputes(bool) bool { return true }
 
 // Recompute implements Recomputer.
-func (l LoRA) Recompute(p *Pass) {
-	l.base.Forward(p)
-	p.Engine().Gemm(p.Y(), p.Keep(0), p.Param(l.a+1), tensor.Gemm{M: p.Rows() * l.base.Each, N: l.base.Out, K: l.rank, TransB: true, Accumulate: true})
+func (l LoRA) Recompute(p *Pass) { l.forward(p, nil) }
+
+// forward computes the output. a is the matrix A, or nil if the Keep buffer already holds the scaled product with A.
+func (l LoRA) forward(p *Pass, a []float32) {
+	g := tensor.Gemm{N: l.base.Out, K: l.base.In, TransB: true}
+	if l.base.Bias {
+		g.Bias = p.Param(1)
+	}
+	l.gemm(p, p.Y(), p.X(0), g, tensor.LowRank{Down: a, Up: p.Param(l.a + 1), H: p.Keep(0)})
+}
+
+// gemm multiplies all rows of a by the frozen weights as g describes, and adds the adapter's update.
+func (l LoRA) gemm(p *Pass, c, a []float32, g tensor.Gemm, update tensor.LowRank) {
+	update.Rank, update.Scale = l.rank, l.scale
+	p.v.Room.lowRank = update
+	g.M, g.LowRank = p.Rows()*l.base.Each, &p.v.Room.lowRank
+	p.gemm(c, a, 0, g)
+	if p.quantized(0) == nil { // An int8 product has added the update itself.
+		p.Engine().AddLowRank(c, a, g)
+	}
+}
+
+// down sets h to the scaled product of a and one of the adapter's matrices, w. g gives K and TransB.
+func (l LoRA) down(p *Pass, h, a, w []float32, g tensor.Gemm) {
+	g.M, g.N = p.Rows()*l.base.Each, l.rank
+	p.Engine().Gemm(h, a, w, g)
+	p.Engine().Scale(h, l.scale)
 }
 
 // Backward implements Layer.
 func (l LoRA) Backward(p *Pass) {
-	l.base.Backward(p)
-	eng, rows, dh, lanes := p.Engine(), p.Rows()*l.base.Each, p.Scratch()[:p.Rows()*l.base.Each*l.rank], p.LaneRows(l.base.Each)
-	eng.GemmLanes(p.Grad(l.a+1), p.DY(), p.Keep(0), l.base.Out, l.rank, lanes)
-	eng.Gemm(dh, p.DY(), p.Param(l.a+1), tensor.Gemm{M: rows, N: l.rank, K: l.base.Out})
-	eng.Scale(dh, l.scale)
+	eng, rows, lanes := p.Engine(), p.Rows()*l.base.Each, p.LaneRows(l.base.Each)
+	a, b, dy, dx, dh := p.Param(l.a), p.Param(l.a+1), p.DY(), p.DX(0), p.Scratch()[:rows*l.rank]
 	x, mask := l.input(p)
+
+	eng.GemmLanes(p.Grad(l.a+1), dy, p.Keep(0), l.base.Out, l.rank, lanes)
+	if dx != nil && mask == nil {
+		l.gemm(p, dx, dy, tensor.Gemm{N: l.base.In, K: l.base.Out}, tensor.LowRank{Down: b, Up: a, H: dh})
+	} else {
+		l.down(p, dh, dy, b, tensor.Gemm{K: l.base.Out})
+	}
 	eng.GemmLanes(p.Grad(l.a), dh, x, l.rank, l.base.In, lanes)
-	switch dx := p.DX(0); {
-	case dx == nil:
-	case mask == nil:
-		eng.Gemm(dx, dh, p.Param(l.a), tensor.Gemm{M: rows, N: l.base.In, K: l.rank, Accumulate: true})
-	default: // x is a scratch copy that is no longer needed, so it can hold the gradient before dropout.
-		eng.Gemm(x, dh, p.Param(l.a), tensor.Gemm{M: rows, N: l.base.In, K: l.rank})
+
+	// Dropout masks only the adapter's part of dx. x is then a scratch copy that is no longer needed, so it can hold
+	// that part.
+	if dx != nil && mask != nil {
+		l.base.ProjectBack(p, dx, dy, rows)
+		eng.Gemm(x, dh, a, tensor.Gemm{M: rows, N: l.base.In, K: l.rank})
 		eng.Mul(x, x, mask)
 		eng.Add(dx, dx, x)
 	}

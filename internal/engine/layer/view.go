@@ -96,6 +96,7 @@ type Room struct {
 	WatchInput func(param int, rows []float32)
 
 	packed     tensor.Packed
+	lowRank    tensor.LowRank
 	frame      autodiff.Frame
 	attention  sdpaBatch
 	delta      deltaBatch
