@@ -50,10 +50,11 @@ type Sampler struct {
 	seen      map[int32]bool // the tokens that occur in the text; nil without a repetition penalty
 	penalized []float32
 
-	y []float32
-	// heap holds the tokens that have not been sorted yet. ranked holds the sorted tokens, the likeliest first.
+	y    []float32
+	best float64 // the largest result of the method log for y
+	// ranked holds the sorted tokens, the likeliest first. heap holds the other tokens whose output is at least floor.
 	heap, ranked []int32
-	weights      []float64 // per token: its unnormalized probability
+	floor        float32
 }
 
 // NewSampler returns a sampler that chooses tokens to continue text, from the output of the model p.
@@ -97,74 +98,116 @@ func (s *Sampler) penalize(y []float32) []float32 {
 }
 
 func (s *Sampler) choose(y []float32) (int32, error) {
-	if err := s.load(y); err != nil {
-		return 0, err
+	likeliest, top := s.First, y[s.First]
+	for i, v := range y[s.First:] {
+		if v > top {
+			likeliest, top = s.First+int32(i), v
+		} else if math.IsNaN(float64(v)) {
+			return 0, errors.New("the model's output is NaN for a token")
+		}
 	}
-	best := s.log(y[s.rank(0)])
-	if math.IsInf(best, 0) {
-		return 0, fmt.Errorf("the model's output is %v for the likeliest token", best)
+	s.y, s.best = y, s.log(top)
+	if math.IsInf(s.best, 0) {
+		return 0, fmt.Errorf("the model's output is %v for the likeliest token", s.best)
 	}
 	draw := s.draw()
 	if s.Temperature == 0 {
-		return s.rank(0), nil
+		return likeliest, nil
 	}
-	if len(s.weights) < len(y) {
-		s.weights = make([]float64, len(y))
-	}
-	n, sum := len(y)-int(s.First), 0.0
-	limited := s.TopK > 0 && s.TopK < n
-	if limited {
-		n = s.TopK
-	}
-	for i := range n {
-		token := s.First + int32(i)
-		if limited {
-			token = s.rank(i)
-		}
-		s.weights[token] = detmath.Exp((s.log(y[token]) - best) / s.Temperature)
-		sum += s.weights[token]
-	}
-	if s.TopP > 0 && s.TopP < 1 {
-		n, sum = s.prefix(n, math.Nextafter(s.TopP*sum, 0))
-	}
-	n, _ = s.prefix(n, draw*sum)
-	return s.rank(n - 1), nil
+
+	s.ranked = s.ranked[:0]
+	s.fillHeap(top-likelyRange, float32(math.Inf(1)))
+	return s.sample(draw), nil
 }
 
-// prefix adds up the unnormalized probabilities of the tokens, from the likeliest down, until the sum exceeds the
-// limit. It returns the number of tokens taken and that sum. It takes at most n tokens, and never a token of
-// probability 0.
+// likelyRange is the largest distance from the largest logit at which a token starts in the heap. The choice rarely
+// falls on the others, which are nearly all of a large vocabulary. The value affects only the speed.
+const likelyRange = 10
+
+// sample returns the token on which a random number from [0, 1) falls.
+func (s *Sampler) sample(draw float64) int32 {
+	n, total := len(s.y)-int(s.First), 0.0
+	if s.TopK > 0 && s.TopK < n {
+		for i := range s.TopK {
+			total += s.weight(s.rank(i))
+		}
+		return s.pick(s.TopK, total, draw)
+	}
+
+	// The total of all weights is expensive, because it must be bit-identical on every machine. But a larger total never
+	// selects a likelier token. If a lower and an upper bound select the same token, the exact total does too.
+	low, high := s.boundTotal()
+	if token := s.pick(n, low, draw); token == s.pick(n, high, draw) {
+		return token
+	}
+	for i := range n {
+		total += s.weight(s.First + int32(i))
+	}
+	return s.pick(n, total, draw)
+}
+
+// weight returns the unnormalized probability of a token, which is 1 for the likeliest.
+func (s *Sampler) weight(token int32) float64 {
+	return detmath.Exp((s.log(s.y[token]) - s.best) / s.Temperature)
+}
+
+// boundTotal returns a lower and an upper bound of the sum of the weights of all tokens. The bounds may differ between
+// machines.
+func (s *Sampler) boundTotal() (low, high float64) {
+	// A weight below exp(negligible) is less than 2e-11 of the total, which is at least 1. Rounding errors are far
+	// smaller than that, so errorPerToken covers both.
+	const negligible, errorPerToken = -25, 1e-10
+	sum := 0.0
+	for _, v := range s.y[s.First:] {
+		if x := (s.log(v) - s.best) / s.Temperature; x > negligible {
+			sum += math.Exp(x)
+		}
+	}
+	margin := float64(sum * errorPerToken * float64(len(s.y)))
+	return sum - margin, sum + margin
+}
+
+// pick returns the token on which draw falls among the n likeliest tokens, whose weights have the given total.
+func (s *Sampler) pick(n int, total, draw float64) int32 {
+	if s.TopP > 0 && s.TopP < 1 {
+		n, total = s.prefix(n, math.Nextafter(s.TopP*total, 0))
+	}
+	n, _ = s.prefix(n, draw*total)
+	return s.rank(n - 1)
+}
+
+// prefix adds up the weights of the tokens, from the likeliest down, until the sum exceeds the limit. It returns the
+// number of tokens taken and that sum. It takes at most n tokens, and never a token of probability 0.
 func (s *Sampler) prefix(n int, limit float64) (count int, sum float64) {
-	for ; count < n && sum <= limit && s.weights[s.rank(count)] > 0; count++ {
-		sum += s.weights[s.rank(count)]
+	for ; count < n && sum <= limit; count++ {
+		weight := s.weight(s.rank(count))
+		if weight == 0 {
+			break
+		}
+		sum += weight
 	}
 	return count, sum
 }
 
-// load builds the heap of candidate tokens from the model's output y. For greedy decoding, the heap holds only the
-// likeliest token.
-func (s *Sampler) load(y []float32) error {
-	s.y, s.heap, s.ranked = y, s.heap[:0], s.ranked[:0]
-	for i := s.First; int(i) < len(y); i++ {
-		if math.IsNaN(float64(y[i])) {
-			return errors.New("the model's output is NaN for a token")
-		}
-		switch {
-		case s.Temperature > 0 || i == s.First:
-			s.heap = append(s.heap, i)
-		case y[i] > y[s.heap[0]]:
-			s.heap[0] = i
+// fillHeap builds the heap from the tokens whose outputs lie in the range [floor, ceiling).
+func (s *Sampler) fillHeap(floor, ceiling float32) {
+	s.heap, s.floor = s.heap[:0], floor
+	for i, v := range s.y[s.First:] {
+		if v >= floor && v < ceiling {
+			s.heap = append(s.heap, s.First+int32(i))
 		}
 	}
 	for i := len(s.heap)/2 - 1; i >= 0; i-- {
 		s.siftDown(i)
 	}
-	return nil
 }
 
 // rank returns the i-th likeliest token, counted from 0. Among equally likely tokens, the lower id comes first.
 func (s *Sampler) rank(i int) int32 {
 	for len(s.ranked) <= i {
+		if len(s.heap) == 0 {
+			s.fillHeap(float32(math.Inf(-1)), s.floor)
+		}
 		last := len(s.heap) - 1
 		s.ranked = append(s.ranked, s.heap[0])
 		s.heap[0], s.heap = s.heap[last], s.heap[:last]
