@@ -150,25 +150,25 @@ func readHeader(r io.Reader) ([]info, map[string]string, error) {
 
 // parseHeader parses the header's JSON, and checks that the tensors' byte ranges have no gaps or overlaps.
 func parseHeader(text []byte) ([]info, map[string]string, error) {
-	entries, err := object(text)
+	var infos []info
+	var metadata map[string]string
+	d := json.NewDecoder(bytes.NewReader(text))
+	err := eachMember(d, func(key string) (err error) {
+		if key == metadataKey {
+			metadata, err = parseMetadata(d)
+			return err
+		}
+		in, err := parseInfo(key, d)
+		infos = append(infos, in)
+		return err
+	})
 	if err != nil {
 		return nil, nil, err
 	}
-	var infos []info
-	var metadata map[string]string
-	for _, e := range entries {
-		if e.key == metadataKey {
-			if metadata, err = parseMetadata(e.value); err != nil {
-				return nil, nil, err
-			}
-			continue
-		}
-		in, err := parseInfo(e.key, e.value)
-		if err != nil {
-			return nil, nil, err
-		}
-		infos = append(infos, in)
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, nil, malformed("the header has more than one JSON value")
 	}
+
 	slices.SortStableFunc(infos, func(a, b info) int {
 		if a.begin != b.begin {
 			return compare(a.begin, b.begin)
@@ -192,76 +192,64 @@ func compare(a, b int64) int {
 	return 1
 }
 
-// member is one key-value pair of a JSON object.
-type member struct {
-	key   string
-	value json.RawMessage
-}
-
-// object splits a JSON object into its members, in order. Unlike decoding into a map, it detects duplicate keys.
-func object(text []byte) ([]member, error) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return nil, malformed("expected a JSON object in the header")
+// eachMember reads a JSON object from d. For each key, it calls value, which must read the key's value from d. Unlike
+// decoding into a map, it detects duplicate keys. It also avoids scanning nested values several times, which matters
+// because the metadata may hold a tokenizer of many megabytes.
+func eachMember(d *json.Decoder, value func(key string) error) error {
+	if t, err := d.Token(); err != nil {
+		return malformed("the header is not JSON: %v", err)
+	} else if t != json.Delim('{') {
+		return malformed("expected a JSON object in the header")
 	}
-	var members []member
 	seen := map[string]bool{}
 	for d.More() {
 		t, err := d.Token()
 		key, ok := t.(string)
 		if err != nil || !ok {
-			return nil, malformed("the header is not JSON: %v", err)
+			return malformed("the header is not JSON: %v", err)
 		}
 		if seen[key] {
-			return nil, malformed("%q is in the header twice", key)
+			return malformed("%q is in the header twice", key)
 		}
 		seen[key] = true
-		var value json.RawMessage
-		if err := d.Decode(&value); err != nil {
-			return nil, malformed("the header is not JSON: %v", err)
+		if err := value(key); err != nil {
+			return err
 		}
-		members = append(members, member{key, value})
 	}
 	if _, err := d.Token(); err != nil {
-		return nil, malformed("the header is not JSON: %v", err)
+		return malformed("the header is not JSON: %v", err)
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, malformed("the header has more than one JSON value")
-	}
-	return members, nil
+	return nil
 }
 
-func parseMetadata(value json.RawMessage) (map[string]string, error) {
-	members, err := object(value)
-	if err != nil {
-		return nil, err
-	}
-	metadata := make(map[string]string, len(members))
-	for _, m := range members {
-		var s *string
-		if err := json.Unmarshal(m.value, &s); err != nil || s == nil {
-			return nil, malformed("metadata %q is not text", m.key)
+func parseMetadata(d *json.Decoder) (map[string]string, error) {
+	metadata := map[string]string{}
+	err := eachMember(d, func(key string) error {
+		var value any
+		if err := d.Decode(&value); err != nil {
+			return malformed("the header is not JSON: %v", err)
 		}
-		metadata[m.key] = *s
-	}
-	return metadata, nil
+		text, ok := value.(string)
+		if !ok {
+			return malformed("metadata %q is not text", key)
+		}
+		metadata[key] = text
+		return nil
+	})
+	return metadata, err
 }
 
-func parseInfo(name string, value json.RawMessage) (info, error) {
+func parseInfo(name string, d *json.Decoder) (info, error) {
 	in := info{name: name}
 	if name == "" {
 		return in, malformed("a tensor has no name")
 	}
-	members, err := object(value)
-	if err != nil {
-		return in, err
-	}
 	var offsets []int64
 	var dtype *DType
 	var shape []int
-	for _, m := range members {
+	err := eachMember(d, func(key string) error {
 		var target any
-		switch m.key {
+		switch key {
 		case "dtype":
 			target = &dtype
 		case "shape":
@@ -269,11 +257,15 @@ func parseInfo(name string, value json.RawMessage) (info, error) {
 		case "data_offsets":
 			target = &offsets
 		default:
-			return in, malformed("tensor %q has an unknown field %q", name, m.key)
+			return malformed("tensor %q has an unknown field %q", name, key)
 		}
-		if err := json.Unmarshal(m.value, target); err != nil {
-			return in, malformed("tensor %q: %v", name, err)
+		if err := d.Decode(target); err != nil {
+			return malformed("tensor %q: %v", name, err)
 		}
+		return nil
+	})
+	if err != nil {
+		return in, err
 	}
 	if dtype == nil || *dtype == "" || shape == nil || len(offsets) != 2 {
 		return in, malformed("tensor %q lacks dtype, shape or two data_offsets", name)

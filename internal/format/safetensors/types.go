@@ -95,6 +95,15 @@ func weights[T uint16 | float32](n int) []T {
 // fill reads the tensor's data from r, and appends it to the slice in t.
 func (in info) fill(r io.Reader, t Tensor) (Tensor, error) {
 	what := fmt.Sprintf("tensor %q", in.name)
+	if in.dtype == F32 && fitsVerbatim(t.F32, in) {
+		t.F32 = t.F32[:(in.end-in.begin)/4]
+		return t, readPieces(r, bytesOf(t.F32), what)
+	}
+	if in.dtype == BF16 && fitsVerbatim(t.BF16, in) {
+		t.BF16 = t.BF16[:(in.end-in.begin)/2]
+		return t, readPieces(r, bytesOf(t.BF16), what)
+	}
+
 	buf := make([]byte, min(in.end-in.begin, bufferBytes))
 	for left := in.end - in.begin; left > 0; left -= int64(len(buf)) {
 		buf = buf[:min(left, bufferBytes)]
@@ -104,6 +113,21 @@ func (in info) fill(r io.Reader, t Tensor) (Tensor, error) {
 		in.append(&t, buf)
 	}
 	return t, nil
+}
+
+// fitsVerbatim reports whether the bytes of a tensor can be read straight into the empty slice s, which has its type.
+func fitsVerbatim[T float32 | uint16](s []T, in info) bool {
+	return littleEndian() && len(s) == 0 && int64(cap(s)*in.dtype.size()) >= in.end-in.begin
+}
+
+// readPieces fills data in pieces, so that a reader that computes a checksum finds each piece in the cache.
+func readPieces(r io.Reader, data []byte, what string) error {
+	for piece := range slices.Chunk(data, bufferBytes) {
+		if err := readFull(r, piece, what); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // skip reads and discards the tensor's data.
