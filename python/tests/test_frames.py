@@ -11,6 +11,7 @@ import polars as pl
 import pytest
 
 import lockstep
+from lockstep import _frames
 from lockstep._frames import write_csv
 
 
@@ -94,3 +95,21 @@ def test_members_of_objects_are_columns(library: object) -> None:
         got = model.predict(nested, keep=["c.age"])
         assert (got["value"].to_list(), got["c.age"].to_list()) == (want, ages)
         assert model.predict(nested.head(1))["value"].to_list() == want[:1]
+
+
+@pytest.mark.parametrize("columns", [["x", "n", "flag", "text, quoted", "string"], ["x", "n"], ["x"], ["string"]])
+def test_plain_columns_are_written_as_pandas_writes_them(columns: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    frame = pd.DataFrame(
+        {
+            "x": [0.1 + 0.2, float("nan"), -0.0, 1e16, 5e-324, float("-inf"), 1e-5],
+            "n": [2**62 + 1, 0, -1, 3, 4, 5, 6],
+            "flag": [True, False] * 3 + [True],
+            "text, quoted": pd.Series(["a,b", 'say "hi"', "two\nlines", "", None, "é\r", " NA"], dtype="str").fillna("x"),
+            "string": pd.Series(["a", None, "", "1", "2", "3", "4"], dtype="string"),
+        }
+    )[columns]
+    before = frame.copy()
+    monkeypatch.setattr(_frames, "_CHUNK", 6)
+    write_csv(frame, tmp_path / "t.csv")
+    assert (tmp_path / "t.csv").read_bytes().decode() == frame.to_csv(index=False, lineterminator="\n")
+    pd.testing.assert_frame_equal(frame, before)

@@ -84,11 +84,7 @@ type record struct {
 // NewQueue returns a queue that uses the given number of local threads, and the remote Pool in ctx if there is one. The
 // caller must close the queue.
 func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokenizer) *Queue {
-	memory := min(cmp.Or(machine.Memory()/8, maxMemory), maxMemory)
-	if !imagefile.HasBudget(ctx) {
-		ctx = imagefile.WithBudget(ctx, imagefile.NewBudget(memory))
-	}
-	q := &Queue{encoder: tokenizers, room: memory / 2, local: make(chan struct{}, threads), remote: make(chan struct{}, maxRemote)}
+	q := &Queue{encoder: tokenizers, local: make(chan struct{}, threads), remote: make(chan struct{}, maxRemote)}
 	q.ctx, q.cancel = context.WithCancel(ctx)
 	q.pool, _ = ctx.Value(poolKey{}).(*checkedPool)
 	q.setup = sync.OnceValues(func() ([]byte, error) { return setupOf(q.encoder) })
@@ -96,6 +92,16 @@ func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokeniz
 		q.local <- struct{}{}
 	}
 	return q
+}
+
+// limitMemory sets the limits that depend on the machine's memory. Finding that out takes longer than predicting a row
+// of numbers, so it waits until the queue gets its first record. Tables without texts and images never add one.
+func (q *Queue) limitMemory() {
+	memory := min(cmp.Or(machine.Memory()/8, maxMemory), maxMemory)
+	if !imagefile.HasBudget(q.ctx) {
+		q.ctx = imagefile.WithBudget(q.ctx, imagefile.NewBudget(memory))
+	}
+	q.room = memory / 2
 }
 
 // Idle reports whether the results of all records have been delivered without an error.
@@ -106,6 +112,9 @@ func (q *Queue) Idle() bool { return q.open == nil && len(q.started) == 0 && q.e
 func (q *Queue) Add(complete func([]Result) error, items ...Item) error {
 	if q.err != nil {
 		return q.err
+	}
+	if q.room == 0 {
+		q.limitMemory()
 	}
 	if q.open == nil {
 		q.open = &batch{done: make(chan struct{})}

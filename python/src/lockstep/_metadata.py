@@ -1,5 +1,6 @@
 """Reads the header of a model file."""
 
+import functools
 import json
 import re
 from collections.abc import Mapping
@@ -32,10 +33,16 @@ def metadata_in(file: IO[bytes]) -> dict[str, str]:
     return {key: text for key, text in metadata.items() if not key.startswith("lockstep.tokenizer.")}
 
 
-def _decoded(metadata: Mapping[str, str], key: str) -> dict[str, Any]:
+def _decoded(metadata: Mapping[str, str], key: str) -> Mapping[str, Any]:
+    text = metadata.get(key)
+    return _object(text) if isinstance(text, str) else {}
+
+
+@functools.lru_cache(maxsize=4)  # every prediction looks at the same metadata several times
+def _object(text: str) -> Mapping[str, Any]:
     try:
-        return dict(json.loads(metadata[key]))
-    except (ValueError, LookupError, TypeError):  # the program reports damage
+        return dict(json.loads(text))
+    except (ValueError, TypeError):  # the program reports damage
         return {}
 
 

@@ -67,10 +67,13 @@ def apply(run: Run, metadata: Mapping[str, str], records: Any, overrides: Mappin
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
     given = with_members(collected(records), metadata, keep)
-    images = [name for name in image_names(given) if column_types(metadata).get(name) == "image"]
+    types = column_types(metadata)
+    written = _with_whole_ids(given, metadata)
+    if "image" in types.values():
+        written = with_absolute_paths(written, [name for name in image_names(given) if types.get(name) == "image"])
     with scratch() as folder:
         file = Path(folder, "records.csv")
-        write_csv(stored_durations(with_absolute_paths(_with_whole_ids(given, metadata), images), metadata, overrides or {}), plain := Path(folder, "frame.csv"))
+        write_csv(stored_durations(written, metadata, overrides or {}), plain := Path(folder, "frame.csv"))
         rows = _copy_rows(plain, file, numbered=not forecasts(metadata))
         reply = run(file, keep)
     for message in reply.warnings:
@@ -90,11 +93,13 @@ def _in_terms_of_frame(message: str, file: Path, rows: Mapping[int, int]) -> str
 
 def _with_whole_ids(frame: Any, metadata: Mapping[str, str]) -> Any:
     """Widen the ids that pandas would write like 4.000017e+06, unless the model has learned that spelling."""
-    if not is_pandas(frame) or re.search(r'"[\d.]+e\+\d+"', metadata.get("lockstep.fit", "")):
+    if not is_pandas(frame):
         return frame
     types = column_types(metadata)
-    ids = [name for name, column in frame.items() if types.get(name) in ("id", "category") and str(column.dtype).lower() == "float32"]
-    return frame.astype({name: float for name in ids if (frame[name].dropna() % 1 == 0).all()}) if ids else frame
+    ids = [name for name, dtype in frame.dtypes.items() if types.get(name) in ("id", "category") and str(dtype).lower() == "float32"]
+    if not ids or re.search(r'"[\d.]+e\+\d+"', metadata.get("lockstep.fit", "")):
+        return frame
+    return frame.astype({name: float for name in ids if (frame[name].dropna() % 1 == 0).all()})
 
 
 def _copy_rows(source: Path, file: Path, *, numbered: bool) -> dict[int, int]:

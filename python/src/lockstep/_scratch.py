@@ -19,5 +19,5 @@ def scratch() -> tempfile.TemporaryDirectory[str]:
 
 
 def in_memory(folder: Path, mounts: str) -> bool:
-    kinds = {Path(words[1].replace(r"\040", " ")): words[2] for words in map(str.split, mounts.splitlines()) if len(words) > 2}
-    return next((kinds[path] for path in (folder, *folder.parents) if path in kinds), "") in ("tmpfs", "ramfs")
+    kinds = {words[1].replace(r"\040", " "): words[2] for words in map(str.split, mounts.splitlines()) if len(words) > 2}
+    return next((kinds[name] for path in (folder, *folder.parents) if (name := path.as_posix()) in kinds), "") in ("tmpfs", "ramfs")
