@@ -45,6 +45,15 @@ type config struct {
 // that file with the overrides applied. If the folder has no tokenizer.json, Load converts the [VocabularyFiles] to the
 // tokenizer.json that transformers would save.
 func Load(folder fs.FS) (*Tokenizer, error) {
+	files, err := readFolder(folder)
+	if err != nil {
+		return nil, err
+	}
+	return FromFiles(files)
+}
+
+// readFolder returns the files from which [Load] builds the tokenizer, with the overrides applied.
+func readFolder(folder fs.FS) (map[string]string, error) {
 	files, err := readFiles(folder, append([]string{File}, OptionalFiles()...))
 	if err != nil {
 		return nil, err
@@ -54,10 +63,7 @@ func Load(folder fs.FS) (*Tokenizer, error) {
 	} else if files[File], err = convert(folder, files); err != nil {
 		return nil, err
 	}
-	if err := applyLowerCase(folder, files); err != nil {
-		return nil, err
-	}
-	return FromFiles(files)
+	return files, applyLowerCase(folder, files)
 }
 
 // readFiles returns the content of each named file, keyed by name. Files that do not exist are skipped.

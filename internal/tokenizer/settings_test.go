@@ -77,3 +77,20 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestCacheBuildsAgainOnlyAfterAChange(t *testing.T) {
+	var cache tokenizer.Cache
+	load := func(config string) *tokenizer.Tokenizer {
+		loaded, err := cache.Load(fstest.MapFS{tokenizer.File: {Data: []byte(uncasedFile)}, "tokenizer_config.json": {Data: []byte(config)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return loaded
+	}
+	if first := load(`{}`); load(`{}`) != first {
+		t.Error("the same files were built twice")
+	}
+	if got := load(`{"do_lower_case": false}`).Encode("É", tokenizer.Options{}).IDs; !slices.Equal(got, []int32{3}) {
+		t.Errorf("after a change of the configuration, got the tokens %v; want [3]", got)
+	}
+}

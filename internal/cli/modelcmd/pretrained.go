@@ -59,6 +59,7 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	d, end := display.Downloads(u.stderr())
 	defer end()
 	use.Model, use.Overrides, use.Downloads = u.path, u.job.Overrides, d
+	use.Cache = u.job.Reader.Decoding.Cache
 	if u.labeled {
 		use.Labeled = u.records
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -25,6 +26,8 @@ type Decoding struct {
 	Cache string
 	// Threads is the largest number of threads that decode images or tokenize; 0 means GOMAXPROCS.
 	Threads int
+	// Tokenizers, if not nil, lets the stages of a job share one tokenizer instead of building it again.
+	Tokenizers *tokenizer.Cache `json:"-"`
 }
 
 func (d Decoding) dir() datacache.Dir { return datacache.Dir(d.Cache) }

@@ -37,7 +37,7 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 			t.Model = s.TokenizerFile
 			t.Loaded, err = s.storedTokenizer(root, t.Input)
 		} else if t.Loaded == nil {
-			t.Loaded, err = tokenizer.Load(hub.Locate(s.Scope, root, t.Model))
+			t.Loaded, err = s.Decoding.Tokenizers.Load(hub.Locate(s.Scope, root, t.Model))
 		}
 		if err == nil {
 			err = checkTokenizer(t)

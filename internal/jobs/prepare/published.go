@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -30,6 +31,9 @@ type Use struct {
 	// generates. They have the same syntax as in job.Decode.
 	Overrides []string
 	Downloads Downloads
+	// Cache is a directory that remembers the checksums of files, or "". With it, the SHA-256 of the weights is
+	// computed only when their files have changed. A much faster CRC still verifies them whenever they are loaded.
+	Cache string
 }
 
 // Published returns a job that applies a pretrained model without training it. The job uses the model's published
@@ -38,7 +42,7 @@ type Use struct {
 // Warnings about parts of the model that lockstep does not apply are passed to u.Downloads.Notice. Callers may only use
 // the fields Spec, Inference and Train.Manifest of the result.
 func Published(ctx context.Context, u Use) (*Job, error) {
-	j, err := u.prepare(ctx)
+	j, err := u.prepare(digest.With(ctx, u.Cache))
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +104,7 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 			m.Fit.Target = append(m.Fit.Target, shard.Column{Name: label, Type: "number", Scale: 1})
 		}
 	}
+	spec.Start.Scope = spec.Start.Scope.WithIndex(digest.Index(u.Cache))
 	j := &Job{Spec: spec, Train: &Split{Manifest: m}}
 	if j.Plan, err = spec.CheckInput(dataset.InputOf(m), 1); err != nil {
 		return nil, err

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
+	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -41,7 +43,8 @@ func Published(ctx context.Context, u finetune.Use, overrides []string, download
 	if p.Output == pretrained.Tokens {
 		overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, overrides)
 	}
-	spec, err := job.Decode(u.Model, []byte(text), overrides)
+	reader := job.Reader{Decoding: dataset.Decoding{Tokenizers: new(tokenizer.Cache)}}
+	spec, err := reader.Decode(u.Model, []byte(text), overrides)
 	switch {
 	case err != nil || objective.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
 		return spec, err

@@ -126,7 +126,7 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 			return fmt.Errorf("%s reads the input %s too, with another tokenizer; give each model a column of its own", other["model"], input)
 		}
 	}
-	t, err := tokenizer.Load(e.TokenizerFiles)
+	t, err := p.Data.Decoding.Tokenizers.Load(e.TokenizerFiles)
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.Model, err)
 	}
