@@ -23,6 +23,8 @@ type File struct {
 	io.ReaderAt
 	// Delta describes the delta file. It is nil if the model is self-contained.
 	Delta *Delta
+	// Metadata holds the metadata of the file on disk. It is nil if that file is malformed, or is a pipe.
+	Metadata map[string]string
 
 	size  int64
 	files []*os.File // files holds the model or delta file, followed by any base files.
@@ -70,7 +72,10 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	if !info.Mode().IsRegular() { // A pipe can be read only once, so do not inspect its header.
 		return m, nil
 	}
-	if m.Delta, err = Read(f, m.size); err != nil {
+	// Ignore the error: if the file is malformed, the code that loads it as a model reports that.
+	own, metadata, _ := safetensors.ReadLayout(f, m.size)
+	m.Metadata = metadata
+	if m.Delta, err = deltaOf(own, metadata); err != nil {
 		return nil, err
 	}
 	if m.Delta == nil {

@@ -96,10 +96,16 @@ type Delta struct {
 
 // Read parses the header of a delta file. If the file is not a delta, Read returns nil and no error.
 func Read(f io.ReaderAt, size int64) (*Delta, error) {
-	own, metadata, err := safetensors.ReadLayout(f, size)
+	// Ignore the error: if the file is malformed, the code that loads it as a model reports that.
+	own, metadata, _ := safetensors.ReadLayout(f, size)
+	return deltaOf(own, metadata)
+}
+
+// deltaOf is like [Read], given the content of the file's header.
+func deltaOf(own []safetensors.Entry, metadata map[string]string) (*Delta, error) {
 	text, ok := metadata[metaKey]
-	if err != nil || !ok {
-		return nil, nil // If the file is malformed, the code that loads it as a model reports the error.
+	if !ok {
+		return nil, nil
 	}
 	var m manifest
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
