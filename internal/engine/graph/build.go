@@ -3,6 +3,7 @@ package graph
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/engine/schema"
@@ -75,6 +76,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 	}
 	training.markMatrices()
 	compiler{p}.compile(trainedInInt8)
+	p.trainingMemory = sync.OnceValue(func() *MemoryPlan { return p.PlanMemory(true, 0) })
 	return p, nil
 }
 

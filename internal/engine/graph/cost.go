@@ -76,7 +76,7 @@ func (p costModel) recomputedProducts() map[int]bool {
 		return nil
 	}
 	nodes := map[int]bool{}
-	for _, reader := range p.PlanMemory(true, 0).Nodes {
+	for _, reader := range p.trainingMemory().Nodes {
 		for _, i := range reader.Recompute {
 			_, nodes[i] = p.Nodes[i].Layer.(layer.LoRA)
 		}

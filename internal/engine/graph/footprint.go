@@ -132,7 +132,7 @@ func (p Footprint) directionValues() (packed, shared, perThread int) {
 // largest batch.
 func (p Footprint) BatchValues() (perRow, perLane float64) {
 	_, perRow, _ = p.mixedScratch()
-	perRow += float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
+	perRow += float64(p.trainingMemory().Size) + total64(p.Recipe.Keep)
 	for _, n := range p.Nodes {
 		perRow += float64(float64(n.Each) * total64(n.KeepInts))
 		perLane += total64(n.KeepLanes)

@@ -66,6 +66,10 @@ type Plan struct {
 	// OptimizerStart holds each parameter's optimizer state from an earlier training. It is nil if the optimizer starts
 	// afresh.
 	OptimizerStart []OptimizerStart
+
+	// trainingMemory returns PlanMemory(true, 0), which it computes only once. Planning a job asks for hundreds of
+	// memory and cost estimates, and each of them reads this layout. The result must not be modified.
+	trainingMemory func() *MemoryPlan
 }
 
 // Value is the data on one edge of the graph. Values that share memory, such as a tensor and its reshaped form, have
