@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
@@ -88,6 +89,62 @@ func TestFeaturesAreKept(t *testing.T) {
 					t.Errorf("fixed layers saw %d rows, without room %d", counts[1], counts[0])
 				}
 			})
+		}
+	}
+}
+
+// A prediction reuses the cached features of the dataset that the caller names, and no others.
+func TestPredictionsReuseFeatures(t *testing.T) {
+	for name, n := range frozenJobs() {
+		seen := 0
+		n.spec.Custom.Layers = []LayerKind{countedKind(&seen)}
+		plan := mustPlan(t, n.spec, n.in)
+		tr, b := newTrainer(t, plan, 8, 2), shuffled(n.in, 0)
+		tr.KeepFeatures(1<<20, 16, 16)
+		if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+			t.Fatal(err)
+		}
+
+		var want []float32
+		for i, c := range []struct {
+			source   exec.Source
+			computed int
+		}{{exec.UnstatedRecords, 5}, {exec.TrainingRecords, 0}, {exec.EvaluatedRecords, 5}, {exec.EvaluatedRecords, 0}, {exec.OtherRecords, 5}} {
+			seen = 0
+			err := tr.OnRecords(c.source, func() error {
+				y, err := tr.Predict(b, b.Len())
+				got := slices.Concat(y, tr.Executor().HeadInput())
+				if i == 0 {
+					want = got
+				} else if !slices.Equal(got, want) {
+					t.Errorf("%s: prediction %d differs from the first", name, i)
+				}
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if seen != c.computed {
+				t.Errorf("%s: prediction %d computed %d records, want %d", name, i, seen, c.computed)
+			}
+		}
+	}
+}
+
+func TestTrainsOnlyHead(t *testing.T) {
+	frozen := l("dense", "units", 4, "lr_factor", 0.0)
+	for name, c := range map[string]struct {
+		before []any
+		want   bool
+	}{
+		"dropout":            {l("dropout"), true},
+		"frozen batch_norm":  {l("batch_norm", "lr_factor", 0.0), true},
+		"trained dense":      {l("dense", "units", 4), false},
+		"running statistics": {l("batch_norm", "affine", false), false},
+	} {
+		plan := mustPlan(t, classSpec(1, layers(frozen, c.before, l("dense", "units", 3))), classInput(3, 5))
+		if got := plan.TrainsOnlyHead(); got != c.want {
+			t.Errorf("%s before the head: got %t, want %t", name, got, c.want)
 		}
 	}
 }

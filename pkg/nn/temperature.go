@@ -41,6 +41,22 @@ func (p *Plan) LinearHead() int {
 	return p.g.Values[p.g.Nodes[i].In[0]].Size
 }
 
+// TrainsOnlyHead reports whether training changes nothing but the model's linear head (see LinearHead). The head's
+// input for a record is then the same before and after training.
+func (p *Plan) TrainsOnlyHead() bool {
+	head := p.linearHead()
+	if head < 0 {
+		return false
+	}
+	for _, n := range p.g.Nodes[:head] {
+		// A layer without parameters can learn too, if it keeps running statistics.
+		if n.Factor > 0 && len(n.ParamIndices)+len(n.BufferIndices) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // HeadInput returns the input that the model's final linear layer got in the last Predict, with the shape (rows,
 // Plan.LinearHead). It returns nil if the model has no such layer.
 func (e *Executor) HeadInput() []float32 {

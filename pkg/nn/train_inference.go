@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
@@ -35,6 +36,16 @@ func (t *Trainer) KeepFeatures(bytes, train, test int64) {
 	t.exec.run.Cache.Allocate(t.exec.run, bytes, train, test)
 }
 
+// OnRecords runs the callback, during which Evaluate and Predict take the ids in Batch.Records to refer to the given
+// dataset. They then use the features that KeepFeatures has cached for that dataset.
+func (t *Trainer) OnRecords(source exec.Source, do func() error) error {
+	cache := &t.exec.run.Cache
+	before := cache.Source
+	cache.Source = source
+	defer func() { cache.Source = before }()
+	return do()
+}
+
 // ResetEval starts a new evaluation. It calls Evaluator.Reset.
 func (t *Trainer) ResetEval() { t.eval.Reset() }
 
@@ -64,9 +75,10 @@ func (t *Trainer) Evaluated(loss float64, metrics []float64) training.Verdict {
 // the callback, and switches back. With early stopping, these may be the best parameters instead of the latest ones.
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
-	params, cached := e.run.Params, e.run.Cache.Test
-	// Bypass the cache of frozen layers' outputs, because the callback may evaluate other records than the cached ones.
-	e.run.Params, e.run.Cache.Test = t.model(), nil
-	defer func() { e.run.Params, e.run.Cache.Test = params, cached }()
-	return do()
+	params := e.run.Params
+	e.run.Params = t.model()
+	defer func() { e.run.Params = params }()
+
+	// The callback may evaluate other records than the cached ones, so it must state which records it reads.
+	return t.OnRecords(exec.OtherRecords, do)
 }

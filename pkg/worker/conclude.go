@@ -119,7 +119,7 @@ func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, erro
 	return func(sum heldout.Sum) (*heldout.Temperature, error) {
 		of := heldOutJob(j)
 		of.SeenValidation = j.Spec.Start.Weights != "" && !j.FairStart
-		if of.RunsStart() {
+		if of.EstimatesError() {
 			start, err := startmodel.Read(j.Spec, j.Root)
 			if err != nil {
 				return nil, local("start weights: %w", err)
@@ -153,8 +153,9 @@ func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.
 // weights from before training.
 func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 	return func(l learner) heldout.Models {
-		trained := l.(*nn.Trainer).Parameters()
-		return heldout.Models{Engine: w.engine, Trained: trained, Start: func() (*nn.Parameters, error) {
+		trainer := l.(*nn.Trainer)
+		trained := trainer.Parameters()
+		return heldout.Models{Engine: w.engine, Trained: trained, Executor: trainer.Executor(), Start: func() (*nn.Parameters, error) {
 			if start := trained.WithoutLoRA(); start != nil && j.Spec.StartsAsPublished() {
 				return start, nil
 			}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -140,14 +141,23 @@ func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f
 		return local("%s data: %w", on, err)
 	}
 	defer source.Close()
-	for range on.steps {
-		batch, err := source.Next(ctx)
-		if err != nil {
-			return local("%s data: %w", on, err)
-		}
-		if err := f(batch); err != nil {
-			return fmt.Errorf("evaluation at %s: %w", g.replica.at, err)
-		}
+
+	records := exec.OtherRecords
+	if on.training {
+		records = exec.TrainingRecords
+	} else if on == g.task.epochEnd {
+		records = exec.EvaluatedRecords
 	}
-	return nil
+	return g.replica.learner.OnRecords(records, func() error {
+		for range on.steps {
+			batch, err := source.Next(ctx)
+			if err != nil {
+				return local("%s data: %w", on, err)
+			}
+			if err := f(batch); err != nil {
+				return fmt.Errorf("evaluation at %s: %w", g.replica.at, err)
+			}
+		}
+		return nil
+	})
 }

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
@@ -40,6 +41,9 @@ type learner interface {
 	// Evaluated records an evaluation result in the training state. The returned Verdict states whether the current
 	// parameters are kept as the best so far, and whether training should stop.
 	Evaluated(loss float64, metrics []float64) training.Verdict
+	// OnRecords calls the given function. During the call, Evaluate and Predict use the cached outputs of frozen layers
+	// for the records of the given dataset.
+	OnRecords(source exec.Source, do func() error) error
 	// OnModel calls the given function. During the call, evaluations use the parameters of the final model, which with
 	// early stopping may be older than the current ones.
 	OnModel(do func() error) error

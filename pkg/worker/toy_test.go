@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -224,6 +225,8 @@ func (t *toy) Evaluated(loss float64, metrics []float64) (v training.Verdict) {
 func (t *toy) Predict(*nn.Batch, int) ([]float32, error) { return nil, nil }
 
 func (t *toy) AtTemperature(_ float64, do func() error) error { return do() }
+
+func (t *toy) OnRecords(_ exec.Source, do func() error) error { return do() }
 
 func (t *toy) OnModel(do func() error) error { return do() }
 

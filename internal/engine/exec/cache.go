@@ -10,10 +10,40 @@ import (
 // fixed if it has no trained parameters, uses no random numbers, and reads only the record or other fixed layers. Its
 // output for a record is then bit-identical in every epoch, whatever else the batch contains.
 type featureCache struct {
-	train, Test *featureStore // the caches for training and for evaluation; each may be nil
-	missing     []int         // the rows of the current batch whose features are not cached
-	missed      record.Batch  // a batch of only the records whose features are not cached
+	train, test *featureStore // the caches for training and for evaluation; each may be nil
+	// Source is where the records of evaluations and predictions come from. It selects the cache that they use.
+	Source  Source
+	missing []int        // the rows of the current batch whose features are not cached
+	missed  record.Batch // a batch of only the records whose features are not cached
 }
+
+// Source identifies the dataset that the ids in Batch.Records refer to.
+type Source uint8
+
+const (
+	// UnstatedRecords is the default. Evaluations are assumed to read EvaluatedRecords, and predictions OtherRecords.
+	UnstatedRecords Source = iota
+	// TrainingRecords are the records of the training steps.
+	TrainingRecords
+	// EvaluatedRecords are the records that are evaluated after each epoch.
+	EvaluatedRecords
+	// OtherRecords are never cached.
+	OtherRecords
+)
+
+// storeFor returns the cache for the records of a pass, or nil if they have none.
+func (c *featureCache) storeFor(p *Pass) *featureStore {
+	switch {
+	case c.readsTraining(p):
+		return c.train
+	case c.Source == EvaluatedRecords, c.Source == UnstatedRecords && !p.predicts:
+		return c.test
+	}
+	return nil
+}
+
+// readsTraining reports whether a pass computes training records.
+func (c *featureCache) readsTraining(p *Pass) bool { return p.Train || c.Source == TrainingRecords }
 
 // featureStore caches the outputs of the model's leading frozen layers, called features, for either the training or the
 // test records.
@@ -49,7 +79,7 @@ func (c *featureCache) Allocate(e *Executor, bytes, train, test int64) {
 		left -= n
 		return &featureStore{slot: make(map[int64]int, n), data: make([]float32, n*each), slots: int(n)}
 	}
-	c.train, c.Test = store(train), store(test)
+	c.train, c.test = store(train), store(test)
 	c.missing, c.missed.Rows = make([]int, 0, rows), make([]int, 0, e.Mem.maxLanes+1)
 	for _, f := range e.Plan.Features {
 		column := record.Column{Offsets: make([]int, 0, rows+1)}
@@ -64,7 +94,7 @@ func (c *featureCache) Allocate(e *Executor, bytes, train, test int64) {
 
 // Clear discards all cached features, but keeps the memory.
 func (c *featureCache) Clear() {
-	for _, s := range [...]*featureStore{c.train, c.Test} {
+	for _, s := range [...]*featureStore{c.train, c.test} {
 		if s != nil {
 			clear(s.slot)
 		}
@@ -74,22 +104,22 @@ func (c *featureCache) Clear() {
 // cached returns the cache of frozen layers' outputs that applies to the current batch. It returns nil if caching is
 // off, or if the network's input x is something other than the batch's own records.
 func (n *Network) cached(x []float32) *featureStore {
-	b, s := n.S.Batch, n.S.E.Cache.train
-	if !n.Pass.Train {
-		s = n.S.E.Cache.Test
-	}
+	b := n.S.Batch
 	own := n.ReadsBatch() || len(x) > 0 && len(b.Inputs[0].F32) > 0 && &x[0] == &b.Inputs[0].F32[0]
 	if n.Number != 0 || !own || len(b.Records) < b.Len() {
 		return nil
 	}
-	return s
+	return n.S.E.Cache.storeFor(&n.Pass)
 }
 
 // Run applies the network to its input x. If the outputs of its leading frozen layers are cached, it runs those layers
 // only for the records that are missing from the cache. Unless the second argument is true, it skips a final activation
 // that is fused into the loss, such as a softmax before cross-entropy.
-func (n *Network) Run(x []float32, whole bool) {
-	e, store, b := n.S.E, n.cached(x), n.S.Batch
+func (n *Network) Run(x []float32, whole bool) { n.runWith(n.cached(x), n.S.Batch, whole) }
+
+// runWith implements Run for batch b, whose features are cached in the given store. The store may be nil.
+func (n *Network) runWith(store *featureStore, b *record.Batch, whole bool) {
+	e := n.S.E
 	n.part = allLayers
 	if store == nil {
 		n.apply(n.Plan().From, whole, allLayers)

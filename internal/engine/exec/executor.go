@@ -58,6 +58,9 @@ func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	}
 	e.Part.whole(rows)
 	e.Part.cutInputs(e.Plan, b, 0, rows)
+	if len(b.Records) >= rows {
+		e.Part.Records = b.Records[:rows]
+	}
 	e.bind(&e.Part.Batch)
 	return e.infer(0, nil)
 }
@@ -83,7 +86,11 @@ func (e *Executor) infer(from int, texts *joined) ([]float32, error) {
 		model.Pass.Mask = texts.wanted
 	}
 	clear(model.LayerLoss)
-	model.apply(from, true, allLayers)
+	if store := e.Cache.storeFor(&model.Pass); store != nil && len(e.Part.Records) > 0 {
+		model.runWith(store, &e.Part.Batch, true)
+	} else {
+		model.apply(from, true, allLayers)
+	}
 	return e.Activation(e.Plan.Nets[0].Output, &e.Part.Batch), e.Step.Err
 }
 

@@ -13,7 +13,8 @@
 //
 // A study needs one more forward pass over the held-out records. Calibrating intervals needs about 400 counts for each
 // group of forecast steps. Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start
-// weights, and 2e9 scalar multiply-adds.
+// weights, and 2e9 scalar multiply-adds. If only the head was trained, it needs one pass and no copy. These passes reuse
+// the outputs of frozen layers that training has cached.
 package heldout
 
 import (
@@ -91,6 +92,8 @@ type Accumulator struct {
 type Models struct {
 	Engine  *tensor.Engine
 	Trained *nn.Parameters
+	// Executor is the executor that runs the Predict function of Accumulator.Add.
+	Executor *nn.Executor
 	// Start returns the weights before training, or nil if they are not known.
 	Start func() (*nn.Parameters, error)
 }

@@ -64,9 +64,12 @@ func (j *Job) probes() bool {
 	return j.Train.Records <= limit && j.Plan.LinearHead() <= maxProbeFeatures && (v == nil || v.Records < enoughValidation)
 }
 
+// EstimatesError reports whether the job's calibration estimates the error rate from the training records.
+func (j *Job) EstimatesError() bool { return j.Spec.Calibrate && j.probes() && j.CanScale() }
+
 // RunsStart reports whether the job's calibration loads and runs a copy of the initial weights, in addition to the
 // trained weights.
-func (j *Job) RunsStart() bool { return j.Spec.Calibrate && j.probes() && j.CanScale() }
+func (j *Job) RunsStart() bool { return j.EstimatesError() && !j.Plan.TrainsOnlyHead() }
 
 // trainingExamples returns a sample of the training records. Each has the trained model's logits, and the last layer's
 // input features under the initial weights.
@@ -74,8 +77,13 @@ func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	e := examples{classes: j.Plan.Outputs()[0].Target.Classes, features: j.Plan.LinearHead()}
 	steps, perLane := min((probeSample-1)/j.Spec.GlobalBatch+1, j.Sampler.StepsPerEpoch(), j.Steps), j.Sampler.MaxLaneCount()
 	e.words = make([]int32, steps*j.Spec.Lanes*perLane*e.size())
-	var start *nn.Executor
+	runsStart := !j.Plan.TrainsOnlyHead()
+	var start *nn.Executor // computes the features
 	begin := func(m Models) error {
+		if !runsStart { // The trained model has the same features as the initial one.
+			start = m.Executor
+			return nil
+		}
 		params, err := m.Start()
 		if err == nil {
 			start, err = nn.NewExecutor(m.Engine, params, perLane, 1)
@@ -84,7 +92,7 @@ func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	}
 	err := sum(&Accumulator{Split: shard.Train, Steps: steps, Words: e.words, Begin: begin, Add: func(b *nn.Batch, predict Predict) error {
 		logits, err := predict(b, b.Len())
-		if err == nil {
+		if err == nil && runsStart {
 			_, err = start.Predict(b, b.Len())
 		}
 		first := (b.Step*j.Spec.Lanes + b.Lanes[0]) * perLane

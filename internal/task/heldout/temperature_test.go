@@ -83,7 +83,8 @@ func TestWhichJobsAreProbed(t *testing.T) {
 		"augment=[flip]":  true,
 		"augment=[mixup]": false,
 		"loss=null;outputs=[{from: head, loss: {cross_entropy: {ignore: 0}}}]": false,
-		"model[1].dense.units=8000": true,
+		"model[1].dense.units=8000":                                            true,
+		"groups=[{match: ['body.*'], lr_factor: 0}]":                           true,
 		"model[1].dense.units=8000;groups=[{match: ['body.*'], lr_factor: 0}]": false,
 	} {
 		spec, err := job.Decode("job.yaml", []byte(text), strings.Split(set, ";"))
@@ -92,7 +93,7 @@ func TestWhichJobsAreProbed(t *testing.T) {
 		}
 		image := []nn.Feature{{Name: "input", Value: nn.Value{Shape: []int{3, 160, 160}}}}
 		plan, err := spec.CheckInput(nn.Input{Features: image, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 3}}}, 1)
-		if err != nil || (&Job{Spec: spec, Plan: plan, Train: &shard.Manifest{Records: 8}}).RunsStart() != want {
+		if err != nil || (&Job{Spec: spec, Plan: plan, Train: &shard.Manifest{Records: 8}}).EstimatesError() != want {
 			t.Errorf("%s: want %t; %v", set, want, err)
 		}
 	}
