@@ -1,0 +1,110 @@
+"""Times lockstep's default job with a frozen ViT, beside the same work in PyTorch with bfloat16 autocast.
+
+    python bench/frozen_photos.py LOCKSTEP FOLDER [--pairs N] [--set FIELD=VALUE]...
+
+FOLDER has one subfolder of JPEG files for each class. Each run is a new process that uses all cores, and is timed from
+its start until it has written the model. lockstep starts with empty caches. PyTorch computes the features of every photo
+once, and trains a linear head on them for as many epochs as lockstep. The programs hold out different test photos, so
+their accuracies are only roughly comparable.
+"""
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from typing import Any
+
+MODEL = "google/vit-base-patch16-224"
+BATCH, SIDE = 32, 224
+# PyTorch computes the features of this many photos at once.
+FEATURE_BATCH = 16
+
+
+def train_in_pytorch(folder: Path, epochs: int, out: Path) -> float:
+    """Train a head on the frozen network, save the whole model, and return its test accuracy."""
+    import numpy as np
+    import torch
+    from PIL import Image
+    from safetensors.torch import save_file
+    from transformers import ViTModel
+
+    files = sorted(folder.glob("*/*.jpg"))
+    classes = sorted({file.parent.name for file in files})
+    y = torch.tensor([classes.index(file.parent.name) for file in files])
+    network = ViTModel.from_pretrained(MODEL, add_pooling_layer=False, local_files_only=True).eval()
+
+    batches = []
+    with torch.no_grad(), torch.autocast("cpu", torch.bfloat16):
+        for start in range(0, len(files), FEATURE_BATCH):
+            images = [Image.open(file).convert("RGB") for file in files[start : start + FEATURE_BATCH]]
+            pixels = np.stack([image.resize((SIDE, SIDE), Image.Resampling.BILINEAR) for image in images])
+            inputs = torch.from_numpy(pixels).permute(0, 3, 1, 2) / 127.5 - 1
+            batches.append(network(inputs).last_hidden_state[:, 0].float())
+    x = torch.cat(batches)
+
+    torch.manual_seed(0)
+    order = torch.randperm(len(x))
+    test, train = order[: len(x) // 5], order[len(x) // 5 :]
+    head = torch.nn.Linear(x.shape[1], len(classes))
+    optimizer = torch.optim.AdamW(head.parameters(), lr=0.005)
+    for _ in range(epochs):
+        for rows in train[torch.randperm(len(train))].split(BATCH):
+            optimizer.zero_grad()
+            torch.nn.functional.cross_entropy(head(x[rows]), y[rows]).backward()
+            optimizer.step()
+
+    save_file(network.state_dict() | head.state_dict(prefix="head."), out)
+    return float((head(x[test]).argmax(1) == y[test]).float().mean())
+
+
+def timed(command: list[str]) -> tuple[float, Any]:
+    """Run a command in an empty folder, and return its seconds and the JSON value on its last line."""
+    with tempfile.TemporaryDirectory() as work:
+        env = os.environ | {"LOCKSTEP_HOME": work, "LOCKSTEP_DATA_CACHE": f"{work}/cache", "HF_HUB_OFFLINE": "1"}
+        start = time.perf_counter()
+        done = subprocess.run(command, cwd=work, env=env, capture_output=True, text=True, check=False)
+        seconds = time.perf_counter() - start
+    if done.returncode != 0:
+        sys.exit(f"{' '.join(command)} failed:\n{done.stderr}")
+    return seconds, json.loads(done.stdout.splitlines()[-1])
+
+
+def compare(lockstep: Path, folder: Path, pairs: int, settings: list[str]) -> None:
+    """Run both programs in turns, and print a table of their times."""
+    job = [str(folder), "--model", f"hf://{MODEL}", "--json", *(f"--set={setting}" for setting in settings)]
+    # Validating downloads the model, and loads it into the page cache for both programs.
+    plan = subprocess.run([lockstep, "validate", *job], stdout=subprocess.PIPE, check=True)
+    epochs = json.loads(plan.stdout)["epochs"]
+
+    print("| lockstep, s | PyTorch, s | Speedup | Accuracy, lockstep | Accuracy, PyTorch |")
+    print("| ---: | ---: | ---: | ---: | ---: |")
+    speedups = []
+    for _ in range(pairs):
+        ours, result = timed([str(lockstep), "train", *job, "--out", "model.safetensors"])
+        theirs, accuracy = timed([sys.executable, __file__, str(lockstep), str(folder), "--pytorch", str(epochs)])
+        speedups.append(theirs / ours)
+        print(f"| {ours:.1f} | {theirs:.1f} | {speedups[-1]:.2f} | {result['metrics']['accuracy']:.3f} | {accuracy:.3f} |", flush=True)
+    print(f"\nThe median speedup is {statistics.median(speedups):.2f}.")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("lockstep", type=Path, help="the path of the program")
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--pairs", type=int, default=3, help="the number of runs of each program")
+    parser.add_argument("--set", action="append", default=[], help="a change to lockstep's job")
+    parser.add_argument("--pytorch", type=int, metavar="EPOCHS", help="train only in PyTorch, for this many epochs")
+    args = parser.parse_args()
+    if args.pytorch:
+        print(train_in_pytorch(args.folder, args.pytorch, Path("model.safetensors")))
+    else:
+        compare(args.lockstep.resolve(), args.folder.resolve(), args.pairs, args.set)
+
+
+if __name__ == "__main__":
+    main()
