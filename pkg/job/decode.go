@@ -166,8 +166,14 @@ func (d *decoder) spec() *Spec {
 		Schedule: d.Node("schedule"), Metrics: d.Nodes("metrics"), Seed: s.Seed, Lanes: s.Lanes, InTurns: s.Workers.Records > 0, Exact: s.Exact,
 		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
-		Int8:         d.Text("precision") == "int8",
-		Mixed:        d.Text("precision") == "mixed",
+	}
+	switch d.Text("precision") {
+	case "int8":
+		s.Net.Int8 = true
+	case "int8_training":
+		s.Net.Int8, s.Net.Int8OnlyInTraining = true, true
+	case "mixed":
+		s.Net.Mixed = true
 	}
 	s.Net.Model, s.Pretrained = d.model()
 	if hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {

@@ -24,6 +24,7 @@ func features() []feature {
 		{14, hasSplitField("column")},
 		{14, hasSplitField("copies")},
 		{14, stratifiesGroups},
+		{14, func(s *Spec) bool { return s.Net.Int8OnlyInTraining }},
 		{14, func(s *Spec) bool { return s.Data.Rules() >= int(rules.CleanedChats) }},
 	}
 }

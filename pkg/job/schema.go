@@ -63,10 +63,11 @@ func Schema() []nn.Field {
 		{Name: "gradients", Type: nn.TypeText, Default: "int32", Values: []string{"int32", "int16", "int8", "int4"},
 			Summary: "the integer type to which gradients are quantized for the all-reduce. Compared with `int32`, the types `int16`, `int8` and " +
 				"`int4` cut the network traffic to about a half, a quarter and a seventh. They require `arithmetic: exact`"},
-		{Name: "precision", Type: nn.TypeText, Default: "float32", Values: []string{"float32", "int8", "mixed"},
+		{Name: "precision", Type: nn.TypeText, Default: "float32", Values: []string{"float32", "int8", "int8_training", "mixed"},
 			Summary: "the number format of matrix products. `int8` saves memory and time by quantizing the weights and inputs of frozen dense, " +
-				"attention and conv2d layers. `mixed` also uses int8 products in wide trained layers, whose weights stay in float32. lockstep chooses `mixed` " +
-				"by default for some wide transformers, if they are pretrained or the job has `scale`"},
+				"attention and conv2d layers. `int8_training` does so only in the training steps, and evaluates and predicts in float32. `mixed` is like " +
+				"`int8`, but also uses int8 products in wide trained layers, whose weights stay in float32. For most wide transformers, lockstep chooses " +
+				"`mixed` by default, or `int8_training` if they are frozen"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},
 		{Name: "augment", Type: nn.TypeAugmentations, Summary: "data augmentation, which changes a training record at random each time the record is used"},
 		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the network, as a list of layers in the order of computation, or `auto` to " +

@@ -34,7 +34,7 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	}
 	out := huggingface.Model{Name: m.Name(), Job: m.parts.Job, Fit: m.parts.Data.Fit, Tensors: tensors,
 		Head: m.heads[0].meaning(m.parts.Data), Adapter: o.Adapter, Base: o.Base, Difference: measured}
-	out.Quantized = out.Job.Net.Int8 || out.Job.Net.Mixed && m.parts.Plan.Int8Weights() > 0
+	out.Quantized = out.Job.Net.Int8 && !out.Job.Net.Int8OnlyInTraining || out.Job.Net.Mixed && m.parts.Plan.Int8Weights() > 0
 	if table, ok := m.parts.Job.Data.Options.(*dataset.CSV); ok && table.Prompts != nil {
 		out.Prompts = m.Prompts()
 	}

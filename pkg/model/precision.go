@@ -25,10 +25,12 @@ const (
 	Int8    = "int8"
 )
 
-// planIn returns the network converted to the given precision, which is Float32, Int8, or "" to keep the precision of
-// training.
+// planIn returns the network converted to the given precision, which is Float32, Int8, or "" for the precision in which
+// the training job evaluated it.
 func (p Parts) planIn(precision string) (*nn.Plan, error) {
 	switch trainedInInt8 := p.Plan.Int8Weights() > 0; {
+	case p.Job != nil && p.Job.Net.Int8OnlyInTraining && slices.Contains([]string{"", Float32, Int8}, precision):
+		return p.Plan.WithInt8(precision == Int8)
 	case precision == "", precision == Int8 && trainedInInt8, precision == Float32 && !trainedInInt8:
 		return p.Plan, nil
 	case precision == Float32:

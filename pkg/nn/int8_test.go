@@ -54,6 +54,44 @@ func trainRanks(t *testing.T, from, to int, ranks ...*Trainer) {
 	}
 }
 
+// With Int8OnlyInTraining, a network trains exactly as in int8, but evaluates and predicts exactly as in float32.
+func TestInt8OnlyInTraining(t *testing.T) {
+	eachInt8Network(t, func(t *testing.T, network func(bool) (Spec, Input)) {
+		spec, in := network(true)
+		quantized := newTrainer(t, mustPlan(t, spec, in), 8, 2)
+		spec.Int8OnlyInTraining = true
+		tr := newTrainer(t, mustPlan(t, spec, in), 8, 2)
+		trainRanks(t, 0, 2, quantized)
+		trainRanks(t, 0, 2, tr)
+		sameState(t, quantized, tr)
+
+		spec, _ = network(false)
+		plain := newTrainer(t, mustPlan(t, spec, in), 8, 2)
+		if err := plain.SetState(tr.State()); err != nil {
+			t.Fatal(err)
+		}
+		results := func(tr *Trainer) ([]float32, []int32) {
+			b := makeBatch(in, 9, 3, 2)
+			tr.ResetEval()
+			if err := tr.Evaluate(b); err != nil {
+				t.Fatal(err)
+			}
+			y, err := tr.Predict(b, b.Len())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return y, tr.EvalStats()
+		}
+		wantY, wantStats := results(plain)
+		if y, stats := results(tr); !slices.Equal(y, wantY) || !slices.Equal(stats, wantStats) {
+			t.Errorf("got the outputs %v and the statistics %v, want %v and %v as in float32", y, stats, wantY, wantStats)
+		}
+		if y, _ := results(quantized); slices.Equal(y, wantY) {
+			t.Error("int8 predicts like float32, so the test proves nothing")
+		}
+	})
+}
+
 func TestInt8ChoosesFrozenProducts(t *testing.T) {
 	plan := int8Plan(t, true)
 	if want := []string{"0.weight", "1.in_proj_weight", "1.out_proj.weight", "3.weight", "5.weight", "7.weight"}; !slices.Equal(plan.Int8Tensors(), want) {

@@ -113,11 +113,11 @@ func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.with(p.g.Outl
 // Int8Weights returns the number of weights that are stored and multiplied in int8. See Spec.Int8.
 func (p *Plan) Int8Weights() int { return p.g.Precision().Int8Weights() }
 
-// Int8Tensors returns the names of the tensors that are stored in int8. Only these tensors can leave their original
-// data in a file, through Tensor.Stream.
+// Int8Tensors returns the names of the tensors that are read only in int8. Only these tensors can leave their
+// original data in a file, through Tensor.Stream.
 func (p *Plan) Int8Tensors() (names []string) {
 	for _, prm := range p.g.Params {
-		if prm.Int8 {
+		if p.g.Precision().OnlyInt8(&prm) {
 			names = append(names, prm.FullName)
 		}
 	}

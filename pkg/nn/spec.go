@@ -63,6 +63,9 @@ type Spec struct {
 	// weights and their inputs. Model files keep the original weights. It is an error if the network has no such
 	// layers.
 	Int8 bool
+	// Int8OnlyInTraining limits Int8 to the records of the training steps. Evaluation and inference use the original
+	// weights, which therefore stay in memory beside the quantized ones.
+	Int8OnlyInTraining bool
 	// Mixed enables mixed-precision training. Wide trained layers then use int8 for the matrix products of the forward
 	// pass, of the input gradient and of the weight gradient. Dense and attention layers keep the weight gradient in
 	// float32 if a lane has few rows. The weights, the optimizer, evaluation and inference stay in float32.
@@ -92,7 +95,7 @@ func (s *Spec) forGraph() graph.Spec {
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
-		OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions, Prefix: s.Prefix}
+		Int8OnlyInTraining: s.Int8OnlyInTraining, OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions, Prefix: s.Prefix}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting

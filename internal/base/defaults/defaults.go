@@ -138,6 +138,11 @@ type Table struct {
 	// LimitsMixed restricts the automatic choice of mixed precision as release 0.7 did. A pretrained model must belong
 	// to one of six families, and a step must have many tokens. Otherwise a probe of the model's weights decides.
 	LimitsMixed bool
+	// MixesOwnLayers allows mixed precision for every transformer whose layers the user wrote. Otherwise such a job
+	// gets it only if it is planned for a cluster.
+	MixesOwnLayers bool
+	// QuantizesFrozen allows the precision int8_training for a job that trains new layers on a frozen transformer.
+	QuantizesFrozen bool
 	// SkipsUnreadPositions lets every mixed-precision job with sequence pooling skip the positions that the pooling
 	// never reads. It does so by giving the job version 10 of the numerics (see edition.UnreadPositions). Otherwise
 	// only jobs with outlier channels get that version.
@@ -283,6 +288,8 @@ func (v Version) Table() Table {
 		t.UnifiesAutoJobs = true
 		t.DataRules = rules.CleanedChats
 		t.KnowsPrompts = true
+		t.MixesOwnLayers = true
+		t.QuantizesFrozen = true
 	}
 	return t
 }

@@ -32,7 +32,7 @@ func (u *modelUse) inheritPrecision(f *model.File) {
 	trained, err := f.Job(u.job.Reader, nil)
 	// If the training job cannot be read, there is no precision to inherit. That is not an error, because old model
 	// files do not contain their job.
-	if err != nil || !trained.Net.Int8 && !trained.Net.Mixed {
+	if err != nil || trained.Net.Int8OnlyInTraining || !trained.Net.Int8 && !trained.Net.Mixed {
 		return
 	}
 	name := model.Int8

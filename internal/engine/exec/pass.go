@@ -94,6 +94,10 @@ func (p *Pass) setRows(of *graph.Value) {
 	e, v := p.E, p.view()
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
 	v.Values, v.BF16, v.Int8, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Int8, p.Params.Buffers
+	// The search for outlier channels belongs to training too, although it makes predictions.
+	if e.Plan.Spec.Int8OnlyInTraining && !e.Cache.readsTraining(p) && v.Room.WatchInput == nil {
+		v.Int8 = e.noInt8
+	}
 	v.Packed, v.Outliers = p.Params.Packed, p.Params.Outliers
 	v.Engine, v.Share = e.Eng, nil
 	if e.Back != nil {

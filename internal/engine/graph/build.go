@@ -102,6 +102,7 @@ func (p compiler) compile(trainedInInt8 bool) {
 func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 	spec := p.Spec
 	spec.Int8, spec.Mixed = frozen, false
+	spec.Int8OnlyInTraining = false
 	return p.rebuild(spec, trained)
 }
 
@@ -109,6 +110,7 @@ func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 func (p *Plan) WithMixed() (*Plan, error) {
 	spec := p.Spec
 	spec.Int8, spec.Mixed = true, true
+	spec.Int8OnlyInTraining = false
 	return p.rebuild(spec, false)
 }
 

@@ -238,7 +238,7 @@ func (p Footprint) weightBytes(prm *Param) (bytes float64) {
 	}
 	switch start := p.Start[prm.FullName]; {
 	// The original weights stay in their file, so only the int8 form takes memory.
-	case prm.Shared && prm.Int8 && (p.IsOutline && !prm.filters || start.Stream != nil):
+	case prm.Shared && p.Precision().OnlyInt8(prm) && (p.IsOutline && !prm.filters || start.Stream != nil):
 		return bytes
 	case prm.Shared && start.BF16 != nil:
 		return bytes + float64(2*float64(prm.Size()))

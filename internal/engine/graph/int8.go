@@ -40,6 +40,10 @@ func (p Precision) inInt8(n *Node) bool {
 	return len(n.ParamIndices) > 0 && p.Params[n.ParamIndices[0]].Int8
 }
 
+// OnlyInt8 reports whether layers read nothing but the int8 form of a parameter, so that its original values can stay
+// in their file.
+func (p Precision) OnlyInt8(prm *Param) bool { return prm.Int8 && !p.Spec.Int8OnlyInTraining }
+
 // Int8Weights returns the number of weights that are stored in int8.
 func (p Precision) Int8Weights() (n int) {
 	for _, prm := range p.Params {

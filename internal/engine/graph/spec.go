@@ -22,6 +22,7 @@ type Spec struct {
 	Lanes, GlobalBatch                   int
 	GradientBits                         int
 	Tested, InTurns, Exact, Int8, Mixed  bool
+	Int8OnlyInTraining                   bool
 	OutlierChannels, SkipUnreadPositions bool
 	Prefix                               []int32
 }

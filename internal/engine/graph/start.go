@@ -83,7 +83,7 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 func (p *Plan) loadStreams(tensors map[string]Tensor) (err error) {
 	stays := map[string]bool{}
 	for _, prm := range p.Params {
-		stays[prm.FullName] = prm.Int8
+		stays[prm.FullName] = p.Precision().OnlyInt8(&prm)
 	}
 	for name, t := range tensors {
 		if !stays[name] {

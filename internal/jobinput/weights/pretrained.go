@@ -61,7 +61,7 @@ const (
 // depthFor returns how much of the weight files must be read into memory to train the given network. A network with
 // int8 weights streams them from their files.
 func depthFor(plan *nn.Plan) depth {
-	if plan.Int8Weights() > 0 {
+	if len(plan.Int8Tensors()) > 0 {
 		return withStreams
 	}
 	return withElements

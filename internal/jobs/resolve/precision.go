@@ -1,6 +1,7 @@
 package resolve
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,12 @@ const (
 	// maxGradientError is the largest relative gradient error (see package mixedprobe) at which mixed precision is
 	// still the default. ModernBERT lies above this limit, and all other measured models lie below it.
 	maxGradientError = 0.3
+	// maxFeatureError is the largest relative error of a frozen model's features at which int8_training is still the
+	// default.
+	maxFeatureError = 0.1
+	// maxQuantizedFrozen is the largest number of frozen weights that get int8_training by default. That precision keeps
+	// an int8 copy beside each weight, which should not decide whether a job fits into memory.
+	maxQuantizedFrozen = 500e6
 )
 
 // leavesPrecisionOpen reports whether resolving may choose the job's precision. The job's pretrained models must
@@ -29,14 +36,19 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	// A job with starting weights continues a trained model or a PyTorch module, so its precision is left alone.
 	case spec.Has("precision"), spec.Start.Weights != "":
 		return false
-	case len(spec.Pretrained) == 0:
-		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
+	case len(spec.Pretrained) > 0:
+		return !defaults.Of(spec).EndsDefaults()
+	case spec.NeedsPlan() && len(spec.Scale.Adjust) > 0:
+		return true
 	}
-	return !defaults.Of(spec).EndsDefaults()
+	// Searching the text rules out most jobs before their data are read. suitsMixed examines the actual layers.
+	return mixesOwnLayers(spec) && !defaults.Of(spec).EndsDefaults() && bytes.Contains(spec.Canonical(), []byte("attention"))
 }
 
-// precision chooses mixed precision for a wide transformer, unless int8 products would distort the gradient of its
-// pretrained weights.
+func mixesOwnLayers(spec *job.Spec) bool { return markOf(spec).Version.Table().MixesOwnLayers }
+
+// precision chooses int8 products for a wide transformer, unless they would distort the gradient of its pretrained
+// weights, or its features if it is frozen.
 func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
 		return r.spec, nil
@@ -45,21 +57,25 @@ func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !j.suitsMixed() {
+
+	precision, probed, limit := "mixed", "a test gradient", maxGradientError
+	if r.defaults().QuantizesFrozen && j.suitsInt8Training() {
+		precision, probed, limit = "int8_training", "test features", maxFeatureError
+	} else if !j.suitsMixed() {
 		return r.spec, nil
 	}
 
-	d, precision := r.draft(), "mixed"
+	d := r.draft()
 	if len(d.Pretrained) > 0 && !limitsMixed(r.spec) {
-		measured, err := r.gradientError(ctx, j)
+		measured, err := r.int8Error(ctx, j)
 		if err != nil {
 			return nil, err
 		}
-		if measured > maxGradientError {
+		d.Because("precision", "int8 products change %s of the pretrained model by %s; the limit for %s is %s",
+			probed, percentOff(measured), precision, percentOff(limit))
+		if measured > limit {
 			precision = "float32"
 		}
-		d.Because("precision", "int8 products change a test gradient of the pretrained model by %s; the limit for mixed is %s",
-			percentOff(measured), percentOff(maxGradientError))
 	}
 	d.Set("precision", precision)
 	return d.Apply()
@@ -88,8 +104,28 @@ func (j *Fitted) suitsMixed() bool {
 		return false
 	case limitsMixed(j.Spec):
 		return j.withinLimitsOf07(mixed)
+	// The job's own frozen layers would predict in int8, and so differ from its exports.
+	case len(j.Spec.Pretrained) == 0 && mixesOwnLayers(j.Spec) && mixed.Plan.Int8Weights() > 0:
+		return false
 	}
 	return !j.convolutional() && (mixed.Plan.MixedWeights() > 0 || hasMode(j.Spec, pretrained.LoRA))
+}
+
+// suitsInt8Training reports whether the job's pretrained models are all frozen, wide transformers of moderate size.
+func (j *Fitted) suitsInt8Training() bool {
+	models := j.Spec.Pretrained
+	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
+	if len(models) == 0 || slices.ContainsFunc(models, trained) || limitsMixed(j.Spec) {
+		return false
+	}
+	width, _ := j.attention()
+	return width >= minMixedWidth && !j.convolutional() && j.Plan.Parameters()-j.Plan.Trained() <= maxQuantizedFrozen && j.hasFrozenMatrices()
+}
+
+// hasFrozenMatrices reports whether int8 would apply to any of the job's weights.
+func (j *Fitted) hasFrozenMatrices() bool {
+	quantized, err := j.Plan.WithInt8(true)
+	return err == nil && quantized.Int8Weights() > 0
 }
 
 func hasMode(spec *job.Spec, mode pretrained.Mode) bool {
@@ -117,25 +153,31 @@ func (j *Fitted) attention() (width int, tokens float64) {
 	return width, tokens
 }
 
-// RefusedMixed reports whether the job was given float32 as its default precision because the int8 products of mixed
-// precision would distort its gradient.
+// RefusedMixed reports whether the job was given float32 as its default precision because int8 products would
+// distort its gradient or its features.
 func RefusedMixed(spec *job.Spec) bool {
 	chosen := defaults.Of(spec).Chosen["precision"]
 	return chosen.Origin == defaults.Default && chosen.Value == "float32"
 }
 
-// PrecisionNote returns a note for the user if resolving has chosen or rejected mixed precision, and otherwise an empty
+// PrecisionNote returns a note for the user if resolving has chosen or rejected int8 products, and otherwise an empty
 // string.
 func PrecisionNote(spec *job.Spec, plan *nn.Plan) string {
 	if RefusedMixed(spec) {
 		return "precision: float32, because " + defaults.Of(spec).Chosen["precision"].Reason
 	}
-	if defaults.Of(spec).Chosen["precision"].Origin != defaults.Default || !spec.Net.Mixed {
+	var chosen string
+	switch {
+	case defaults.Of(spec).Chosen["precision"].Origin != defaults.Default:
 		return ""
+	case spec.Net.Int8OnlyInTraining:
+		chosen = "int8_training, which is faster: the frozen weights are multiplied in int8, except in evaluations and predictions"
+	case !spec.Net.Mixed:
+		return ""
+	case plan.Int8Weights() > 0:
+		chosen = "mixed, which is faster: the frozen weights are multiplied in int8, also in predictions"
+	default:
+		chosen = "mixed, which trains this network faster with int8 products"
 	}
-	effect := "trains this network faster with int8 products"
-	if plan.Int8Weights() > 0 {
-		effect = "is faster: the frozen weights are multiplied in int8, also in predictions"
-	}
-	return "precision: mixed, which " + effect + "; " + remedy.Set("precision", "float32") + " turns that off"
+	return "precision: " + chosen + "; " + remedy.Set("precision", "float32") + " turns that off"
 }

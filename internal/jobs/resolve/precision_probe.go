@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve/mixedprobe"
+	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -13,9 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// gradientError returns the largest relative gradient error that mixed precision causes in any of the job's pretrained
-// models.
-func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64, err error) {
+// int8Error returns the largest relative error that int8 products cause in any of the job's pretrained models. That is
+// the error of the features for a frozen model, and the error of the gradient for any other.
+func (r *resolver) int8Error(ctx context.Context, j *Fitted) (worst float64, err error) {
 	for _, p := range r.spec.Pretrained {
 		if p.Tie != "" {
 			continue
@@ -30,24 +31,29 @@ func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64,
 			if _, _, damaged := weights.Outline(j.Spec, r.root, j.Plan, j.Data.Train); damaged != nil {
 				return 0, r.spec.Explain(damaged)
 			}
-			return 0, r.spec.Explain(fieldError{p.Path, fmt.Errorf("%s: cannot test mixed precision: %w; name a precision to skip the test", p.Model, err)})
+			return 0, r.spec.Explain(fieldError{p.Path, fmt.Errorf("%s: cannot test int8 products: %w; name a precision to skip the test", p.Model, err)})
 		}
 		worst = max(worst, measured.Error)
 	}
 	return worst, nil
 }
 
-// probe measures the gradient error that mixed precision causes in one pretrained model. The result is cached by the
+// probe measures the error that int8 products cause in one pretrained model. The result is cached by the
 // checksum of the weights.
 func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedprobe.Result, err error) {
 	decoding := r.spec.Data.Decoding
 	scope := r.spec.Start.Scope.WithIndex(digest.Index(decoding.Cache))
 	model := mixedprobe.Model{Files: hub.LocateAdapted(scope, r.root, p.Model, p.Base), Config: p.Config}
+	model.Frozen = p.Mode == pretrained.Frozen
 	tokens := r.tokenizerOf(p)
 	model.Tokenizer = tokens.Loaded
 
 	cache := datacache.Dir(decoding.Cache)
-	key := func(sha256 string) string { return datacache.Key("mixed probe", sha256, p.Config, tokens.SHA256) }
+	kind := "mixed probe"
+	if model.Frozen {
+		kind = "feature probe"
+	}
+	key := func(sha256 string) string { return datacache.Key(kind, sha256, p.Config, tokens.SHA256) }
 	if cache.Get(key(p.SHA256), &measured) {
 		return measured, nil
 	}

@@ -53,12 +53,17 @@ func TestDefaultPrecision(t *testing.T) {
 		{"a lane for each record", wide, classifier, "model.mode=full global_batch=32 lanes=32", true},
 		{"too few rows for any layer", wide, tunedLlama, "model.mode=full data.length=8 global_batch=8", false},
 		{"classifier", wide, classifier, "", true},
-		{"frozen, as published models are", wide, classifier, "model.mode=frozen", false},
+		{"frozen in 0.11", wide, classifier, "model.mode=frozen version=0.11", false},
 		{"narrow", narrow, tunedLlama, "", false},
 		{"another family", qwen, tunedLlama, "", true},
 		{"named", wide, tunedLlama, "precision=float32", false},
 		{"named int8", wide, tunedLlama, "precision=int8", false},
-		{"own layers", wide, ownGPT, "", false},
+		{"own layers without a version", wide, ownGPT, "", false},
+		{"own layers", wide, ownGPT, "version=0.12", true},
+		{"own layers in 0.11", wide, ownGPT, "version=0.11", false},
+		{"own layers, narrow", wide, ownGPT, "version=0.12 model[0].embedding=256", false},
+		{"own layers, named", wide, ownGPT, "version=0.12 precision=float32", false},
+		{"own layers, partly frozen", wide, ownGPT + "groups: [{match: '2.*', lr_factor: 0}]\n", "version=0.12", false},
 		{"planned", wide, ownGPT, "scale.machines=2", true},
 		{"planned before", wide, ownGPT, "scale.machines=2 scale.planned=2", false},
 		{"planned without attention", wide, ownGPT, "scale.machines=2 model[1]=relu", false},
@@ -87,6 +92,30 @@ func TestDefaultPrecision(t *testing.T) {
 			if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, stored.Canonical()) {
 				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, stored.Canonical(), again)
 			}
+		}
+	}
+}
+
+func TestFrozenTransformersTrainInInt8(t *testing.T) {
+	tier.From(t, tier.CI)
+	wide, narrow, sensitive := llamaRoot(t, 384, false), llamaRoot(t, 192, false), llamaRoot(t, 384, false)
+	addOutliers(t, sensitive)
+	for _, c := range []struct{ name, root, sets, want string }{
+		{"wide", wide, "", "int8_training"},
+		{"named", wide, "precision=int8", "int8"},
+		{"named float32", wide, "precision=float32", "float32"},
+		{"narrow", narrow, "", "float32"},
+		{"inaccurate in int8", sensitive, "", "float32"},
+	} {
+		j := resolveScaled(t, c.root, decode(t, classifier, strings.Fields("model.mode=frozen "+c.sets)...))
+		if got := j.Spec.Value("precision"); got != c.want {
+			t.Errorf("%s: the precision is %v, want %s; notes %q", c.name, got, c.want, j.Notes())
+		}
+
+		stored, err := job.Decode("stored.yaml", resolve.Text(j.Spec), nil)
+		noError(t, err)
+		if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
+			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, j.Spec.Canonical(), again)
 		}
 	}
 }

@@ -294,7 +294,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 // NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be
 // chosen by reading its data.
 func NeedsData(spec *job.Spec) bool {
-	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec)
+	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec) || leavesPrecisionOpen(spec)
 }
 
 // object and list are the mappings and lists of a job file.

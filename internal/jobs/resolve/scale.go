@@ -217,8 +217,8 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 
 	c.unplanned = &draft.Draft{Spec: r.spec}
 	c.unplanned.Replace("scale", nil)
-	if len(r.spec.Pretrained) == 0 && r.spec.Start.Weights == "" && !r.given.Has("precision") {
-		c.unplanned.Replace("precision", nil) // A job that trains from scratch gets mixed precision only with a plan.
+	if len(r.spec.Pretrained) == 0 && r.spec.Start.Weights == "" && !r.given.Has("precision") && !r.defaults().MixesOwnLayers {
+		c.unplanned.Replace("precision", nil) // The job has got mixed precision only because of the plan.
 	}
 
 	d := &draft.Draft{Spec: c.job.Spec}

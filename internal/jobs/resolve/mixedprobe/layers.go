@@ -106,7 +106,11 @@ func (d *dense) multiply(eng *tensor.Engine, c, a, w []float32, g tensor.Gemm) {
 			g.Outliers.Weights = append(g.Outliers.Weights, w[unit*d.in+channel])
 		}
 	}
-	eng.GemmInt8Mixed(c, a, matrix, g)
+	if d.net.frozen {
+		eng.GemmInt8(c, a, matrix, g)
+	} else {
+		eng.GemmInt8Mixed(c, a, matrix, g)
+	}
 }
 
 // largestChannels returns the columns of x with the greatest norms, in ascending order.
@@ -153,19 +157,41 @@ func (e *embedding) Forward(p *nn.Pass) {
 // Backward implements nn.Layer.
 func (*embedding) Backward(*nn.Pass) {}
 
-// randomGradient is a layer that replaces the model's head and loss. Its backward pass sends fixed noise into the
-// backbone as the gradient.
-type randomGradient struct{}
+// head is a layer that replaces the model's head and loss. Its forward pass compares the outputs of a frozen backbone.
+// Its backward pass sends fixed noise into the backbone as the gradient.
+type head struct {
+	net      *network
+	channels int
+	exact    []float32 // the backbone's output in float32, of shape (channels, rows)
+}
 
-func (r randomGradient) fit(s *nn.Site) nn.Fitted {
-	return nn.Fitted{Layer: r, Out: withLastAxis(s.In[0].Shape, 1), Sequence: nn.PerPosition}
+func (h *head) fit(s *nn.Site) nn.Fitted {
+	shape := s.In[0].Shape
+	h.channels = shape[len(shape)-1]
+	return nn.Fitted{Layer: h, Out: withLastAxis(shape, 1), Sequence: nn.PerPosition}
 }
 
 // Forward implements nn.Layer.
-func (randomGradient) Forward(p *nn.Pass) { clear(p.Y()) }
+func (h *head) Forward(p *nn.Pass) {
+	clear(p.Y())
+	if !h.net.frozen || h.net.phase == choosing {
+		return
+	}
+
+	rows := len(p.X(0)) / h.channels
+	output := make([]float32, len(p.X(0)))
+	p.Engine().Transpose(output, p.X(0), rows, h.channels)
+	if h.net.phase == exact {
+		h.exact = output
+		return
+	}
+	for at := 0; at < len(output); at += rows {
+		h.net.errors = append(h.net.errors, relativeError(output[at:][:rows], h.exact[at:][:rows]))
+	}
+}
 
 // Backward implements nn.Layer.
-func (randomGradient) Backward(p *nn.Pass) { copy(p.DX(0), noise(len(p.DX(0)))) }
+func (*head) Backward(p *nn.Pass) { copy(p.DX(0), noise(len(p.DX(0)))) }
 
 func withLastAxis(shape []int, size int) []int {
 	return slices.Concat(shape[:len(shape)-1], []int{size})

@@ -22,8 +22,9 @@ type network struct {
 	// outputs of all dense layers for one record.
 	rows, activations int
 
+	frozen bool // see Model.Frozen
 	phase  phase
-	errors []float64 // relative gradient error of each dense layer
+	errors []float64 // relative gradient error of each dense layer, or the error of each channel of a frozen model
 	err    error     // first error from reading a weight file
 
 	reads, allReads int64 // number of matrix reads so far and in total, for progress reports
@@ -46,14 +47,17 @@ func (n *network) plan(layers []nn.Node) (*nn.Plan, error) {
 		switch node.Kind {
 		case "dense":
 			node = custom(node, (&dense{net: n, fields: node.Fields, weight: n.addMatrix(node)}).fit)
-			n.allReads += forwardPasses + backwardPasses
+			n.allReads += forwardPasses
+			if !n.frozen {
+				n.allReads += backwardPasses
+			}
 		case "embedding":
 			node = custom(node, (&embedding{net: n, fields: node.Fields, table: n.addMatrix(node)}).fit)
 			n.allReads += forwardPasses
 		}
 		spec.Model = append(spec.Model, node)
 	}
-	spec.Model = append(spec.Model, custom(nn.Node{}, randomGradient{}.fit), nn.Node{Kind: "sequence_pool"})
+	spec.Model = append(spec.Model, custom(nn.Node{}, (&head{net: n}).fit), nn.Node{Kind: "sequence_pool"})
 
 	return nn.NewPlan(spec, nn.Input{
 		Features: []nn.Feature{{Name: record.InputName, Value: n.input}},

@@ -8,6 +8,9 @@
 // is done once in float32, and once with the products that LoRA uses in mixed precision. The result is the median, over
 // the dense layers, of the relative error of the weight gradient.
 //
+// A frozen model needs no gradient. For it, the result is the median, over the channels, of the relative error of the
+// backbone's output. A median is used because a few huge channels would otherwise hide the errors of all others.
+//
 // The result depends only on the model, and is bit-identical on all machines. It decides a default, so changing the
 // method requires a new version of the defaults.
 //
@@ -15,7 +18,8 @@
 //
 // A coordinator may not have enough memory for the model's weights. The dense layers and embeddings are therefore
 // replaced by layers that read their matrices from the files, piece by piece. Memory holds the activations of one
-// batch, and the files are read six times. A matrix that is stored transposed, as in GPT-2, is loaded whole.
+// batch, and the files are read six times, or four times for a frozen model. A matrix that is stored transposed, as in
+// GPT-2, is loaded whole.
 package mixedprobe
 
 import (
@@ -39,23 +43,25 @@ type Model struct {
 	Config pretrained.Config
 	// Tokenizer is nil for an image model, which is probed with random images.
 	Tokenizer *tokenizer.Tokenizer
+	// Frozen selects the error of the model's output instead of the error of its gradient.
+	Frozen bool
 }
 
 // Result is the outcome of probing a model.
 type Result struct {
-	// Error is the gradient's error in mixed precision, as a fraction of the gradient's norm. It is capped at 1.
+	// Error is the error of the gradient or of a frozen model's output, as a fraction of its norm. It is capped at 1.
 	Error float64
 	// SHA256 is the hex digest of the weights that were read.
 	SHA256 string
 }
 
-// Measure returns the gradient error that mixed precision causes in a model. If threads is 0, it uses all cores.
+// Measure returns the error that int8 products cause in a model. If threads is 0, it uses all cores.
 func Measure(ctx context.Context, m Model, threads int) (Result, error) {
 	backbone, err := pretrained.Build(m.Config, pretrained.Options{Output: pretrained.Hidden, Mode: pretrained.Full})
 	if err != nil {
 		return Result{}, err
 	}
-	n := &network{input: inputOf(backbone, m.Config)}
+	n := &network{input: inputOf(backbone, m.Config), frozen: m.Frozen}
 	plan, err := n.plan(backbone.Layers)
 	if err != nil {
 		return Result{}, err
@@ -98,7 +104,8 @@ const (
 const forwardPasses, backwardPasses = 3, 2 // the number of forward and backward passes in one whole measurement
 
 // run makes one pass to select the outlier channels, and then computes the gradients in float32 and in mixed precision.
-// It leaves the relative gradient error of each dense layer in n.errors.
+// It leaves the relative gradient error of each dense layer in n.errors. For a frozen model it computes only the
+// outputs, and leaves the error of each channel.
 func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) error {
 	eng, err := tensor.New(tensor.Config{Threads: threads})
 	if err != nil {
@@ -116,8 +123,12 @@ func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) e
 	if err := t.Evaluate(n.batch(0, nil)); err != nil {
 		return err
 	}
+	compute := func(b *nn.Batch) error { return t.Gradient(b, nil) }
+	if n.frozen {
+		compute = t.Evaluate
+	}
 	for _, n.phase = range []phase{exact, quantized} {
-		if err := t.Gradient(n.batch(1, tokens), nil); err != nil {
+		if err := compute(n.batch(1, tokens)); err != nil {
 			return err
 		}
 	}

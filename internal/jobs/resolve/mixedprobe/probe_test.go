@@ -56,6 +56,15 @@ func TestResultIsPinned(t *testing.T) {
 	}
 }
 
+func TestResultOfFrozenModelIsPinned(t *testing.T) {
+	const want = 0.019649687742645854
+	m := llama(t, 512)
+	m.Frozen = true
+	if got, err := Measure(t.Context(), m, 2); err != nil || got.Error != want {
+		t.Errorf("got %v, %v; want %v", got.Error, err, want)
+	}
+}
+
 func TestEveryTransformerCanBeProbed(t *testing.T) {
 	files, _ := filepath.Glob(models + "*/model.safetensors")
 	if len(files) == 0 {

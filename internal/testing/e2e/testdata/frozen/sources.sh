@@ -261,3 +261,7 @@ short split-content 'version: "0.12"' "data: {$numbers, target: c1, test: {fract
 
 # Version 0.12 stretches images, and has masks.
 short whole-images 'version: "0.12"' 'data: {format: images, train: photos, size: [9, 12], masks: ["*mask*.png"]}' "${pixels[@]}"
+
+# Version 0.12 trains more transformers with int8 products.
+gpt mixed-by-default 384 32 "${lanes[@]}" 'version: "0.12"' 'optimizer: adamw' 'steps: 2'
+short int8-training "data: {$words, $held}" 'model: {pretrained: wider-llama, mode: frozen}' 'precision: int8_training'
