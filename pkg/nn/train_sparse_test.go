@@ -104,7 +104,8 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 // The optimizer skips the state of rows that no step has looked up. A trainer that is given another trainer's state must
 // find the rows that the other one has looked up.
 func TestRestoredRowsKeepTheirMomentum(t *testing.T) {
-	spec, in, batch := pairsOfIDs(graph.MinSparse/24+1, 24, makeNode("adamw"))
+	const dim = 256 // The state of rows this wide is allocated separately.
+	spec, in, batch := pairsOfIDs(graph.MinSparse/dim+1, dim, makeNode("adamw"))
 	sparse := mustPlan(t, spec, in)
 	spec.GlobalBatch = 0
 	want, got := newTrainer(t, mustPlan(t, spec, in), 18, 3), newTrainer(t, sparse, 18, 3)
@@ -124,6 +125,10 @@ func TestRestoredRowsKeepTheirMomentum(t *testing.T) {
 	}
 	train(want, 3, 4)
 	train(got, 3, 4)
+	sameState(t, want, got)
+
+	want.Init()
+	got.Init()
 	sameState(t, want, got)
 }
 

@@ -16,7 +16,8 @@ type Optimizer struct {
 	Params *graph.Store
 	EMA    *graph.Store // the exponential moving average of Params; may be nil
 	// Slots holds the state arrays of the update rules, such as Adam's two moments. It is indexed by network and then
-	// by slot. Each array covers all parameters of the network that use that slot.
+	// by slot. Each array covers all parameters of the network that use that slot, except those for which rarelyActive
+	// is true.
 	Slots   [][][]float32
 	Updates []int32 // has one element, the number of updates so far
 	Length  int     // the number of updates that the schedules span; not saved in checkpoints
@@ -24,7 +25,7 @@ type Optimizer struct {
 	// clip holds, for each network, the factor by which gradient clipping (clip_norm) scales the current gradient.
 	clip []float32
 
-	slotsOf     [][][]float32 // slotsOf holds the optimizer's state arrays for each parameter. They are slices of Slots.
+	slotsOf     [][][]float32 // slotsOf holds the optimizer's state arrays for each parameter. Most are slices of Slots.
 	directions  []*Directions // per network: its Muon updates, or nil
 	directionOf []*direction  // per parameter: its Muon update, or nil
 	// Pending is the gradient that Measure has accepted and Apply has not used yet. It is nil at other times.
@@ -63,9 +64,20 @@ func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *O
 func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
 	p := o.Plan
 	params := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Network(j) != &p.Nets[n] || k >= len(p.Rule(j).Slots()) })
-	slot := p.AllocateFlat(mem, params)
-	rest := slot
+
+	// The arena's huge pages would make a table's whole state resident, even if steps look up only a few of its rows.
+	var flat []int
 	for _, j := range params {
+		if rarelyActive(p, j) {
+			o.slotsOf[j] = append(o.slotsOf[j], make([]float32, p.Params[j].Size()))
+		} else {
+			flat = append(flat, j)
+		}
+	}
+
+	slot := p.AllocateFlat(mem, flat)
+	rest := slot
+	for _, j := range flat {
 		o.slotsOf[j], rest = append(o.slotsOf[j], rest[:p.Params[j].Size()]), rest[p.Params[j].Size():]
 	}
 	return slot
@@ -75,7 +87,7 @@ func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
 func (o *Optimizer) Reset() {
 	o.RestartAverage()
 	o.passes.active.stale.Store(true)
-	for _, slots := range o.Slots {
+	for _, slots := range o.slotsOf {
 		for _, s := range slots {
 			// Do not write to a state array that is already zero. Pages that were never written take no physical
 			// memory.

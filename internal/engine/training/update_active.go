@@ -42,6 +42,15 @@ func (a *activeRows) allocate(p *graph.Plan) {
 	}
 }
 
+// rarelyActive reports whether most pages of the optimizer state of parameter j may never be written. That takes a
+// table with wide rows, such as the vocabulary of a language model, and a rule that skips inactive rows. With local
+// steps, the trainer copies the whole state in every round.
+func rarelyActive(p *graph.Plan, j int) bool {
+	const wide = 256 // A page of 4 KiB holds at most four such rows.
+	_, skips := p.Network(j).Rule.(optim.Rester)
+	return skips && p.Local.Steps == 0 && p.Params[j].Sparse() && p.Params[j].Columns() >= wide
+}
+
 // begin must be called before each update. It forgets the active rows if the optimizer state may have been replaced.
 // With local steps, that happens whenever the trainer switches to another replica.
 func (a *activeRows) begin(p *graph.Plan) {
