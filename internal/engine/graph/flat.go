@@ -23,3 +23,14 @@ func (p *Plan) AllocateFlat(mem *tensor.Arena, params []int) []float32 {
 	skew := slices.Index(aligned[:], slices.Max(aligned[:]))
 	return mem.Float32(skew + size)[skew:]
 }
+
+// stored returns the parameters that a trainer's flat parameter array holds, in the order of that array.
+func (p *Plan) stored() (params []int) {
+	for j := range p.Params {
+		if p.Params[j].Offset < p.Size-p.shared {
+			params = append(params, j)
+		}
+	}
+	slices.SortFunc(params, func(a, b int) int { return p.Params[a].Offset - p.Params[b].Offset })
+	return params
+}

@@ -106,7 +106,7 @@ func emptyParameters(plan *Plan) *Store {
 // not allocated, but refer to the plan's tensors.
 func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 	s := emptyParameters(plan)
-	s.sliceParams(mem.Float32(plan.Size - plan.shared))
+	s.sliceParams(plan.AllocateFlat(mem, plan.stored()))
 	machine.Interleave(s.Flat)
 	s.sliceBuffers(mem.Float32(plan.BufferSize))
 	s.share(plan.Start)
@@ -117,7 +117,7 @@ func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 // parameters, and uses the given buffers. It shares the frozen parameters and the outlier channels of s.
 func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
 	v := emptyParameters(s.Plan)
-	v.sliceParams(mem.Float32(s.Plan.Trained))
+	v.sliceParams(s.Plan.AllocateFlat(mem, s.Plan.Order))
 	v.sliceBuffers(buffers)
 	v.Outliers = s.Outliers
 	v.UseFrozen(s)
