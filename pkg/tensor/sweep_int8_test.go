@@ -1,11 +1,15 @@
 package tensor
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 func int8Sweeps() []sweep {
 	return []sweep{
 		{[]string{"GemmInt8", "QuantizeInt8"}, 80, func(c *trial) { sweepGemmInt8(c, c.e.GemmInt8, false) }},
 		{[]string{"GemmInt8Mixed"}, 48, func(c *trial) { sweepGemmInt8(c, c.e.GemmInt8Mixed, true) }},
+		{[]string{"AddLowRank"}, 48, sweepLowRank},
 		{[]string{"GatherInt8"}, 16, sweepGatherInt8},
 		{[]string{"ConvForwardInt8", "ConvBackwardInputInt8"}, 48, sweepConvInt8},
 	}
@@ -84,6 +88,36 @@ func sweepGemmInt8(c *trial, gemm func(c, a []float32, b *Int8Matrix, g Gemm), p
 		}
 		return s.act(g.Act, g.Act.slope())
 	})
+}
+
+// sweepLowRank compares an update of low rank, inside an int8 product and after it, with the products that define it.
+func sweepLowRank(c *trial) {
+	g := Gemm{M: c.upTo(60), N: c.upTo(140), K: c.upTo(140), TransB: c.r.IntN(2) == 0}
+	g.Lda, g.Ldc = g.K+c.r.IntN(2)*c.r.IntN(9), g.N+c.r.IntN(2)*c.r.IntN(9)
+	w, _ := c.int8Matrix(g.storedB())
+	a, y, rank := c.in(g.M*g.Lda), c.out(g.M*g.Ldc), c.upTo(20)
+	c.keepFewExtremes(a)
+	u := &LowRank{Rank: rank, Scale: 1.5, Down: c.in(g.K * rank), Up: c.in(g.N * rank), H: c.out(g.M * rank)}
+
+	updated := g
+	updated.LowRank = u
+	if c.i%4 == 0 {
+		c.e.GemmInt8(y, a, w, g)
+		c.e.AddLowRank(y, a, updated)
+	} else {
+		c.e.GemmInt8(y, a, w, updated)
+	}
+	if !c.define {
+		return
+	}
+
+	want, h := slices.Clone(c.was(y)), f32(len(u.H))
+	c.e.GemmInt8(want, a, w, g)
+	c.e.Gemm(h, a, u.Down, Gemm{M: g.M, N: rank, K: g.K, TransB: g.TransB, Lda: g.Lda})
+	c.e.Scale(h, u.Scale)
+	c.e.Gemm(want, h, u.Up, Gemm{M: g.M, N: g.N, K: rank, TransB: g.TransB, Ldc: g.Ldc, Accumulate: true})
+	c.check("H", u.H, 1, func(i int) num { return exact(h[i]) })
+	c.check("product", y, 1, func(i int) num { return exact(want[i]) })
 }
 
 func sweepGatherInt8(c *trial) {
