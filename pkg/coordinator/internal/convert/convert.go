@@ -237,8 +237,7 @@ func warnings(j *cluster.Job, result *pb.EpochResult) (all []string) {
 		all = append(all, w)
 	}
 	if j.Phase == cluster.Succeeded && result.GetEpoch() < 0 {
-		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate. "+
-			"Clients of edition 5 or older show the results of the last epoch, which are not the model's")
+		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate")
 	}
 	if j.LacksModel() {
 		all = append(all, "the coordinators do not have the model: they copy it as soon as a worker that has it is connected")

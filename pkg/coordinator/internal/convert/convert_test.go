@@ -11,7 +11,6 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Clients of edition 5 do not know the start of a history, but they show warnings.
 func TestJobWarnsIfItsModelIsItsStart(t *testing.T) {
 	for _, c := range []struct {
 		phase              cluster.Phase
