@@ -114,3 +114,27 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 	}
 	return all
 }
+
+// shrunkTestSet returns a warning if the restriction to unseen records has left less than half of the test set that the
+// job asks for. Only the user knows whether the restriction is needed.
+func (j *Job) shrunkTestSet() []dataset.Warning {
+	data := &j.Spec.Data
+	if below := data.Unseen.Below; below == 0 || below == 1 || j.Test == nil {
+		return nil
+	}
+
+	var drawnFrom int64
+	for name, s := range j.Splits() {
+		if name == shard.Train || resolve.InTrainingFile(j.filesOf(name)) {
+			drawnFrom += s.Manifest.Records
+		}
+	}
+	wanted := int64(data.Test.Fraction * float64(drawnFrom))
+	if 2*j.Test.Manifest.Records >= wanted {
+		return nil
+	}
+	return []dataset.Warning{{Field: "data.test", Kind: finding.StartModel, Message: fmt.Sprintf(
+		"the test set has only %d records instead of about %d, because %s may have been trained on the others. "+
+			"If that model has seen none of these records, use %s. Otherwise name a file of new records in data.test",
+		j.Test.Manifest.Records, wanted, j.Spec.Start.Weights, remedy.Set("data.unseen.below", 1))}}
+}

@@ -74,6 +74,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 
 	j.isolate(r.Start)
 	j.Data.Warnings = append(j.Data.Warnings, j.leaks(r.Start)...)
+	j.Data.Warnings = append(j.Data.Warnings, j.shrunkTestSet()...)
 	return j, nil
 }
 

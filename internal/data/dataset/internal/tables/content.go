@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"context"
 	"math"
 	"slices"
 	"strings"
@@ -14,13 +15,15 @@ import (
 // rowHasher computes the hashes by which the rows of a table are drawn (see partition.Content).
 type rowHasher struct {
 	inputs, group columnSet
+	images        *imageReader
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
 }
 
 // newRowHasher chooses the columns to hash, and records them in h. It also gives the plan its rule for copies.
-func newRowHasher(o *CSV, h *core.Holdout, plan *partition.Plan, rows *tablefile.Rows) (*rowHasher, error) {
-	r := &rowHasher{skipsMissing: plan.Key != partition.ByGroup}
+func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *partition.Plan, rows *tablefile.Rows) (*rowHasher, error) {
+	o := s.opts
+	r := &rowHasher{images: s.locateImages(ctx, imageColumns(o), NamedColumns(o)), skipsMissing: plan.Key != partition.ByGroup}
 	if h.Group != "" {
 		at, err := rows.FindFor(h.Field("group"), []string{h.Group})
 		if err != nil {
@@ -57,15 +60,16 @@ func newRowHasher(o *CSV, h *core.Holdout, plan *partition.Plan, rows *tablefile
 // hash returns the hash of the current row's group, or else of its inputs.
 func (r *rowHasher) hash(rows *tablefile.Rows) uint64 {
 	if r.group == nil || r.skipsMissing && isMissing(rows, r.group[0].at, core.ColCategory) {
-		return r.inputs.content(rows)
+		return r.content(r.inputs, rows)
 	}
-	return r.group.content(rows)
+	return r.content(r.group, rows)
 }
 
-// content is like fingerprint, but gives the same hash if a later job reads a column as another type, or ignores it.
-// Stored models depend on its results.
-func (s columnSet) content(rows *tablefile.Rows) (hash uint64) {
-	for _, c := range s {
+// content is like columnSet.fingerprint, but gives the same hash if a later job reads a number or a text as another
+// type, or ignores it. It hashes the bytes of an image, so that a row keeps its split if the file is renamed. Stored
+// models depend on its results.
+func (r *rowHasher) content(columns columnSet, rows *tablefile.Rows) (hash uint64) {
+	for _, c := range columns {
 		v, isNumber := rows.Plain(c.at)
 		if !isNumber && c.kind == core.ColNumber {
 			var err error
@@ -74,6 +78,12 @@ func (s columnSet) content(rows *tablefile.Rows) (hash uint64) {
 		}
 
 		switch {
+		case c.kind == core.ColImage && !isMissing(rows, c.at, c.kind):
+			file, err := r.images.read(rows.Names[c.at], rows.Field(c.at))
+			if err != nil { // The encoding pass reports the error. Until then, unreadable files must not look like copies.
+				file = []byte(rows.Field(c.at))
+			}
+			hash += stats.Fingerprint(file)
 		case isNumber:
 			hash += math.Float64bits(v)
 		case !isMissing(rows, c.at, core.ColNumber):

@@ -77,7 +77,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 	var hasher *rowHasher
 	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
 		if hasher == nil && plan.Content != nil {
-			if hasher, err = newRowHasher(s.opts, h, plan, rows); err != nil {
+			if hasher, err = s.newRowHasher(ctx, h, plan, rows); err != nil {
 				return err
 			}
 		}
