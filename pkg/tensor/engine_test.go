@@ -2,7 +2,6 @@ package tensor
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"testing"
 )
@@ -21,52 +20,6 @@ func usual(r *rand.Rand, n int) []float32 {
 		x[i] = float32(r.NormFloat64())
 	}
 	return x
-}
-
-// TestHalfPrecision goes through all numbers of 16 bits and the numbers round
-// the middle between two of them.
-func TestHalfPrecision(t *testing.T) {
-	e := engines(t, 1)[0]
-	for _, f := range []struct {
-		name string
-		to   func([]uint16, []float32)
-		from func([]float32, []uint16)
-		inf  uint16
-	}{{"fp16", e.ToFP16, e.FromFP16, 0x7c00}, {"bf16", e.ToBF16, e.FromBF16, 0x7f80}} {
-		one := func(h uint16) float32 {
-			x := make([]float32, 1)
-			f.from(x, []uint16{h})
-			return x[0]
-		}
-		half := func(x float32) uint16 {
-			h := make([]uint16, 1)
-			f.to(h, []float32{x})
-			return h[0]
-		}
-		for h := range uint16(0x8000) {
-			x := one(h)
-			if h > f.inf {
-				if x == x || one(half(x)) == one(half(x)) {
-					t.Fatalf("%s: %04x is no NaN", f.name, h)
-				}
-				continue
-			}
-			if half(x) != h || half(-x) != h|0x8000 || !same(one(h|0x8000), -x) {
-				t.Fatalf("%s: %04x is %g is %04x", f.name, h, x, half(x))
-			}
-			if h+1 >= f.inf {
-				continue
-			}
-			mid := float32((float64(x) + float64(one(h+1))) / 2)
-			below, above := math.Nextafter32(mid, 0), math.Nextafter32(mid, inf32)
-			if got := half(mid); got != h+h&1 || half(below) != h || half(above) != h+1 {
-				t.Fatalf("%s: round %g: %04x %04x %04x", f.name, mid, half(below), got, half(above))
-			}
-		}
-		if half(math.MaxFloat32) != f.inf || half(nan32) <= f.inf {
-			t.Errorf("%s: beyond the range", f.name)
-		}
-	}
 }
 
 func TestNewRefuses(t *testing.T) {

@@ -25,7 +25,9 @@ func benchmarkLayer(b *testing.B, out, in int) {
 	machine.PreferLargePages(half)
 	for i := range copies {
 		copy(full[i*size:], src)
-		e.ToBF16(half[i*size:][:size], src)
+		for j, x := range src {
+			half[i*size+j] = bf16(x)
+		}
 		small[i] = quantized(e, src, out, in)
 	}
 	for _, g := range append([]Gemm{{M: 1, N: out, K: in, TransB: true}, {M: 16, N: out, K: in, TransB: true}}, bothProducts(512, out, in)...) {

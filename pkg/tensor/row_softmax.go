@@ -131,16 +131,6 @@ func (e *Engine) RowSoftmaxBackward(dx, dy, y []float32, rows, cols int) {
 	e.eachRow(rowJob{stages: softmaxBackRows, rows: rows, cols: cols, dst: dx, x: dy, y: y})
 }
 
-// RowSoftmaxCausalBackward computes the input gradient of RowSoftmaxCausal. It works like RowSoftmaxBackward, and sets
-// the masked elements of dx to 0.
-func (e *Engine) RowSoftmaxCausalBackward(dx, dy, y []float32, count, n int) {
-	all := volume("RowSoftmaxCausalBackward", count, n, n)
-	need2("RowSoftmaxCausalBackward", all, len(y), len(dy))
-	need("RowSoftmaxCausalBackward", "dx", len(dx), all)
-	inPlace("RowSoftmaxCausalBackward", dx[:all], dy[:all], y[:all])
-	e.eachRow(rowJob{stages: softmaxBackRows, rows: count * n, cols: n, dst: dx, x: dy, y: y, causal: true})
-}
-
 func softmaxBackRows(j *rowJob, w *worker, t *vectorTile, first int) {
 	t.x, t.y, t.totals = start(j.row(j.x, first)), start(j.row(j.y, first)), start(w.ofRows[0][:])
 	w.k.opRowsDot(t)

@@ -13,6 +13,15 @@ func bf16Sweeps() []sweep {
 	}
 }
 
+// bf16 rounds x to the nearest bfloat16, with ties to even. A NaN stays a NaN.
+func bf16(x float32) uint16 {
+	b := math.Float32bits(x)
+	if x != x {
+		return uint16(b>>16) | 1<<6
+	}
+	return uint16((b + 0x7fff + b>>16&1) >> 16)
+}
+
 // inBF16 returns n bfloat16 that the operation must not change. They end with an argument, so
 // they begin in the middle of a word if n is odd.
 func (c *trial) inBF16(n int) []uint16 {

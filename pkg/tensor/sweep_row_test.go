@@ -8,7 +8,7 @@ import (
 func rowSweeps() []sweep {
 	return []sweep{
 		{[]string{"RowSoftmax", "RowSoftmaxBackward"}, 200, func(c *trial) { sweepSoftmax(c, false) }},
-		{[]string{"RowSoftmaxCausal", "RowSoftmaxCausalBackward"}, 120, func(c *trial) { sweepSoftmax(c, true) }},
+		{[]string{"RowSoftmaxCausal"}, 120, func(c *trial) { sweepSoftmax(c, true) }},
 		{[]string{"RowSoftmaxPrefix"}, 120, sweepSoftmaxPrefix},
 		{[]string{"RowLogSumExp"}, 150, sweepLogSumExp},
 		{[]string{"SoftmaxCrossEntropy"}, 200, sweepCrossEntropy},
@@ -63,19 +63,21 @@ func sweepSoftmax(c *trial, causal bool) {
 	}
 	x, dy := c.in(rows*cols), c.in(rows*cols)
 	y := c.over(x)
-	dx := c.over(dy)
+	var dx []float32
+	if !causal {
+		dx = c.over(dy)
+	}
 	c.batch(count, func(from, to int) {
 		n := to - from
 		if causal {
 			from, to = from*cols, to*cols
 		}
-		y, dx := y[from*cols:to*cols], dx[from*cols:to*cols]
+		y := y[from*cols : to*cols]
 		if causal {
 			c.e.RowSoftmaxCausal(y, x[from*cols:to*cols], n, cols)
-			c.e.RowSoftmaxCausalBackward(dx, dy[from*cols:to*cols], y, n, cols)
 		} else {
 			c.e.RowSoftmax(y, x[from*cols:to*cols], n, cols)
-			c.e.RowSoftmaxBackward(dx, dy[from*cols:to*cols], y, n, cols)
+			c.e.RowSoftmaxBackward(dx[from*cols:to*cols], dy[from*cols:to*cols], y, n, cols)
 		}
 	})
 	wasX, wasDY := c.was(x), c.was(dy)
@@ -98,12 +100,12 @@ func sweepSoftmax(c *trial, causal bool) {
 		}
 		return d
 	})
+	if causal { // Only the forward pass has a causal form.
+		return
+	}
 	c.check("gradient", dx, cols, func(i int) num {
-		r, n := i/cols, sees(i/cols)
-		if i%cols >= n {
-			return num{}
-		}
-		dot := stridedNum(n, func(p num, j int) num { return fma(exact(wasDY[r*cols+j]), exact(y[r*cols+j]), p) })
+		r := i / cols
+		dot := stridedNum(cols, func(p num, j int) num { return fma(exact(wasDY[r*cols+j]), exact(y[r*cols+j]), p) })
 		return exact(y[i]).mul(exact(wasDY[i]).sub(dot))
 	})
 }

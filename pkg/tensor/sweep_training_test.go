@@ -13,7 +13,7 @@ func trainingSweeps() []sweep {
 		{[]string{"GRUForward", "GRUBackward"}, 200, sweepGRU},
 		{[]string{"CopyStrided"}, 120, sweepCopyStrided},
 		{[]string{"TransposeStrided"}, 120, sweepTransposeStrided},
-		{[]string{"AddStrided", "ScaleStrided"}, 120, sweepStrided},
+		{[]string{"AddStrided"}, 120, sweepStrided},
 	}
 }
 
@@ -326,12 +326,8 @@ func sweepGRU(c *trial) {
 
 func sweepStrided(c *trial) {
 	s := c.cells()
-	dst, x, scaled := s.matrix(1, c.out), s.before(), s.matrix(1, c.out)
+	dst, x := s.matrix(1, c.out), s.before()
 	c.batch(s.rows, func(a, b int) { c.e.AddStrided(dst.of(a), x.of(a), b-a, s.n) })
-	c.batch(s.rows, func(a, b int) { c.e.ScaleStrided(scaled.of(a), -1.5, b-a, s.n) })
-	s.checkCells("scaled", scaled.X, scaled, 1, 1, func(row, _, i int) num {
-		return exact(c.was(scaled.X)[row*scaled.Step+i]).mul(exact(-1.5))
-	})
 	s.checkCells("dst", dst.X, dst, 1, 1, func(row, _, i int) num {
 		return exact(c.was(dst.X)[row*dst.Step+i]).add(exact(x.X[row*x.Step+i]))
 	})

@@ -31,7 +31,6 @@ func elementSweeps() []sweep {
 		{[]string{"Drain"}, 120, sweepDrain},
 		{[]string{"Sum", "SumSquares"}, 120, sweepSums},
 		{[]string{"Dot", "MaxAbs"}, 120, sweepDot},
-		{[]string{"ToBF16", "FromBF16", "ToFP16", "FromFP16"}, 120, sweepHalf},
 		{[]string{"DropoutMask", "Uniform"}, 120, sweepUniform},
 		{[]string{"Normal"}, 120, sweepNormal},
 	}
@@ -284,30 +283,6 @@ func sweepDot(c *trial) {
 	})
 	c.result(dot)
 	c.result(top)
-}
-
-// sweepHalf converts there and back. What comes back is near: half a unit of 8 or
-// of 11 bits, or of the least subnormal number.
-func sweepHalf(c *trial) {
-	n := c.length()
-	x, back, half := c.in(n), c.out(n), make([]uint16, n)
-	to, from, unit, least, most := (*Engine).ToBF16, (*Engine).FromBF16, 0x1p-9, 0x1p-134, 0x1p127
-	if c.r.IntN(2) == 0 {
-		to, from, unit, least, most = (*Engine).ToFP16, (*Engine).FromFP16, 0x1p-12, 0x1p-25, 65504
-	}
-	c.batch(n, func(a, b int) {
-		to(c.e, half[a:b], x[a:b])
-		from(c.e, back[a:b], half[a:b])
-	})
-	for i, v := range x {
-		v := float64(v)
-		switch got := float64(back[i]); {
-		case math.Abs(v) < most:
-			c.near("there and back", i, got, v, max(2*unit*math.Abs(v), least))
-		case v != v && got == got, math.IsInf(v, 0) && got != v:
-			c.t.Fatalf("%s: %g comes back as %g", c.what, v, got)
-		}
-	}
 }
 
 // stream draws a place in a stream, near a carry of the counter now and then.

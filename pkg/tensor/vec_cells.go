@@ -83,12 +83,6 @@ func (e *Engine) AddStrided(dst, x Strided, rows, n int) {
 	e.cells(e.k.opAdd, rows, n, 0, [9]Strided{0: dst, 1: x, 6: dst})
 }
 
-// ScaleStrided multiplies rows of n elements by alpha.
-func (e *Engine) ScaleStrided(dst Strided, alpha float32, rows, n int) {
-	checkRows("ScaleStrided", rows, n, dst)
-	e.cells(e.k.opScale, rows, n, alpha, [9]Strided{0: dst, 6: dst})
-}
-
 // LSTMForward computes the elementwise part of one LSTM time step. Each row of the matrices belongs to one sequence of
 // the batch, and n is the number of hidden units. The last argument, "before", is the previous cell state. Each row of
 // gates holds the pre-activations of i, f, g and o, and is overwritten with their activations:
