@@ -27,7 +27,9 @@ type (
 	OutputPrediction = answer.OutputPrediction
 
 	// Prediction holds a model's output for one record. A classifier sets Class, Probability and Classes. A token
-	// classifier sets Words and Entities. Most other models set Values.
+	// classifier sets Words and Entities. Most other models set Values. To see all fields, run
+	//
+	//	go doc github.com/lockstep-ml/lockstep/internal/task/answer.Prediction
 	Prediction = answer.Prediction
 
 	// Span is a word with its tag, such as B-PER, or an entity with its type, such as PER.

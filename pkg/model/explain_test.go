@@ -162,8 +162,8 @@ func TestStreamLabeledReadsTheTargets(t *testing.T) {
 	if s, err = m.StreamFile(file); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := m.Importances(t.Context(), s); err == nil {
-		t.Error("Importances accepted a stream without targets")
+	if _, _, err := m.Importances(t.Context(), s); err == nil || !strings.Contains(err.Error(), "StreamLabeled") {
+		t.Errorf("a stream without targets gives %v, want the advice to use StreamLabeled", err)
 	}
 }
 

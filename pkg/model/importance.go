@@ -31,7 +31,11 @@ func (m *Model) Importances(ctx context.Context, s *Stream) (baseline Importance
 	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return baseline, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
 	}
+
 	b, rows := s.NewBatch(maxShuffled), 0
+	if slices.ContainsFunc(b.Targets, func(c nn.Column) bool { return c.I32 == nil && c.F32 == nil }) {
+		return baseline, nil, errors.New("importances need records with their targets; create the stream with StreamLabeled instead of StreamFile")
+	}
 	err = s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {
 			return r.Err

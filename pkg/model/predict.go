@@ -27,7 +27,16 @@ const maxRows = 256
 // errEnough is returned by a callback to stop iterating over records. It does not indicate a failure.
 var errEnough = errors.New("enough records")
 
-// Predict applies the model to records that are given as Go values. [dataset.NewValues] lists the supported types.
+// Predict applies the model to records that are given as Go values. Their type depends on the training data:
+//
+//	table             map[string]any, with nil for a missing value
+//	one text column   string
+//	time series       []map[string]any, the rows of one window
+//	tagged words      string or []string
+//	recommendations   the user's id
+//	images            image.Image or ImageFile
+//	arrays            nested slices, or a map[string]any with those of each input
+//
 // Predict stops at the first invalid record, and returns a *RecordError for it.
 func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	values, err := m.borrowValues()
