@@ -48,7 +48,7 @@ func (e *Engine) ConvBackwardWeightLanesMixed(dst *Grad, x, dy []float32, c Conv
 		for _, r := range rows {
 			s.rows = append(s.rows, r*plane)
 		}
-		e.lanesMixed(dst, dy, x, c.OutC, c.InC, s.rows)
+		e.lanesMixed(dst, &e.mixed.none, dy, x, c.OutC, c.InC, s.rows)
 	default:
 		for lane := range len(rows) - 1 {
 			if first, n := rows[lane], rows[lane+1]-rows[lane]; n > 0 {

@@ -86,6 +86,12 @@ func mixedOffsets_avx2paired(p *mixedTile)
 func mixedMultiply_avx2paired(p *mixedTile)
 
 //go:noescape
+func mixedScaled_avx2vnni(p *mixedTile)
+
+//go:noescape
+func mixedQuantized_avx2vnni(p *mixedTile)
+
+//go:noescape
 func mixedMultiply_avx2vnni(p *mixedTile)
 
 // int8Multiply_avx2 lists the kernels by rows.
@@ -136,5 +142,5 @@ func mixed_avx2paired() mixedKernel {
 }
 
 func mixed_avx2vnni() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni}
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni, scaled: mixedScaled_avx2vnni, quantized: mixedQuantized_avx2vnni}
 }

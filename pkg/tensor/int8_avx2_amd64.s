@@ -16,24 +16,38 @@ TEXT ·int8Rotate_avx2(SB), $0-8
 	MOVQ 72(AX), R8
 	MOVQ 8(AX), R9
 	MOVQ 80(AX), R10
+	MOVQ 88(AX), R11
 
 block:
-	PREFETCHT0  (CX)(R9*4)
-	PREFETCHT0  64(CX)(R9*4)
-	PREFETCHT0  128(CX)(R9*4)
-	PREFETCHT0  192(CX)(R9*4)
-	VMOVUPS     (DX), Y0
-	VMOVUPS     32(DX), Y1
-	VMOVUPS     64(DX), Y2
-	VMOVUPS     96(DX), Y3
-	VMOVUPS     128(DX), Y4
-	VMOVUPS     160(DX), Y5
-	VMOVUPS     192(DX), Y6
-	VMOVUPS     224(DX), Y7
-	PREFETCHT1  (CX)(R10*1)
-	PREFETCHT1  64(CX)(R10*1)
-	PREFETCHT1  128(CX)(R10*1)
-	PREFETCHT1  192(CX)(R10*1)
+	PREFETCHT0 (CX)(R9*4)
+	PREFETCHT0 64(CX)(R9*4)
+	PREFETCHT0 128(CX)(R9*4)
+	PREFETCHT0 192(CX)(R9*4)
+	VMOVUPS    (DX), Y0
+	VMOVUPS    32(DX), Y1
+	VMOVUPS    64(DX), Y2
+	VMOVUPS    96(DX), Y3
+	VMOVUPS    128(DX), Y4
+	VMOVUPS    160(DX), Y5
+	VMOVUPS    192(DX), Y6
+	VMOVUPS    224(DX), Y7
+	PREFETCHT1 (CX)(R10*1)
+	PREFETCHT1 64(CX)(R10*1)
+	PREFETCHT1 128(CX)(R10*1)
+	PREFETCHT1 192(CX)(R10*1)
+	TESTQ      R11, R11
+	JEQ        rotate
+	VMULPS     (R11), Y0, Y0
+	VMULPS     32(R11), Y1, Y1
+	VMULPS     64(R11), Y2, Y2
+	VMULPS     96(R11), Y3, Y3
+	VMULPS     128(R11), Y4, Y4
+	VMULPS     160(R11), Y5, Y5
+	VMULPS     192(R11), Y6, Y6
+	VMULPS     224(R11), Y7, Y7
+	ADDQ       $0x00000100, R11
+
+rotate:
 	VSHUFPS     $0xb1, Y0, Y0, Y8
 	VFMADD132PS signs1<>+0(SB), Y8, Y0
 	VSHUFPS     $0xb1, Y1, Y1, Y8
@@ -6536,7 +6550,8 @@ panel:
 	MOVQ 32(AX), R11
 	MOVL $0x00000000, R12
 	SUBQ R11, R12
-	MOVQ $+6, (SP)
+	MOVQ 80(AX), R13
+	MOVQ R13, (SP)
 
 group2:
 	DECQ       (SP)
@@ -6547,9 +6562,9 @@ group2:
 	PREFETCHT1 (R13)(DX*1)
 
 group2Sum:
-	MOVQ         80(AX), R13
+	MOVQ         96(AX), R13
 	PREFETCHT1   (R13)
-	ADDQ         $0x40, 80(AX)
+	ADDQ         $0x40, 96(AX)
 	ADDQ         24(AX), R12
 	ADDQ         R11, R12
 	VBROADCASTSS (BX)(R12*4), Y1
@@ -6559,7 +6574,7 @@ group2Sum:
 	VBROADCASTSS (R10)(R12*4), Y9
 	VBROADCASTSS (SI)(R12*4), Y11
 	SUBQ         R11, R12
-	CMPQ         R12, 88(AX)
+	CMPQ         R12, 104(AX)
 	JLT          group2First
 	ADDQ         $0x00000040, CX
 	SUBQ         R11, R12
@@ -6746,51 +6761,61 @@ group2Done:
 	VZEROUPPER
 	RET
 
-// func mixedMultiply_avx2vnni(p *mixedTile)
-// Requires: AVX, MMX+
-TEXT ·mixedMultiply_avx2vnni(SB), $0-8
+// func mixedScaled_avx2vnni(p *mixedTile)
+// Requires: AVX, FMA3, MMX+
+TEXT ·mixedScaled_avx2vnni(SB), $8-8
 	MOVQ p+0(FP), AX
 	MOVQ 16(AX), CX
 	MOVL $0x00000000, DX
+	MOVQ 64(AX), BX
+	MOVL $0x00000000, SI
+	MOVQ 80(AX), DI
+	MOVQ DI, (SP)
 
 panel:
-	MOVQ       64(AX), BX
-	ADDQ       DX, BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	MOVQ       8(AX), BX
-	MOVQ       (AX), SI
-	LEAQ       (SI)(BX*2), DI
-	ADDQ       BX, DI
-	VXORPS     Y0, Y0, Y0
-	VXORPS     Y1, Y1, Y1
-	VXORPS     Y2, Y2, Y2
-	VXORPS     Y3, Y3, Y3
-	VXORPS     Y4, Y4, Y4
-	VXORPS     Y5, Y5, Y5
-	VXORPS     Y6, Y6, Y6
-	VXORPS     Y7, Y7, Y7
-	VXORPS     Y8, Y8, Y8
-	VXORPS     Y9, Y9, Y9
-	VXORPS     Y10, Y10, Y10
-	VXORPS     Y11, Y11, Y11
-	MOVQ       24(AX), R8
+	MOVQ         8(AX), DI
+	MOVQ         (AX), R8
+	LEAQ         (R8)(DI*2), R9
+	ADDQ         DI, R9
+	MOVQ         112(AX), R10
+	VBROADCASTSS (R10), Y0
+	VBROADCASTSS (R10), Y1
+	VBROADCASTSS 4(R10), Y2
+	VBROADCASTSS 4(R10), Y3
+	VBROADCASTSS 8(R10), Y4
+	VBROADCASTSS 8(R10), Y5
+	VBROADCASTSS 12(R10), Y6
+	VBROADCASTSS 12(R10), Y7
+	VBROADCASTSS 16(R10), Y8
+	VBROADCASTSS 16(R10), Y9
+	VBROADCASTSS 20(R10), Y10
+	VBROADCASTSS 20(R10), Y11
+	MOVQ         24(AX), R10
+	MOVQ         96(AX), R11
 
 words:
+	TESTQ SI, SI
+	JNE   line
+	CMPQ  (SP), $0x00
+	JEQ   prefetched
+	DECQ  (SP)
+	MOVQ  64(AX), BX
+	MOVQ  72(AX), SI
+	ADDQ  SI, 64(AX)
+	MOVQ  88(AX), SI
+
+line:
+	PREFETCHT1 (BX)
+	ADDQ       $0x40, BX
+	DECQ       SI
+
+prefetched:
+	PREFETCHT1   (R11)
+	ADDQ         $0x18, R11
 	VMOVUPS      (CX), Y12
 	PREFETCHT0   1024(CX)
 	VMOVUPS      32(CX), Y13
-	VBROADCASTSS (SI), Y14
+	VBROADCASTSS (R8), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y0
 	LONG $0x501dc2c4
@@ -6799,7 +6824,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y1
 	LONG         $0x5015c2c4
 	BYTE         $0xce
-	VBROADCASTSS (SI)(BX*1), Y14
+	VBROADCASTSS (R8)(DI*1), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y2
 	LONG $0x501dc2c4
@@ -6808,7 +6833,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y3
 	LONG         $0x5015c2c4
 	BYTE         $0xde
-	VBROADCASTSS (SI)(BX*2), Y14
+	VBROADCASTSS (R8)(DI*2), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y4
 	LONG $0x501dc2c4
@@ -6817,7 +6842,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y5
 	LONG         $0x5015c2c4
 	BYTE         $0xee
-	VBROADCASTSS (DI), Y14
+	VBROADCASTSS (R9), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y6
 	LONG $0x501dc2c4
@@ -6826,7 +6851,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y7
 	LONG         $0x5015c2c4
 	BYTE         $0xfe
-	VBROADCASTSS (DI)(BX*1), Y14
+	VBROADCASTSS (R9)(DI*1), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y8
 	LONG $0x501d42c4
@@ -6835,7 +6860,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y9
 	LONG         $0x501542c4
 	BYTE         $0xce
-	VBROADCASTSS (DI)(BX*2), Y14
+	VBROADCASTSS (R9)(DI*2), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y10
 	LONG $0x501d42c4
@@ -6847,7 +6872,7 @@ words:
 	VMOVUPS      64(CX), Y12
 	PREFETCHT0   1088(CX)
 	VMOVUPS      96(CX), Y13
-	VBROADCASTSS 4(SI), Y14
+	VBROADCASTSS 4(R8), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y0
 	LONG $0x501dc2c4
@@ -6856,7 +6881,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y1
 	LONG         $0x5015c2c4
 	BYTE         $0xce
-	VBROADCASTSS 4(SI)(BX*1), Y14
+	VBROADCASTSS 4(R8)(DI*1), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y2
 	LONG $0x501dc2c4
@@ -6865,7 +6890,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y3
 	LONG         $0x5015c2c4
 	BYTE         $0xde
-	VBROADCASTSS 4(SI)(BX*2), Y14
+	VBROADCASTSS 4(R8)(DI*2), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y4
 	LONG $0x501dc2c4
@@ -6874,7 +6899,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y5
 	LONG         $0x5015c2c4
 	BYTE         $0xee
-	VBROADCASTSS 4(DI), Y14
+	VBROADCASTSS 4(R9), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y6
 	LONG $0x501dc2c4
@@ -6883,7 +6908,7 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y7
 	LONG         $0x5015c2c4
 	BYTE         $0xfe
-	VBROADCASTSS 4(DI)(BX*1), Y14
+	VBROADCASTSS 4(R9)(DI*1), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y8
 	LONG $0x501d42c4
@@ -6892,7 +6917,573 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y9
 	LONG         $0x501542c4
 	BYTE         $0xce
-	VBROADCASTSS 4(DI)(BX*2), Y14
+	VBROADCASTSS 4(R9)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y10
+	LONG $0x501d42c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y11
+	LONG         $0x501542c4
+	BYTE         $0xde
+	ADDQ         $0x08, R8
+	ADDQ         $0x08, R9
+	ADDQ         $0x00000080, CX
+	SUBQ         $0x02, R10
+	JNE          words
+	MOVQ         R11, 96(AX)
+	MOVQ         136(AX), DI
+	ADDQ         DX, DI
+	MOVQ         120(AX), R8
+	MOVQ         128(AX), R9
+	ADDQ         DX, R9
+	MOVQ         48(AX), R10
+	ADDQ         DX, R10
+	VBROADCASTSS (R8), Y14
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       (R9), Y0, Y0
+	VFMADD213PS  (DI), Y14, Y0
+	VMOVUPS      Y0, (R10)
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       32(R9), Y1, Y1
+	VFMADD213PS  32(DI), Y14, Y1
+	VMOVUPS      Y1, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 4(R8), Y14
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       (R9), Y2, Y2
+	ADDQ         144(AX), DI
+	VFMADD213PS  (DI), Y14, Y2
+	VMOVUPS      Y2, (R10)
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       32(R9), Y3, Y3
+	VFMADD213PS  32(DI), Y14, Y3
+	VMOVUPS      Y3, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 8(R8), Y14
+	VCVTDQ2PS    Y4, Y4
+	VMULPS       (R9), Y4, Y4
+	ADDQ         144(AX), DI
+	VFMADD213PS  (DI), Y14, Y4
+	VMOVUPS      Y4, (R10)
+	VCVTDQ2PS    Y5, Y5
+	VMULPS       32(R9), Y5, Y5
+	VFMADD213PS  32(DI), Y14, Y5
+	VMOVUPS      Y5, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 12(R8), Y14
+	VCVTDQ2PS    Y6, Y6
+	VMULPS       (R9), Y6, Y6
+	ADDQ         144(AX), DI
+	VFMADD213PS  (DI), Y14, Y6
+	VMOVUPS      Y6, (R10)
+	VCVTDQ2PS    Y7, Y7
+	VMULPS       32(R9), Y7, Y7
+	VFMADD213PS  32(DI), Y14, Y7
+	VMOVUPS      Y7, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 16(R8), Y14
+	VCVTDQ2PS    Y8, Y8
+	VMULPS       (R9), Y8, Y8
+	ADDQ         144(AX), DI
+	VFMADD213PS  (DI), Y14, Y8
+	VMOVUPS      Y8, (R10)
+	VCVTDQ2PS    Y9, Y9
+	VMULPS       32(R9), Y9, Y9
+	VFMADD213PS  32(DI), Y14, Y9
+	VMOVUPS      Y9, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 20(R8), Y14
+	VCVTDQ2PS    Y10, Y10
+	VMULPS       (R9), Y10, Y10
+	ADDQ         144(AX), DI
+	VFMADD213PS  (DI), Y14, Y10
+	VMOVUPS      Y10, (R10)
+	VCVTDQ2PS    Y11, Y11
+	VMULPS       32(R9), Y11, Y11
+	VFMADD213PS  32(DI), Y14, Y11
+	VMOVUPS      Y11, 32(R10)
+	ADDQ         56(AX), R10
+	ADDQ         $0x00000040, DX
+	DECQ         40(AX)
+	JNE          panel
+	VZEROUPPER
+	RET
+
+// func mixedQuantized_avx2vnni(p *mixedTile)
+// Requires: AVX, AVX2, MMX+
+TEXT ·mixedQuantized_avx2vnni(SB), $8-8
+	MOVQ p+0(FP), AX
+	MOVQ 16(AX), CX
+	MOVL $0x00000000, DX
+	MOVQ 64(AX), BX
+	MOVL $0x00000000, SI
+	MOVQ 80(AX), DI
+	MOVQ DI, (SP)
+
+panel:
+	MOVQ         8(AX), DI
+	MOVQ         (AX), R8
+	LEAQ         (R8)(DI*2), R9
+	ADDQ         DI, R9
+	MOVQ         112(AX), R10
+	VBROADCASTSS (R10), Y0
+	VBROADCASTSS (R10), Y1
+	VBROADCASTSS 4(R10), Y2
+	VBROADCASTSS 4(R10), Y3
+	VBROADCASTSS 8(R10), Y4
+	VBROADCASTSS 8(R10), Y5
+	VBROADCASTSS 12(R10), Y6
+	VBROADCASTSS 12(R10), Y7
+	VBROADCASTSS 16(R10), Y8
+	VBROADCASTSS 16(R10), Y9
+	VBROADCASTSS 20(R10), Y10
+	VBROADCASTSS 20(R10), Y11
+	MOVQ         24(AX), R10
+	MOVQ         96(AX), R11
+
+words:
+	TESTQ SI, SI
+	JNE   line
+	CMPQ  (SP), $0x00
+	JEQ   prefetched
+	DECQ  (SP)
+	MOVQ  64(AX), BX
+	MOVQ  72(AX), SI
+	ADDQ  SI, 64(AX)
+	MOVQ  88(AX), SI
+
+line:
+	PREFETCHT1 (BX)
+	ADDQ       $0x40, BX
+	DECQ       SI
+
+prefetched:
+	PREFETCHT1   (R11)
+	ADDQ         $0x18, R11
+	VMOVUPS      (CX), Y12
+	PREFETCHT0   1024(CX)
+	VMOVUPS      32(CX), Y13
+	VBROADCASTSS (R8), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y0
+	LONG $0x501dc2c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y1
+	LONG         $0x5015c2c4
+	BYTE         $0xce
+	VBROADCASTSS (R8)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y2
+	LONG $0x501dc2c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y3
+	LONG         $0x5015c2c4
+	BYTE         $0xde
+	VBROADCASTSS (R8)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y4
+	LONG $0x501dc2c4
+	BYTE $0xe6
+
+	// {vex} VPDPBUSD Y14, Y13, Y5
+	LONG         $0x5015c2c4
+	BYTE         $0xee
+	VBROADCASTSS (R9), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y6
+	LONG $0x501dc2c4
+	BYTE $0xf6
+
+	// {vex} VPDPBUSD Y14, Y13, Y7
+	LONG         $0x5015c2c4
+	BYTE         $0xfe
+	VBROADCASTSS (R9)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y8
+	LONG $0x501d42c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y9
+	LONG         $0x501542c4
+	BYTE         $0xce
+	VBROADCASTSS (R9)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y10
+	LONG $0x501d42c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y11
+	LONG         $0x501542c4
+	BYTE         $0xde
+	VMOVUPS      64(CX), Y12
+	PREFETCHT0   1088(CX)
+	VMOVUPS      96(CX), Y13
+	VBROADCASTSS 4(R8), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y0
+	LONG $0x501dc2c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y1
+	LONG         $0x5015c2c4
+	BYTE         $0xce
+	VBROADCASTSS 4(R8)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y2
+	LONG $0x501dc2c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y3
+	LONG         $0x5015c2c4
+	BYTE         $0xde
+	VBROADCASTSS 4(R8)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y4
+	LONG $0x501dc2c4
+	BYTE $0xe6
+
+	// {vex} VPDPBUSD Y14, Y13, Y5
+	LONG         $0x5015c2c4
+	BYTE         $0xee
+	VBROADCASTSS 4(R9), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y6
+	LONG $0x501dc2c4
+	BYTE $0xf6
+
+	// {vex} VPDPBUSD Y14, Y13, Y7
+	LONG         $0x5015c2c4
+	BYTE         $0xfe
+	VBROADCASTSS 4(R9)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y8
+	LONG $0x501d42c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y9
+	LONG         $0x501542c4
+	BYTE         $0xce
+	VBROADCASTSS 4(R9)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y10
+	LONG $0x501d42c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y11
+	LONG         $0x501542c4
+	BYTE         $0xde
+	ADDQ         $0x08, R8
+	ADDQ         $0x08, R9
+	ADDQ         $0x00000080, CX
+	SUBQ         $0x02, R10
+	JNE          words
+	MOVQ         R11, 96(AX)
+	MOVQ         160(AX), DI
+	VBROADCASTSS 152(AX), Y12
+	VMOVUPS      (DI), Y13
+	MOVQ         120(AX), R8
+	MOVQ         128(AX), R9
+	ADDQ         DX, R9
+	MOVQ         48(AX), R10
+	ADDQ         DX, R10
+	VBROADCASTSS (R8), Y14
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       (R9), Y0, Y0
+	VMULPS       Y14, Y0, Y0
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y0, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y0, Y0
+	VCVTPS2DQ    Y0, Y0
+	VPADDD       (R10), Y0, Y0
+	VMOVUPS      Y0, (R10)
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       32(R9), Y1, Y1
+	VMULPS       Y14, Y1, Y1
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y1, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y1, Y1
+	VCVTPS2DQ    Y1, Y1
+	VPADDD       32(R10), Y1, Y1
+	VMOVUPS      Y1, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 4(R8), Y14
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       (R9), Y2, Y2
+	VMULPS       Y14, Y2, Y2
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y2, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y2, Y2
+	VCVTPS2DQ    Y2, Y2
+	VPADDD       (R10), Y2, Y2
+	VMOVUPS      Y2, (R10)
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       32(R9), Y3, Y3
+	VMULPS       Y14, Y3, Y3
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y3, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y3, Y3
+	VCVTPS2DQ    Y3, Y3
+	VPADDD       32(R10), Y3, Y3
+	VMOVUPS      Y3, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 8(R8), Y14
+	VCVTDQ2PS    Y4, Y4
+	VMULPS       (R9), Y4, Y4
+	VMULPS       Y14, Y4, Y4
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y4, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y4, Y4
+	VCVTPS2DQ    Y4, Y4
+	VPADDD       (R10), Y4, Y4
+	VMOVUPS      Y4, (R10)
+	VCVTDQ2PS    Y5, Y5
+	VMULPS       32(R9), Y5, Y5
+	VMULPS       Y14, Y5, Y5
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y5, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y5, Y5
+	VCVTPS2DQ    Y5, Y5
+	VPADDD       32(R10), Y5, Y5
+	VMOVUPS      Y5, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 12(R8), Y14
+	VCVTDQ2PS    Y6, Y6
+	VMULPS       (R9), Y6, Y6
+	VMULPS       Y14, Y6, Y6
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y6, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y6, Y6
+	VCVTPS2DQ    Y6, Y6
+	VPADDD       (R10), Y6, Y6
+	VMOVUPS      Y6, (R10)
+	VCVTDQ2PS    Y7, Y7
+	VMULPS       32(R9), Y7, Y7
+	VMULPS       Y14, Y7, Y7
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y7, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y7, Y7
+	VCVTPS2DQ    Y7, Y7
+	VPADDD       32(R10), Y7, Y7
+	VMOVUPS      Y7, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 16(R8), Y14
+	VCVTDQ2PS    Y8, Y8
+	VMULPS       (R9), Y8, Y8
+	VMULPS       Y14, Y8, Y8
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y8, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y8, Y8
+	VCVTPS2DQ    Y8, Y8
+	VPADDD       (R10), Y8, Y8
+	VMOVUPS      Y8, (R10)
+	VCVTDQ2PS    Y9, Y9
+	VMULPS       32(R9), Y9, Y9
+	VMULPS       Y14, Y9, Y9
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y9, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y9, Y9
+	VCVTPS2DQ    Y9, Y9
+	VPADDD       32(R10), Y9, Y9
+	VMOVUPS      Y9, 32(R10)
+	ADDQ         56(AX), R10
+	VBROADCASTSS 20(R8), Y14
+	VCVTDQ2PS    Y10, Y10
+	VMULPS       (R9), Y10, Y10
+	VMULPS       Y14, Y10, Y10
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y10, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y10, Y10
+	VCVTPS2DQ    Y10, Y10
+	VPADDD       (R10), Y10, Y10
+	VMOVUPS      Y10, (R10)
+	VCVTDQ2PS    Y11, Y11
+	VMULPS       32(R9), Y11, Y11
+	VMULPS       Y14, Y11, Y11
+	VBROADCASTSS words7fffffff<>+0(SB), Y15
+	VANDPS       Y11, Y15, Y15
+	VPMAXSD      Y15, Y13, Y13
+	VMULPS       Y12, Y11, Y11
+	VCVTPS2DQ    Y11, Y11
+	VPADDD       32(R10), Y11, Y11
+	VMOVUPS      Y11, 32(R10)
+	ADDQ         56(AX), R10
+	VMOVUPS      Y13, (DI)
+	ADDQ         $0x00000040, DX
+	DECQ         40(AX)
+	JNE          panel
+	VZEROUPPER
+	RET
+
+// func mixedMultiply_avx2vnni(p *mixedTile)
+// Requires: AVX, MMX+
+TEXT ·mixedMultiply_avx2vnni(SB), $8-8
+	MOVQ p+0(FP), AX
+	MOVQ 16(AX), CX
+	MOVL $0x00000000, DX
+	MOVQ 64(AX), BX
+	MOVL $0x00000000, SI
+	MOVQ 80(AX), DI
+	MOVQ DI, (SP)
+
+panel:
+	MOVQ   8(AX), DI
+	MOVQ   (AX), R8
+	LEAQ   (R8)(DI*2), R9
+	ADDQ   DI, R9
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+	VXORPS Y8, Y8, Y8
+	VXORPS Y9, Y9, Y9
+	VXORPS Y10, Y10, Y10
+	VXORPS Y11, Y11, Y11
+	MOVQ   24(AX), R10
+	MOVQ   96(AX), R11
+
+words:
+	TESTQ SI, SI
+	JNE   line
+	CMPQ  (SP), $0x00
+	JEQ   prefetched
+	DECQ  (SP)
+	MOVQ  64(AX), BX
+	MOVQ  72(AX), SI
+	ADDQ  SI, 64(AX)
+	MOVQ  88(AX), SI
+
+line:
+	PREFETCHT1 (BX)
+	ADDQ       $0x40, BX
+	DECQ       SI
+
+prefetched:
+	PREFETCHT1   (R11)
+	ADDQ         $0x18, R11
+	VMOVUPS      (CX), Y12
+	PREFETCHT0   1024(CX)
+	VMOVUPS      32(CX), Y13
+	VBROADCASTSS (R8), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y0
+	LONG $0x501dc2c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y1
+	LONG         $0x5015c2c4
+	BYTE         $0xce
+	VBROADCASTSS (R8)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y2
+	LONG $0x501dc2c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y3
+	LONG         $0x5015c2c4
+	BYTE         $0xde
+	VBROADCASTSS (R8)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y4
+	LONG $0x501dc2c4
+	BYTE $0xe6
+
+	// {vex} VPDPBUSD Y14, Y13, Y5
+	LONG         $0x5015c2c4
+	BYTE         $0xee
+	VBROADCASTSS (R9), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y6
+	LONG $0x501dc2c4
+	BYTE $0xf6
+
+	// {vex} VPDPBUSD Y14, Y13, Y7
+	LONG         $0x5015c2c4
+	BYTE         $0xfe
+	VBROADCASTSS (R9)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y8
+	LONG $0x501d42c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y9
+	LONG         $0x501542c4
+	BYTE         $0xce
+	VBROADCASTSS (R9)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y10
+	LONG $0x501d42c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y11
+	LONG         $0x501542c4
+	BYTE         $0xde
+	VMOVUPS      64(CX), Y12
+	PREFETCHT0   1088(CX)
+	VMOVUPS      96(CX), Y13
+	VBROADCASTSS 4(R8), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y0
+	LONG $0x501dc2c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y1
+	LONG         $0x5015c2c4
+	BYTE         $0xce
+	VBROADCASTSS 4(R8)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y2
+	LONG $0x501dc2c4
+	BYTE $0xd6
+
+	// {vex} VPDPBUSD Y14, Y13, Y3
+	LONG         $0x5015c2c4
+	BYTE         $0xde
+	VBROADCASTSS 4(R8)(DI*2), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y4
+	LONG $0x501dc2c4
+	BYTE $0xe6
+
+	// {vex} VPDPBUSD Y14, Y13, Y5
+	LONG         $0x5015c2c4
+	BYTE         $0xee
+	VBROADCASTSS 4(R9), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y6
+	LONG $0x501dc2c4
+	BYTE $0xf6
+
+	// {vex} VPDPBUSD Y14, Y13, Y7
+	LONG         $0x5015c2c4
+	BYTE         $0xfe
+	VBROADCASTSS 4(R9)(DI*1), Y14
+
+	// {vex} VPDPBUSD Y14, Y12, Y8
+	LONG $0x501d42c4
+	BYTE $0xc6
+
+	// {vex} VPDPBUSD Y14, Y13, Y9
+	LONG         $0x501542c4
+	BYTE         $0xce
+	VBROADCASTSS 4(R9)(DI*2), Y14
 
 	// {vex} VPDPBUSD Y14, Y12, Y10
 	LONG $0x501d42c4
@@ -6901,31 +7492,32 @@ words:
 	// {vex} VPDPBUSD Y14, Y13, Y11
 	LONG    $0x501542c4
 	BYTE    $0xde
-	ADDQ    $0x08, SI
-	ADDQ    $0x08, DI
+	ADDQ    $0x08, R8
+	ADDQ    $0x08, R9
 	ADDQ    $0x00000080, CX
-	SUBQ    $0x02, R8
+	SUBQ    $0x02, R10
 	JNE     words
-	MOVQ    48(AX), BX
-	ADDQ    DX, BX
-	VMOVUPS Y0, (BX)
-	VMOVUPS Y1, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y2, (BX)
-	VMOVUPS Y3, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y4, (BX)
-	VMOVUPS Y5, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y6, (BX)
-	VMOVUPS Y7, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y8, (BX)
-	VMOVUPS Y9, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y10, (BX)
-	VMOVUPS Y11, 32(BX)
-	ADDQ    56(AX), BX
+	MOVQ    R11, 96(AX)
+	MOVQ    48(AX), DI
+	ADDQ    DX, DI
+	VMOVUPS Y0, (DI)
+	VMOVUPS Y1, 32(DI)
+	ADDQ    56(AX), DI
+	VMOVUPS Y2, (DI)
+	VMOVUPS Y3, 32(DI)
+	ADDQ    56(AX), DI
+	VMOVUPS Y4, (DI)
+	VMOVUPS Y5, 32(DI)
+	ADDQ    56(AX), DI
+	VMOVUPS Y6, (DI)
+	VMOVUPS Y7, 32(DI)
+	ADDQ    56(AX), DI
+	VMOVUPS Y8, (DI)
+	VMOVUPS Y9, 32(DI)
+	ADDQ    56(AX), DI
+	VMOVUPS Y10, (DI)
+	VMOVUPS Y11, 32(DI)
+	ADDQ    56(AX), DI
 	ADDQ    $0x00000040, DX
 	DECQ    40(AX)
 	JNE     panel

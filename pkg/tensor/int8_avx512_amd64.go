@@ -101,6 +101,12 @@ func mixedOffsets_avx512paired(p *mixedTile)
 func mixedMultiply_avx512paired(p *mixedTile)
 
 //go:noescape
+func mixedScaled_avx512vnni(p *mixedTile)
+
+//go:noescape
+func mixedQuantized_avx512vnni(p *mixedTile)
+
+//go:noescape
 func mixedMultiply_avx512vnni(p *mixedTile)
 
 // int8Multiply_avx512 lists the kernels by rows.
@@ -157,5 +163,5 @@ func mixed_avx512paired() mixedKernel {
 }
 
 func mixed_avx512vnni() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni}
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni, scaled: mixedScaled_avx512vnni, quantized: mixedQuantized_avx512vnni}
 }

@@ -99,6 +99,8 @@ type int8Rows struct {
 	// ahead is the prefetch distance of the rotate kernel, in bytes from each block of dst. The kernel prefetches into
 	// L2. 0 disables prefetching.
 	ahead uintptr
+	// before is nil, or points to 64*n factors by which the rotate kernel multiplies the blocks before it rotates them.
+	before unsafe.Pointer
 }
 
 // int8Tile holds the arguments of the int8 multiplication kernel. For each row of A and each weight tile, the kernel

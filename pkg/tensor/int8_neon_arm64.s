@@ -17,6 +17,7 @@ TEXT ·int8Rotate_neon(SB), NOSPLIT, $0-8
 	FMOVQ 0(R7), F0
 	MOVD $constants_int8<>(SB), R7
 	FMOVQ 16(R7), F1
+	MOVD 88(R0), R7
 
 block:
 	FLDPQ 0(R2), (F2, F3)
@@ -27,8 +28,36 @@ block:
 	FLDPQ 160(R2), (F12, F13)
 	FLDPQ 192(R2), (F14, F15)
 	FLDPQ 224(R2), (F16, F17)
-	VREV64 V2.S4, V18.S4
-	VFMLA V0.S4, V2.S4, V18.S4
+	CBZ R7, rotate
+	FLDPQ 0(R7), (F18, F19)
+	WORD $0x6e32dc42 // fmul v2.4s, v2.4s, v18.4s
+	WORD $0x6e33dc63 // fmul v3.4s, v3.4s, v19.4s
+	FLDPQ 32(R7), (F18, F19)
+	WORD $0x6e32dc84 // fmul v4.4s, v4.4s, v18.4s
+	WORD $0x6e33dca5 // fmul v5.4s, v5.4s, v19.4s
+	FLDPQ 64(R7), (F18, F19)
+	WORD $0x6e32dcc6 // fmul v6.4s, v6.4s, v18.4s
+	WORD $0x6e33dce7 // fmul v7.4s, v7.4s, v19.4s
+	FLDPQ 96(R7), (F18, F19)
+	WORD $0x6e32dd08 // fmul v8.4s, v8.4s, v18.4s
+	WORD $0x6e33dd29 // fmul v9.4s, v9.4s, v19.4s
+	FLDPQ 128(R7), (F18, F19)
+	WORD $0x6e32dd4a // fmul v10.4s, v10.4s, v18.4s
+	WORD $0x6e33dd6b // fmul v11.4s, v11.4s, v19.4s
+	FLDPQ 160(R7), (F18, F19)
+	WORD $0x6e32dd8c // fmul v12.4s, v12.4s, v18.4s
+	WORD $0x6e33ddad // fmul v13.4s, v13.4s, v19.4s
+	FLDPQ 192(R7), (F18, F19)
+	WORD $0x6e32ddce // fmul v14.4s, v14.4s, v18.4s
+	WORD $0x6e33ddef // fmul v15.4s, v15.4s, v19.4s
+	FLDPQ 224(R7), (F18, F19)
+	WORD $0x6e32de10 // fmul v16.4s, v16.4s, v18.4s
+	WORD $0x6e33de31 // fmul v17.4s, v17.4s, v19.4s
+	ADD $256, R7
+
+rotate:
+	VREV64 V2.S4, V19.S4
+	VFMLA V0.S4, V2.S4, V19.S4
 	VREV64 V3.S4, V2.S4
 	VFMLA V0.S4, V3.S4, V2.S4
 	VREV64 V4.S4, V3.S4
@@ -59,10 +88,10 @@ block:
 	VFMLA V0.S4, V16.S4, V15.S4
 	VREV64 V17.S4, V16.S4
 	VFMLA V0.S4, V17.S4, V16.S4
-	VEXT $8, V18.B16, V18.B16, V17.B16
-	VFMLA V1.S4, V18.S4, V17.S4
-	VEXT $8, V2.B16, V2.B16, V18.B16
-	VFMLA V1.S4, V2.S4, V18.S4
+	VEXT $8, V19.B16, V19.B16, V17.B16
+	VFMLA V1.S4, V19.S4, V17.S4
+	VEXT $8, V2.B16, V2.B16, V19.B16
+	VFMLA V1.S4, V2.S4, V19.S4
 	VEXT $8, V3.B16, V3.B16, V2.B16
 	VFMLA V1.S4, V3.S4, V2.S4
 	VEXT $8, V4.B16, V4.B16, V3.B16
@@ -91,8 +120,8 @@ block:
 	VFMLA V1.S4, V15.S4, V14.S4
 	VEXT $8, V16.B16, V16.B16, V15.B16
 	VFMLA V1.S4, V16.S4, V15.S4
-	WORD $0x4e32d630 // fadd v16.4s, v17.4s, v18.4s
-	WORD $0x4eb2d632 // fsub v18.4s, v17.4s, v18.4s
+	WORD $0x4e33d630 // fadd v16.4s, v17.4s, v19.4s
+	WORD $0x4eb3d633 // fsub v19.4s, v17.4s, v19.4s
 	WORD $0x4e23d451 // fadd v17.4s, v2.4s, v3.4s
 	WORD $0x4ea3d443 // fsub v3.4s, v2.4s, v3.4s
 	WORD $0x4e25d482 // fadd v2.4s, v4.4s, v5.4s
@@ -109,9 +138,9 @@ block:
 	WORD $0x4eafd5cf // fsub v15.4s, v14.4s, v15.4s
 	WORD $0x4e31d60e // fadd v14.4s, v16.4s, v17.4s
 	WORD $0x4eb1d611 // fsub v17.4s, v16.4s, v17.4s
-	WORD $0x4e23d650 // fadd v16.4s, v18.4s, v3.4s
-	WORD $0x4ea3d643 // fsub v3.4s, v18.4s, v3.4s
-	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4e23d670 // fadd v16.4s, v19.4s, v3.4s
+	WORD $0x4ea3d663 // fsub v3.4s, v19.4s, v3.4s
+	WORD $0x4e24d453 // fadd v19.4s, v2.4s, v4.4s
 	WORD $0x4ea4d444 // fsub v4.4s, v2.4s, v4.4s
 	WORD $0x4e27d4a2 // fadd v2.4s, v5.4s, v7.4s
 	WORD $0x4ea7d4a7 // fsub v7.4s, v5.4s, v7.4s
@@ -123,8 +152,8 @@ block:
 	WORD $0x4eacd54c // fsub v12.4s, v10.4s, v12.4s
 	WORD $0x4e2fd5aa // fadd v10.4s, v13.4s, v15.4s
 	WORD $0x4eafd5af // fsub v15.4s, v13.4s, v15.4s
-	WORD $0x4e32d5cd // fadd v13.4s, v14.4s, v18.4s
-	WORD $0x4eb2d5d2 // fsub v18.4s, v14.4s, v18.4s
+	WORD $0x4e33d5cd // fadd v13.4s, v14.4s, v19.4s
+	WORD $0x4eb3d5d3 // fsub v19.4s, v14.4s, v19.4s
 	WORD $0x4e22d60e // fadd v14.4s, v16.4s, v2.4s
 	WORD $0x4ea2d602 // fsub v2.4s, v16.4s, v2.4s
 	WORD $0x4e24d630 // fadd v16.4s, v17.4s, v4.4s
@@ -147,104 +176,104 @@ block:
 	WORD $0x4ea6d606 // fsub v6.4s, v16.4s, v6.4s
 	WORD $0x4e28d630 // fadd v16.4s, v17.4s, v8.4s
 	WORD $0x4ea8d628 // fsub v8.4s, v17.4s, v8.4s
-	WORD $0x4e29d651 // fadd v17.4s, v18.4s, v9.4s
-	WORD $0x4ea9d649 // fsub v9.4s, v18.4s, v9.4s
-	WORD $0x4e2ad452 // fadd v18.4s, v2.4s, v10.4s
+	WORD $0x4e29d671 // fadd v17.4s, v19.4s, v9.4s
+	WORD $0x4ea9d669 // fsub v9.4s, v19.4s, v9.4s
+	WORD $0x4e2ad453 // fadd v19.4s, v2.4s, v10.4s
 	WORD $0x4eaad44a // fsub v10.4s, v2.4s, v10.4s
 	WORD $0x4e2cd482 // fadd v2.4s, v4.4s, v12.4s
 	WORD $0x4eacd48c // fsub v12.4s, v4.4s, v12.4s
 	WORD $0x4e2fd4e4 // fadd v4.4s, v7.4s, v15.4s
 	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
-	FLDPQ 0(R3), (F7, F19)
+	FLDPQ 0(R3), (F7, F18)
 	WORD $0x6e27dd6b // fmul v11.4s, v11.4s, v7.4s
-	WORD $0x6e33ddad // fmul v13.4s, v13.4s, v19.4s
-	FLDPQ 32(R3), (F7, F19)
+	WORD $0x6e32ddad // fmul v13.4s, v13.4s, v18.4s
+	FLDPQ 32(R3), (F7, F18)
 	WORD $0x6e27ddce // fmul v14.4s, v14.4s, v7.4s
-	WORD $0x6e33de10 // fmul v16.4s, v16.4s, v19.4s
-	FLDPQ 64(R3), (F7, F19)
+	WORD $0x6e32de10 // fmul v16.4s, v16.4s, v18.4s
+	FLDPQ 64(R3), (F7, F18)
 	WORD $0x6e27de31 // fmul v17.4s, v17.4s, v7.4s
-	WORD $0x6e33de52 // fmul v18.4s, v18.4s, v19.4s
-	FLDPQ 96(R3), (F7, F19)
+	WORD $0x6e32de73 // fmul v19.4s, v19.4s, v18.4s
+	FLDPQ 96(R3), (F7, F18)
 	WORD $0x6e27dc42 // fmul v2.4s, v2.4s, v7.4s
-	WORD $0x6e33dc84 // fmul v4.4s, v4.4s, v19.4s
-	FLDPQ 128(R3), (F7, F19)
+	WORD $0x6e32dc84 // fmul v4.4s, v4.4s, v18.4s
+	FLDPQ 128(R3), (F7, F18)
 	WORD $0x6e27dc63 // fmul v3.4s, v3.4s, v7.4s
-	WORD $0x6e33dca5 // fmul v5.4s, v5.4s, v19.4s
-	FLDPQ 160(R3), (F7, F19)
+	WORD $0x6e32dca5 // fmul v5.4s, v5.4s, v18.4s
+	FLDPQ 160(R3), (F7, F18)
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	WORD $0x6e33dd08 // fmul v8.4s, v8.4s, v19.4s
-	FLDPQ 192(R3), (F7, F19)
+	WORD $0x6e32dd08 // fmul v8.4s, v8.4s, v18.4s
+	FLDPQ 192(R3), (F7, F18)
 	WORD $0x6e27dd29 // fmul v9.4s, v9.4s, v7.4s
-	WORD $0x6e33dd4a // fmul v10.4s, v10.4s, v19.4s
-	FLDPQ 224(R3), (F7, F19)
+	WORD $0x6e32dd4a // fmul v10.4s, v10.4s, v18.4s
+	FLDPQ 224(R3), (F7, F18)
 	WORD $0x6e27dd8c // fmul v12.4s, v12.4s, v7.4s
-	WORD $0x6e33ddef // fmul v15.4s, v15.4s, v19.4s
+	WORD $0x6e32ddef // fmul v15.4s, v15.4s, v18.4s
 	CBZ R5, skip0
-	FLDPQ 0(R1), (F19, F7)
-	WORD $0x4e33d56b // fadd v11.4s, v11.4s, v19.4s
+	FLDPQ 0(R1), (F18, F7)
+	WORD $0x4e32d56b // fadd v11.4s, v11.4s, v18.4s
 	WORD $0x4e27d5ad // fadd v13.4s, v13.4s, v7.4s
-	FLDPQ 32(R1), (F19, F7)
-	WORD $0x4e33d5ce // fadd v14.4s, v14.4s, v19.4s
+	FLDPQ 32(R1), (F18, F7)
+	WORD $0x4e32d5ce // fadd v14.4s, v14.4s, v18.4s
 	WORD $0x4e27d610 // fadd v16.4s, v16.4s, v7.4s
-	FLDPQ 64(R1), (F19, F7)
-	WORD $0x4e33d631 // fadd v17.4s, v17.4s, v19.4s
-	WORD $0x4e27d652 // fadd v18.4s, v18.4s, v7.4s
-	FLDPQ 96(R1), (F19, F7)
-	WORD $0x4e33d442 // fadd v2.4s, v2.4s, v19.4s
+	FLDPQ 64(R1), (F18, F7)
+	WORD $0x4e32d631 // fadd v17.4s, v17.4s, v18.4s
+	WORD $0x4e27d673 // fadd v19.4s, v19.4s, v7.4s
+	FLDPQ 96(R1), (F18, F7)
+	WORD $0x4e32d442 // fadd v2.4s, v2.4s, v18.4s
 	WORD $0x4e27d484 // fadd v4.4s, v4.4s, v7.4s
-	FLDPQ 128(R1), (F19, F7)
-	WORD $0x4e33d463 // fadd v3.4s, v3.4s, v19.4s
+	FLDPQ 128(R1), (F18, F7)
+	WORD $0x4e32d463 // fadd v3.4s, v3.4s, v18.4s
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
-	FLDPQ 160(R1), (F19, F7)
-	WORD $0x4e33d4c6 // fadd v6.4s, v6.4s, v19.4s
+	FLDPQ 160(R1), (F18, F7)
+	WORD $0x4e32d4c6 // fadd v6.4s, v6.4s, v18.4s
 	WORD $0x4e27d508 // fadd v8.4s, v8.4s, v7.4s
-	FLDPQ 192(R1), (F19, F7)
-	WORD $0x4e33d529 // fadd v9.4s, v9.4s, v19.4s
+	FLDPQ 192(R1), (F18, F7)
+	WORD $0x4e32d529 // fadd v9.4s, v9.4s, v18.4s
 	WORD $0x4e27d54a // fadd v10.4s, v10.4s, v7.4s
-	FLDPQ 224(R1), (F19, F7)
-	WORD $0x4e33d58c // fadd v12.4s, v12.4s, v19.4s
+	FLDPQ 224(R1), (F18, F7)
+	WORD $0x4e32d58c // fadd v12.4s, v12.4s, v18.4s
 	WORD $0x4e27d5ef // fadd v15.4s, v15.4s, v7.4s
 
 skip0:
 	CBZ R6, skip1
-	FLDPQ 0(R6), (F7, F19)
+	FLDPQ 0(R6), (F7, F18)
 	WORD $0x4e27d56b // fadd v11.4s, v11.4s, v7.4s
-	WORD $0x4e33d5ad // fadd v13.4s, v13.4s, v19.4s
-	FLDPQ 32(R6), (F7, F19)
+	WORD $0x4e32d5ad // fadd v13.4s, v13.4s, v18.4s
+	FLDPQ 32(R6), (F7, F18)
 	WORD $0x4e27d5ce // fadd v14.4s, v14.4s, v7.4s
-	WORD $0x4e33d610 // fadd v16.4s, v16.4s, v19.4s
-	FLDPQ 64(R6), (F7, F19)
+	WORD $0x4e32d610 // fadd v16.4s, v16.4s, v18.4s
+	FLDPQ 64(R6), (F7, F18)
 	WORD $0x4e27d631 // fadd v17.4s, v17.4s, v7.4s
-	WORD $0x4e33d652 // fadd v18.4s, v18.4s, v19.4s
-	FLDPQ 96(R6), (F7, F19)
+	WORD $0x4e32d673 // fadd v19.4s, v19.4s, v18.4s
+	FLDPQ 96(R6), (F7, F18)
 	WORD $0x4e27d442 // fadd v2.4s, v2.4s, v7.4s
-	WORD $0x4e33d484 // fadd v4.4s, v4.4s, v19.4s
-	FLDPQ 128(R6), (F7, F19)
+	WORD $0x4e32d484 // fadd v4.4s, v4.4s, v18.4s
+	FLDPQ 128(R6), (F7, F18)
 	WORD $0x4e27d463 // fadd v3.4s, v3.4s, v7.4s
-	WORD $0x4e33d4a5 // fadd v5.4s, v5.4s, v19.4s
-	FLDPQ 160(R6), (F7, F19)
+	WORD $0x4e32d4a5 // fadd v5.4s, v5.4s, v18.4s
+	FLDPQ 160(R6), (F7, F18)
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	WORD $0x4e33d508 // fadd v8.4s, v8.4s, v19.4s
-	FLDPQ 192(R6), (F7, F19)
+	WORD $0x4e32d508 // fadd v8.4s, v8.4s, v18.4s
+	FLDPQ 192(R6), (F7, F18)
 	WORD $0x4e27d529 // fadd v9.4s, v9.4s, v7.4s
-	WORD $0x4e33d54a // fadd v10.4s, v10.4s, v19.4s
-	FLDPQ 224(R6), (F7, F19)
+	WORD $0x4e32d54a // fadd v10.4s, v10.4s, v18.4s
+	FLDPQ 224(R6), (F7, F18)
 	WORD $0x4e27d58c // fadd v12.4s, v12.4s, v7.4s
-	WORD $0x4e33d5ef // fadd v15.4s, v15.4s, v19.4s
+	WORD $0x4e32d5ef // fadd v15.4s, v15.4s, v18.4s
 
 skip1:
 	FSTPQ (F11, F13), 0(R1)
 	FSTPQ (F14, F16), 32(R1)
-	FSTPQ (F17, F18), 64(R1)
+	FSTPQ (F17, F19), 64(R1)
 	FSTPQ (F2, F4), 96(R1)
 	FSTPQ (F3, F5), 128(R1)
 	FSTPQ (F6, F8), 160(R1)
 	FSTPQ (F9, F10), 192(R1)
 	FSTPQ (F12, F15), 224(R1)
-	MOVD 24(R0), R7
-	ADD R7, R2
-	MOVD 8(R0), R7
-	ADD R7, R1
+	MOVD 24(R0), R8
+	ADD R8, R2
+	MOVD 8(R0), R8
+	ADD R8, R1
 	SUBS $1, R4
 	BNE block
 	RET

@@ -143,17 +143,26 @@ func (o *outlierPart) begin(w *worker, rows, cols interval) {
 // end must be called after a tile of C is written. Without TransB, it overwrites the tile's outlier columns with their
 // float32 results.
 func (o *outlierPart) end(rows, cols interval) {
+	if o.outlierJobs != nil && o.channels != nil && !o.transB {
+		o.replace(Strided{o.wide.X[(o.row+rows.from)*o.wide.Step+o.col+cols.from:], o.wide.Step}, rows, cols)
+	}
+}
+
+// replace is like end, but for a tile that need not be stored in C. The matrix starts at the tile's first element.
+func (o *outlierPart) replace(tile Strided, rows, cols interval) {
 	if o.outlierJobs == nil || o.transB {
 		return
 	}
 
-	c, values, n := o.wide, o.values, len(o.channels)
+	n := len(o.channels)
 	for i, channel := range o.channels {
-		if channel < o.col+cols.from || channel >= o.col+cols.to {
+		j := channel - o.col - cols.from
+		if j < 0 || j >= cols.len() {
 			continue
 		}
-		for r := o.row + rows.from; r < o.row+rows.to; r++ {
-			c.X[r*c.Step+channel] = values[r*n+i]
+		values := o.values[(o.row+rows.from)*n+i:]
+		for r := range rows.len() {
+			tile.X[r*tile.Step+j] = values[r*n]
 		}
 	}
 }

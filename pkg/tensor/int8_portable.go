@@ -83,6 +83,11 @@ func groupSquares(v *[Int8Block]float32) (greatest float32) {
 func (r *int8Rows) rotate() {
 	for i := range r.n {
 		v, dst := *blockAt(r.src, i, r.srcStep), blockAt(r.dst, i, r.dstStep)
+		if r.before != nil {
+			for j, f := range blockAt(r.before, i, 4*Int8Block) {
+				v[j] = float32(v[j] * f)
+			}
+		}
 		hadamard(&v)
 		for j, f := range blockAt(r.factors, 0, 0) {
 			x := float32(v[j] * f)

@@ -216,6 +216,8 @@ type vectorTile struct {
 	// These fields point to arrays with one value per row. For each row, the kernel takes its scalar arguments s0 and
 	// s1 from ofRow0 and ofRow1, and stores the result of the row's reduction in totals.
 	ofRow0, ofRow1, totals unsafe.Pointer
+	// upcoming is the address from which the kernels that quantize rows prefetch. They advance it. It need not be valid.
+	upcoming uintptr
 }
 
 // wideTile is a matrix product kernel together with the width of its tiles, in vectors.

@@ -1,7 +1,5 @@
 package tensor
 
-import "math"
-
 // MaxMixedDepth is the largest K that GemmMixed supports. Longer sums could overflow an int32.
 const MaxMixedDepth = 1 << 18
 
@@ -11,8 +9,18 @@ const MaxMixedDepth = 1 << 18
 //
 // The engine keeps up to 16 MiB of scratch memory for the quantized b. Per thread, it also keeps 360*K bytes, and 512
 // KiB for the quantized a. Padding can triple the latter if the rows are short.
-func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
-	const op = "GemmMixed"
+func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) { e.gemmMixed("GemmMixed", c, a, b, g) }
+
+// AddGemmMixed adds the result of GemmMixed to c, with the same bits as a separate call of Add. It needs neither a
+// temporary matrix nor another pass over c. Gemm.Accumulate gives other bits, because it does not round the product
+// before the addition.
+func (e *Engine) AddGemmMixed(c, a, b []float32, g Gemm) {
+	e.mixed.add = true
+	defer func() { e.mixed.add = false }()
+	e.gemmMixed("AddGemmMixed", c, a, b, g)
+}
+
+func (e *Engine) gemmMixed(op string, c, a, b []float32, g Gemm) {
 	g.complete()
 	if g.TransA || g.K < 1 || g.K > MaxMixedDepth {
 		fail(op, "a must not be transposed, and K = %d must lie between 1 and %d", g.K, MaxMixedDepth)
@@ -32,6 +40,8 @@ type mixedJobs struct {
 	product mixedProduct
 	rows    mixedOperands
 	tokens  mixedTokens
+	add     bool      // add is true during AddGemmMixed.
+	none    Grad      // none is an empty gradient.
 	a, b    []float32 // a and b are the memory in which the quantized left and right operands are allocated.
 }
 
@@ -60,6 +70,7 @@ type mixedProduct struct {
 	Gemm
 	terms    []mixedTerm
 	c        []float32
+	add      bool // add means that the finished result is added to c.
 	grad     Grad
 	outliers outlierPart
 	cols     int // cols is the number of columns per block.
@@ -81,7 +92,7 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 	across, down := pieceCount(g.N, max(k.slabBytes/depth, k.minRows)), pieceCount(g.M, max(2*k.blockBytes*len(e.pool.workers)/depth, k.minRows))
 	for j := 0; j < across && down > 0; j++ {
 		cols := interval{0, g.N}.piece(j, across)
-		*p = mixedProduct{Gemm: *g, terms: append(p.terms[:0], mixedTerm{words: depth / 4})}
+		*p = mixedProduct{Gemm: *g, add: e.mixed.add, terms: append(p.terms[:0], mixedTerm{words: depth / 4})}
 		p.N = cols.len()
 		if g.Bias != nil {
 			p.Bias = g.Bias[cols.from:]
@@ -153,85 +164,45 @@ func (e *Engine) multiplyTerms() {
 func (p *mixedProduct) part(w *worker, part int) {
 	k, s, j := &w.k.int8.mixed, w.mixedScratch(), part/p.down*p.cols
 	rows, cols := interval{0, p.M}.alignedPiece(part%p.down, p.down, k.rows), interval{j, min(j+p.cols, p.N)}
-	// If there are outlier channels, their float32 product is computed in advance, for several tiles at a time. ahead
-	// is the number of rows per step, and begun is the first row for which that product is still missing.
-	begun, ahead := rows.from, 0
-	if p.outliers.begins() {
-		ahead = pieces(outlierRows, 1, k.rows)
-	}
+	// If there are outlier channels, their float32 product is computed in advance, for several tiles at a time. exact
+	// starts at the current tile's part of that product, and begun is the first row for which it is still missing.
+	var exact []float32
+	begun := rows.from
 
 	for i := rows.from; i < rows.to; i += k.rows {
 		own := interval{i, min(i+k.rows, rows.to)}
-		if i == begun && ahead > 0 {
-			begun = min(i+ahead, rows.to)
-			p.outliers.begin(w, interval{i, begun}, cols)
+		if i < begun {
+			exact = exact[k.rows*mixedRow:]
+		} else if p.outliers.begins() {
+			begun = min(i+pieces(outlierRows, 1, k.rows), rows.to)
+			exact = p.multiplyOutliers(w, interval{i, begun}, cols)
 		}
 
 		for n := range p.terms {
 			t := &p.terms[n]
 			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words, used: t.used, groups: t.groups,
-				panels: pieceCount(cols.len(), k.cols), c: start(s.sums), cRow: 4 * mixedRow, aheadRow: uintptr(4 * p.Ldc)}
-			s.tile.ahead = uintptr(start(p.c)) + uintptr(4*((i+ahead)*p.Ldc+j))
+				panels: pieceCount(cols.len(), k.cols), c: start(s.sums), cRow: 4 * mixedRow}
+			p.setPrefetch(w, n, own, cols)
 			s.tile.aNext = uintptr(s.tile.a) + uintptr(k.rows)*s.tile.aRow
-			k.multiply(&s.tile)
 			if p.grad.Int != nil {
 				p.addToLane(w, t, own, cols)
 			} else {
-				p.write(w, t, own, cols)
+				p.write(w, t, own, cols, exact)
 			}
 		}
-		p.outliers.end(own, cols)
 	}
 }
 
-// sums returns the arguments for a kernel that rescales the integer sums of term t and stores them in the given rows
-// and columns of c.
-func (p *mixedProduct) sums(w *worker, t *mixedTerm, rows, cols interval) *vectorTile {
-	v := w.resetTile(rows.len(), cols.len(), 0)
-	v.x, v.xStep = start(w.mixed.sums), 4*mixedRow
-	v.p, v.pStep = start(p.c[rows.from*p.Ldc+cols.from:]), uintptr(4*p.Ldc)
-	v.y, v.ofRow0, v.ofRow1 = start(t.bScales[cols.from:]), start(t.aOffsets[rows.from:]), start(t.aScales[rows.from:])
-	return v
-}
-
-// write converts the integer sums of one tile to float32 and writes them to c. It also applies Accumulate, the bias and
-// the activation.
-func (p *mixedProduct) write(w *worker, t *mixedTerm, rows, cols interval) {
-	v := p.sums(w, t, rows, cols)
-	switch {
-	case p.Accumulate:
-		v.z, v.zStep = v.p, v.pStep
-	case p.Bias != nil:
-		v.z = start(p.Bias[cols.from:])
-	default:
-		v.z = start(w.mixed.zeros)
+// setPrefetch chooses the rows of c that the kernel prefetches while it multiplies the given term for a tile. It picks
+// the tile itself only if there is a single term, and the tile is written after the kernel has returned. Otherwise each
+// term prefetches some rows of the next tile.
+func (p *mixedProduct) setPrefetch(w *worker, term int, rows, cols interval) {
+	tile := &w.mixed.tile
+	if len(p.terms) > 1 || w.k.int8.mixed.scaled != nil {
+		rows = interval{rows.to, rows.to + rows.len()}.piece(term, len(p.terms))
 	}
-	v.s8 = uint64(v.pStep)
-	w.k.opRowsScaleSums(v)
-
-	for i := rows.from; i < rows.to; i++ {
-		row := p.c[i*p.Ldc:][cols.from:cols.to]
-		if p.Accumulate && p.Bias != nil {
-			w.add(row, p.Bias[cols.from:cols.to])
-		}
-		if p.Act != ActNone {
-			w.actForward(row, row, p.Act)
-		}
-	}
-}
-
-// addToLane adds one tile of a lane's mixed-precision product to the integer gradient. It first rescales the tile's
-// integer sums to the gradient's scale. The gradient is accessed through p.c, which refers to the same memory.
-// addToLane also updates the largest magnitude that is recorded for the lane.
-func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
-	v, maxima := p.sums(w, t, rows, cols), w.ofRows[0][:rows.len()]
-	v.s2, v.totals = bits(p.grad.Scale), start(maxima)
-	w.k.opRowsQuantizeSums(v)
-
-	top := &w.tops[t.lane*laneWidth]
-	for _, x := range maxima {
-		*top = max(*top, math.Float32bits(x))
-	}
+	tile.ahead, tile.aheadRow = uintptr(start(p.c))+uintptr(4*(rows.from*p.Ldc+cols.from)), uintptr(4*p.Ldc)
+	tile.aheadRows, tile.aheadLines = rows.len(), pieceCount(cols.len(), cacheLine/4)
 }
 
 // mixedScratch is the scratch memory of one thread for mixed-precision operations.
@@ -240,7 +211,9 @@ type mixedScratch struct {
 	// sums holds the integer sums of one tile, in rows that are mixedRow elements apart. zeros is one row of zeros.
 	sums, zeros []float32
 	signs       []float32 // signs[i] caches bentSign(i).
+	factors     []float32 // factors is a copy of signs with 0 for the outlier channels.
 	floats      []float32 // floats holds a copy of the panel that mixedKernel.arrange is reordering.
+	exact       []float32 // exact holds the float32 product of the outlier channels for a few tiles.
 	rotated     []float32 // rotated holds rows or columns after the Hadamard rotation.
 	squares     []float32 // squares holds the sums of squares of the quantization groups.
 	words       []float32 // words holds quantized values before they are transposed or copied to their final place.

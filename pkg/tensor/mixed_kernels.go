@@ -16,6 +16,9 @@ type mixedKernel struct {
 	// of 8 up to 32. The number of words along k must be a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
+	// scaled and quantized are optional variants of multiply that finish the sums while these are in registers. They
+	// give the same bits as multiply followed by opRowsScaleSums or opRowsQuantizeSums, but can write only whole tiles.
+	scaled, quantized func(*mixedTile)
 	// arrange is optional. It reorders the words of one panel of B into the layout that multiply reads, and may use
 	// mixedTile.c for a temporary copy.
 	arrange func(*mixedTile)
@@ -113,11 +116,20 @@ type mixedTile struct {
 	c    unsafe.Pointer
 	cRow uintptr
 	// ahead and aheadRow locate the rows to which the caller will write its final results, so that the kernel can
-	// prefetch them. The addresses need not be valid.
-	ahead, aheadRow uintptr
-	// aNext points to the next rows of A. Kernels that sum groups in int16 prefetch them.
+	// prefetch them. The addresses need not be valid. There are aheadRows rows of aheadLines cache lines each, but a
+	// kernel may prefetch a whole tile instead.
+	ahead, aheadRow       uintptr
+	aheadRows, aheadLines int
+	// aNext points to the next rows of A, which the kernels for AVX2 and AVX-512 prefetch.
 	aNext uintptr
 	used  int // used is the number of words without padding. Kernels that sum groups in int16 skip the rest.
+
+	// Only mixedKernel.scaled and mixedKernel.quantized read the remaining fields. For them, c points to the result.
+	aOffsets, aScales, bScales unsafe.Pointer
+	z                          unsafe.Pointer // z points to the matrix that the kernel "scaled" adds to the product.
+	zRow                       uintptr
+	scale                      uint64         // scale is Grad.Scale, as float32 bits.
+	tops                       unsafe.Pointer // tops points to the laneWidth partial maxima of the gradient's magnitudes.
 }
 
 const portableMixedCols = 16

@@ -11,24 +11,53 @@ const mixedRun = 1024
 // The engine keeps about 3 KiB of scratch memory for each column of a and b. It also keeps the float32 gradient of one
 // lane if a lane has more than 1,024 rows or stochastic rounding is used.
 func (e *Engine) GemmLanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
-	const op = "GemmLanesMixed"
+	e.gemmLanesMixed("GemmLanesMixed", dst, &e.mixed.none, a, b, m, n, rows)
+}
+
+// GemmLanesMixedBias is like GemmLanesMixed, but also adds the column sums of a to the gradient of a bias. These sums
+// have the same bits as those of ColSumLanes, but need no pass of their own over a.
+func (e *Engine) GemmLanesMixedBias(dst, bias *Grad, a, b []float32, m, n int, rows []int) {
+	e.gemmLanesMixed("GemmLanesMixedBias", dst, bias, a, b, m, n, rows)
+}
+
+func (e *Engine) gemmLanesMixed(op string, dst, bias *Grad, a, b []float32, m, n int, rows []int) {
 	last := laneRows(op, rows)
 	if dst.none() {
+		if !bias.none() {
+			e.columns(op, columnJob{dst: bias, x: a, n: m, rows: rows})
+		}
 		return
 	}
 	need(op, "a", len(a), volume(op, last, m))
 	need(op, "b", len(b), volume(op, last, n))
 	dst.check(op, volume(op, m, n), len(rows)-1, a[:last*m], b[:last*n])
+	bias.check(op, m, len(rows)-1, a[:last*m], b[:last*n], dst.Float[:min(len(dst.Float), m*n)])
+
+	// Only addShortLanes sums the columns on the way, and only for an integer gradient.
+	if bias.Int == nil || n == 0 || !allShort(dst, rows) {
+		e.columns(op, columnJob{dst: bias, x: a, n: m, rows: rows})
+		bias = &e.mixed.none
+	}
 	if m*n > 0 {
-		e.lanesMixed(dst, a, b, m, n, rows)
+		e.lanesMixed(dst, bias, a, b, m, n, rows)
 	}
 }
 
-func (e *Engine) lanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
+// allShort reports whether addShortLanes can add the gradients of all lanes with the given row boundaries to dst.
+func allShort(dst *Grad, rows []int) bool {
+	for i, end := range rows[1:] {
+		if end-rows[i] > mixedRun {
+			return false
+		}
+	}
+	return dst.Float == nil && dst.Round == nil
+}
+
+func (e *Engine) lanesMixed(dst, bias *Grad, a, b []float32, m, n int, rows []int) {
 	for lane := 0; lane < len(rows)-1; {
 		all := interval{rows[lane], rows[lane+1]}
-		if dst.Float == nil && dst.Round == nil && all.len() <= mixedRun {
-			lane = e.addShortLanes(dst, a, b, m, n, rows, lane)
+		if allShort(dst, rows[lane:lane+2]) {
+			lane = e.addShortLanes(dst, bias, a, b, m, n, rows, lane)
 			continue
 		}
 		g, _, _ := e.laneBuffer(dst, m*n, rows, lane)
@@ -45,13 +74,15 @@ func (e *Engine) lanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
 func (e *Engine) addRun(g, a, b []float32, m, n, rows int) {
 	p := &e.mixed.product
 	*p = mixedProduct{c: g, terms: append(p.terms[:0], mixedTerm{tokens: interval{0, rows}})}
-	e.multiplyTokens(a, b, m, n)
+	e.multiplyTokens(a, b, nil, m, n)
 }
 
 // addShortLanes adds the gradients of several short lanes (slices of the batch) to the integer gradient dst. The last
 // argument is the lane with which to start. It takes as many lanes as fit in mixedRun rows, so that dst is read only
 // once for all of them. It returns the index of the first lane that it did not process.
-func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
+//
+// If bias is an integer gradient, the column sums of a are added to it.
+func (e *Engine) addShortLanes(dst, bias *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
 	const leastRows = 64 // Count each lane as at least this many rows, because its padded operands take that much memory.
 	p, room := &e.mixed.product, mixedRun
 	*p = mixedProduct{c: floats(dst.Int), grad: *dst, terms: p.terms[:0]}
@@ -61,7 +92,15 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 		}
 	}
 	p.grad.Max = dst.Max[first:lane]
-	e.multiplyTokens(a[rows[first]*m:], b[rows[first]*n:], m, n)
+
+	var columnSums []float32
+	if bias.Int != nil {
+		columnSums = e.zeros.take((lane - first) * m)
+	}
+	e.multiplyTokens(a[rows[first]*m:], b[rows[first]*n:], columnSums, m, n)
+	if bias.Int != nil {
+		e.sumLanes(bias, first, lane-first, columnSums)
+	}
 	return lane
 }
 
@@ -71,19 +110,24 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 type mixedTokens struct {
 	a, b     []float32
 	m, n     int
+	sums     []float32 // sums (lanes, m) receives the column sums of a, unless it is nil.
 	terms    []mixedTerm
-	factors  [2][mixedRun + 3]float32 // factors holds each token's balancing factor for a and for b; see mixedBalance.
-	all      interval                 // all is the range of tokens that the terms cover together.
-	balances int                      // balances is the number of parallel parts of mixedBalance.
+	factors  [2][mixedRun]float32 // factors holds each token's balancing factor for a and for b; see mixedBalance.
+	all      interval             // all is the range of tokens that the terms cover together.
+	balances int                  // balances is the number of parallel parts of mixedBalance.
 }
 
 // mixedBalance is the job that computes the factors that give each token's rows of a and b the same norm before
 // quantization. Threads divide the tokens.
 type mixedBalance mixedTokens
 
+// mixedWholeTerms is the job that does the work of both mixedBalance and mixedTokens, with one parallel part per term.
+// The tokens of a term are then still in the cache when they are read for the second time.
+type mixedWholeTerms mixedTokens
+
 // multiplyTokens quantizes a and b for every term of the engine's mixed product, multiplies them, and then resets that
-// product.
-func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
+// product. Unless columnSums is nil, it also adds the column sums of each lane's rows of a to one row of columnSums.
+func (e *Engine) multiplyTokens(a, b, columnSums []float32, m, n int) {
 	p, q := &e.mixed.product, &e.mixed.tokens
 	if len(p.terms) > 0 {
 		for i := range p.terms {
@@ -91,19 +135,37 @@ func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
 		}
 		e.placeTerms(m, n)
 		q.a, q.b, q.m, q.n, q.terms, q.all = a, b, m, n, p.terms, interval{0, p.terms[len(p.terms)-1].tokens.to}
-		q.balances = threadsFor(q.all.len()*(m+n), e.k.eachPart, e.threads)
-		e.pool.run((*mixedBalance)(q), q.balances)
-		e.pool.run(q, len(p.terms)*(pieceCount(m, mixedCols)+pieceCount(n, mixedCols)))
+		q.sums, q.balances = columnSums, threadsFor(q.all.len()*(m+n), e.k.eachPart, e.threads)
+		if len(p.terms)%e.threads == 0 {
+			e.pool.run((*mixedWholeTerms)(q), len(p.terms))
+		} else {
+			e.pool.run((*mixedBalance)(q), q.balances)
+			e.pool.run(q, len(p.terms)*q.blocks())
+		}
 		p.Gemm = Gemm{M: m, N: n, Ldc: n, Accumulate: true}
 		e.multiplyTerms()
 	}
 	*p, q.a, q.b = mixedProduct{terms: p.terms[:0]}, nil, nil
 }
 
-// part computes the factors f and 1/f for a range of tokens. They give the token's rows of a and b the same norm,
+// blocks returns the number of blocks of columns in a and b together.
+func (q *mixedTokens) blocks() int { return pieceCount(q.m, mixedCols) + pieceCount(q.n, mixedCols) }
+
+func (j *mixedWholeTerms) part(w *worker, term int) {
+	q := (*mixedTokens)(j)
+	q.balance(w, q.terms[term].tokens)
+	for block := range q.blocks() {
+		q.part(w, term*q.blocks()+block)
+	}
+}
+
+func (j *mixedBalance) part(w *worker, part int) {
+	(*mixedTokens)(j).balance(w, j.all.piece(part, j.balances))
+}
+
+// balance computes the factors f and 1/f for a range of tokens. They give the token's rows of a and b the same norm,
 // without changing the product of these rows.
-func (q *mixedBalance) part(w *worker, part int) {
-	own := q.all.piece(part, q.balances)
+func (q *mixedTokens) balance(w *worker, own interval) {
 	for t := own.from; t < own.to; t++ {
 		a, b := w.sumSquares(q.a[t*q.m:][:q.m]), w.sumSquares(q.b[t*q.n:][:q.n])
 		switch f := math.Sqrt(math.Sqrt(b / a)); {
@@ -119,8 +181,7 @@ func (q *mixedBalance) part(w *worker, part int) {
 }
 
 func (q *mixedTokens) part(w *worker, part int) {
-	blocksOfA := pieceCount(q.m, mixedCols)
-	blocks := blocksOfA + pieceCount(q.n, mixedCols)
+	blocksOfA, blocks := pieceCount(q.m, mixedCols), q.blocks()
 	t, block, s, k := &q.terms[part/blocks], part%blocks, w.mixedScratch(), &w.k.int8.mixed
 	if block < blocksOfA {
 		i := block * mixedCols
@@ -128,6 +189,10 @@ func (q *mixedTokens) part(w *worker, part int) {
 		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aOffsets[i:][:cols], false)
 		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedRow, t.words, cols)
 		w.finishRows(t, i, cols)
+		if q.sums != nil {
+			columns := columnJob{x: q.a, n: q.m}
+			columns.sum(w, q.sums[t.lane*q.m+i:][:cols], i, t.tokens.from, t.tokens.to)
+		}
 		return
 	}
 	j := (block - blocksOfA) * mixedCols
@@ -192,9 +257,9 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 //
 // It returns NaN if any factor is NaN, and 0 otherwise.
 func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
-	f := [4]float32(factors[tokens.from:])
-	for i := tokens.len(); i < len(f); i++ {
-		f[i] = 0
+	var f [4]float32
+	for i := range min(tokens.len(), len(f)) {
+		f[i] = factors[tokens.from+i]
 	}
 	at, last := tokens.from*step, (tokens.to-1)*step
 	v.x, v.y, v.z, v.u = start(src[at:]), start(src[min(at+step, last):]), start(src[min(at+2*step, last):]), start(src[min(at+3*step, last):])

@@ -87,9 +87,10 @@ func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int3
 		gain /= Int8Block // Rotating both operands multiplies their product by Int8Block, so cancel that in the scales of A.
 	}
 
+	factors := w.rowFactors(r.k, r.zeroed)
 	for first, height := 0, tileHeight(depth); first < len(units); first += height {
 		n := min(height, len(units)-first)
-		rows := w.rotateRows(src[first*r.step:], r.step, n, r.k, r.zeroed)
+		rows := w.rotateRows(src[first*r.step:], r.step, n, r.k, factors)
 		tops, squares := w.rowBounds(rows, n, depth, r.ofB)
 		inverses, byteSums := tops, squares
 		w.setUnits(units[first:][:n], inverses, tops, squares, gain, 0, r.ofB)
@@ -163,26 +164,42 @@ func (w *worker) bentSigns(k int) []float32 {
 	return s.signs
 }
 
-// rotateRows returns n rows of src, each with k elements, after the Hadamard rotation. Before rotating, it multiplies
-// each row by fixed signs (see bentSign), clears the elements whose indexes the last argument lists, and pads the row
-// with zeros to a multiple of Int8Block.
-func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
+// rowFactors returns the factors by which a row of k elements is multiplied before the Hadamard rotation. They are fixed
+// signs (see bentSign), except that they are 0 at the given indexes. The result is padded to a multiple of Int8Block.
+func (w *worker) rowFactors(k int, zeroed []int) []float32 {
 	s, depth := &w.mixed, int8Blocks(k)*Int8Block
-	signs := w.bentSigns(k)
-	s.rotated = grow(s.rotated, n*depth)
-	t, r := w.resetTile(n, k, step), w.int8Scratch()
-	t.x, t.y, t.yStep = start(src), start(signs), 0
-	t.p, t.pStep, t.s8 = start(s.rotated), uintptr(4*depth), 1024
-	w.k.opRowsMul(t)
-	for i := range n {
-		row := s.rotated[i*depth:][:depth]
-		clear(row[k:])
-		for _, at := range zeroed {
-			row[at] = 0
-		}
+	signs := w.bentSigns(depth)[:depth]
+	if len(zeroed) == 0 {
+		return signs
 	}
-	r.rows = int8Rows{dst: start(s.rotated), dstStep: 4 * Int8Block, src: start(s.rotated), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: n * depth / Int8Block}
-	r.rows.ahead = uintptr(start(src)) + uintptr(4*n*step) - uintptr(r.rows.dst) // Prefetch the next n rows of src.
-	w.k.int8.rotate(&r.rows)
+
+	s.factors = grow(s.factors, depth)
+	copy(s.factors, signs)
+	for _, at := range zeroed {
+		s.factors[at] = 0
+	}
+	return s.factors[:depth]
+}
+
+// rotateRows returns n rows of src, each with k elements, after the Hadamard rotation. Before rotating, it pads each row
+// with zeros to the length of factors, and multiplies it by them.
+func (w *worker) rotateRows(src []float32, step, n, k int, factors []float32) []float32 {
+	const near = 1024 // near is the distance in bytes at which the rotation prefetches its input.
+	s, r, depth := &w.mixed, w.int8Scratch(), len(factors)
+	s.rotated = grow(s.rotated, n*depth)
+	r.rows = int8Rows{dstStep: 4 * Int8Block, srcStep: 4 * Int8Block, factors: start(r.ones[:]), before: start(factors), n: depth / Int8Block}
+	for i := range n {
+		from, to := src[i*step:][:k], s.rotated[i*depth:][:depth]
+		if k < depth {
+			w.copy(to[:k], from)
+			clear(to[k:])
+			from = to
+		}
+		r.rows.dst, r.rows.src = start(to), start(from)
+		r.rows.ahead = uintptr(r.rows.src) + near - uintptr(r.rows.dst)
+		w.k.int8.rotate(&r.rows)
+	}
+
+	w.vt.upcoming = uintptr(start(src)) + uintptr(4*n*step) // The kernels that follow prefetch the next n rows.
 	return s.rotated
 }

@@ -267,10 +267,13 @@ func TestMixedAllocatesNothing(t *testing.T) {
 	e, w, a, c := int8Engine(t, "", nil, 2), normals(1, 200*147), normals(2, 8000), f32(8000)
 	conv, grad := Conv{N: 2, InC: 3, H: 8, W: 8, OutC: 200, KH: 7, KW: 7}, &Grad{Int: i32(len(w)), Scale: 1, Max: f32(2)}
 	products, rows := bothProducts(8, 200, 147), []int{0, 1, 2}
+	bias := &Grad{Int: i32(200), Scale: 1, Max: f32(2)}
 	if n := alloctest.PerRun(5, func() {
 		e.GemmMixed(c, a, w, products[0])
 		e.GemmMixed(c, a, w, products[1])
+		e.AddGemmMixed(c, a, w, products[1])
 		e.GemmLanesMixed(grad, a, c, 200, 147, rows)
+		e.GemmLanesMixedBias(grad, bias, a, c, 200, 147, rows)
 		e.ConvForwardMixed(c, a, w, nil, conv, ActReLU)
 		e.ConvBackwardInputMixed(c, a, w, conv)
 		e.ConvBackwardWeightLanesMixed(grad, a, c, conv, rows)

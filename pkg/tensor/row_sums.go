@@ -8,20 +8,13 @@ const sums = 16
 
 // tree adds up 16 partial sums in a fixed order, by repeated halving: first p[i] += p[i+8], and then the same with
 // distances 4, 2 and 1.
-func tree(p *[sums]float32) float32 {
+func tree[T float32 | float64](p *[sums]T) T {
 	a, b, c, d := p[0]+p[8], p[1]+p[9], p[2]+p[10], p[3]+p[11]
 	a, b, c, d = a+(p[4]+p[12]), b+(p[5]+p[13]), c+(p[6]+p[14]), d+(p[7]+p[15])
 	return (a + c) + (b + d)
 }
 
-func tree64(p *[sums]float64) float64 {
-	for h := sums / 2; h > 0; h /= 2 {
-		for i := range h {
-			p[i] += p[i+h]
-		}
-	}
-	return p[0]
-}
+func tree64(p *[sums]float64) float64 { return tree(p) }
 
 // Sum returns the sum of x. It accumulates in float64, and adds element i to partial sum i mod 16.
 func (e *Engine) Sum(x []float32) float64 {

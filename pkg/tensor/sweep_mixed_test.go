@@ -7,7 +7,9 @@ import (
 
 func mixedSweeps() []sweep {
 	return []sweep{
-		{[]string{"GemmMixed"}, 64, sweepGemmMixed},
+		{[]string{"GemmMixed"}, 64, func(c *trial) { sweepGemmMixed(c, c.e.GemmMixed, false) }},
+		{[]string{"AddGemmMixed"}, 24, func(c *trial) { sweepGemmMixed(c, c.e.AddGemmMixed, true) }},
+		{[]string{"GemmLanesMixedBias"}, 24, sweepMixedBias},
 		{[]string{"GemmLanesMixed"}, 64, sweepGemmLanesMixed},
 		{[]string{"ConvForwardMixed", "ConvBackwardInputMixed", "ConvBackwardWeightLanesMixed"}, 48, sweepConvMixed},
 	}
@@ -20,7 +22,7 @@ func (c *trial) finite(n int) []float32 {
 	return x
 }
 
-func sweepGemmMixed(c *trial) {
+func sweepGemmMixed(c *trial, gemm func(c, a, b []float32, g Gemm), add bool) {
 	c.chooseInt8()
 	g := Gemm{M: c.i % 37, N: c.upTo(80), K: c.upTo(140)}
 	switch c.i % 8 {
@@ -37,7 +39,7 @@ func sweepGemmMixed(c *trial) {
 	c.keepFewExtremes(b)
 	c.batch(g.M, func(first, end int) {
 		part, y, a := g.rowsOf(y, a, first, end)
-		c.e.GemmMixed(y, a, b, part)
+		gemm(y, a, b, part)
 	})
 	if g.complete(); !c.define {
 		return
@@ -67,7 +69,28 @@ func sweepGemmMixed(c *trial) {
 		if g.Accumulate && g.Bias != nil {
 			s = s.add(exact(g.Bias[col]))
 		}
-		return s.act(g.Act, g.Act.slope())
+		s = s.act(g.Act, g.Act.slope())
+		if add {
+			s = s.add(exact(was[i]))
+		}
+		return s
+	})
+}
+
+// sweepMixedBias checks the gradient of the bias. sweepGemmLanesMixed checks that of the weights.
+func sweepMixedBias(c *trial) {
+	c.chooseInt8()
+	m, n, rows := c.upTo(mixedCols+20), c.upTo(9), c.lanes(20)
+	last := rows[len(rows)-1]
+	a, b, g := c.in(last*m), c.in(last*n), c.grad(m, len(rows)-1)
+	c.ofLanes(g, rows, func(g *Grad, rows []int) {
+		c.e.GemmLanesMixedBias(&Grad{Int: i32(m * n), Scale: 1, Max: f32(len(rows))}, g, a, b, m, n, rows)
+	})
+	c.checkGrad(g, rows, 1, func(s num, i, from, to int) num {
+		for r := from; r < to; r++ {
+			s = s.add(exact(a[r*m+i]))
+		}
+		return s
 	})
 }
 

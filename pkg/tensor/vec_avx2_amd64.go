@@ -314,9 +314,6 @@ func vecGRUBack_avx2(p *vector)
 func vecRound_avx2(p *vector)
 
 //go:noescape
-func vecRowsMul_avx2(p *vectorTile)
-
-//go:noescape
 func vecRowsTopOfPairs_avx2(p *vectorTile)
 
 //go:noescape
@@ -342,6 +339,9 @@ func vecBytesOfColumns_avx2(p *vector)
 
 //go:noescape
 func vecRowsScaleSums_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsAdd_avx2(p *vectorTile)
 
 //go:noescape
 func vecRowsQuantizeSums_avx2(p *vectorTile)
@@ -497,7 +497,6 @@ func vectors_avx2() vectors {
 		opGRU:               vecGRU_avx2,
 		opGRUBack:           vecGRUBack_avx2,
 		opRound:             vecRound_avx2,
-		opRowsMul:           vecRowsMul_avx2,
 		opRowsTopOfPairs:    vecRowsTopOfPairs_avx2,
 		opRowsTop:           vecRowsTop_avx2,
 		opRowsSquares:       vecRowsSquares_avx2,
@@ -507,6 +506,7 @@ func vectors_avx2() vectors {
 		opRowsBytes:         vecRowsBytes_avx2,
 		opBytesOfColumns:    vecBytesOfColumns_avx2,
 		opRowsScaleSums:     vecRowsScaleSums_avx2,
+		opRowsAdd:           vecRowsAdd_avx2,
 		opRowsQuantizeSums:  vecRowsQuantizeSums_avx2,
 		opSignedButterflies: vecSignedButterflies_avx2,
 		opButterflies:       vecButterflies_avx2,

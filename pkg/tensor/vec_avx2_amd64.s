@@ -14252,119 +14252,39 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecRowsMul_avx2(p *vectorTile)
-// Requires: AVX, MMX+, POPCNT
-TEXT ·vecRowsMul_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	XORQ R8, R8
-	MOVQ CX, R9
-
-row:
-	MOVQ R9, CX
-	XORQ DX, DX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	MOVQ       152(AX), R10
-	ADDQ       DX, R10
-	PREFETCHT0 (SI)(R10*1)
-	VMOVUPS    (SI)(DX*1), Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (BX)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), R10
-	MOVQ       (R10)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	MOVQ       152(AX), CX
-	ADDQ       DX, CX
-	PREFETCHT0 (SI)(CX*1)
-	VMASKMOVPS (SI)(DX*1), Y0, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, CX
-	LEAQ       (BX)(DX*1), R10
-	VMOVAPS    Y1, Y0
-	POPCNTL    CX, CX
-	TESTL      $0x00000008, CX
-	JEQ        part315Four
-	VMOVUPS    Y0, (R10)
-
-part315Four:
-	TESTL      $0x00000004, CX
-	JEQ        part315Two
-	VMOVUPS    X0, (R10)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, R10
-
-part315Two:
-	TESTL     $0x00000002, CX
-	JEQ       part315One
-	VMOVLPS   X0, (R10)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, R10
-
-part315One:
-	TESTL  $0x00000001, CX
-	JEQ    part315None
-	VMOVSS X0, (R10)
-
-part315None:
-	ADDQ $0x00000020, DX
-
-done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 296(AX), R9
-	INCQ R8
-	CMPQ R8, 288(AX)
-	JLT  row
-	VZEROUPPER
-	RET
-
 // func vecRowsTopOfPairs_avx2(p *vectorTile)
-// Requires: AVX, AVX2, CMOV, FMA3
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+
 TEXT ·vecRowsTopOfPairs_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 32(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 24(AX), R8
-	XORQ R9, R9
-	MOVQ CX, R10
+	MOVQ 368(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	XORQ R10, R10
+	MOVQ CX, R11
 
 row:
 	VMOVUPS constants_avx2<>+1728(SB), Y0
 	VMOVUPS constants_avx2<>+1728(SB), Y1
-	MOVQ    R10, CX
+	MOVQ    R11, CX
 	XORQ    DX, DX
 	SUBQ    $0x10, CX
 	JLT     few
 
 abreast:
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     32(SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     32(DI)(DX*1), Y5
-	VMOVUPS     (R8)(DX*1), Y6
-	VMOVUPS     32(R8)(DX*1), Y7
-	VMOVUPS     (BX)(DX*1), Y8
-	VMOVUPS     32(BX)(DX*1), Y9
+	PREFETCHT1  (BX)
+	ADDQ        $0x00000040, BX
+	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     32(DI)(DX*1), Y3
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     32(R8)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     32(R9)(DX*1), Y7
+	VMOVUPS     (SI)(DX*1), Y8
+	VMOVUPS     32(SI)(DX*1), Y9
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
@@ -14395,10 +14315,12 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VMOVUPS     (R8)(DX*1), Y4
-	VMOVUPS     (BX)(DX*1), Y5
+	PREFETCHT1  (BX)
+	ADDQ        $0x00000040, BX
+	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     (R8)(DX*1), Y3
+	VMOVUPS     (R9)(DX*1), Y4
+	VMOVUPS     (SI)(DX*1), Y5
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VADDPS      Y3, Y2, Y2
@@ -14410,10 +14332,10 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y3, Y2
 	VPMAXSD     Y2, Y0, Y0
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VMOVUPS     (R8)(DX*1), Y4
-	VMOVUPS     (BX)(DX*1), Y5
+	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     (R8)(DX*1), Y3
+	VMOVUPS     (R9)(DX*1), Y4
+	VMOVUPS     (SI)(DX*1), Y5
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VADDPS      Y3, Y2, Y2
@@ -14431,17 +14353,19 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R11
-	MOVQ        CX, R12
-	MOVQ        $0x00000008, R13
-	CMPQ        R12, R13
-	CMOVQGT     R13, R12
-	MOVQ        (R11)(R12*8), R12
-	VMOVUPS     (R12), Y2
-	VMASKMOVPS  (SI)(DX*1), Y2, Y3
-	VMASKMOVPS  (DI)(DX*1), Y2, Y4
-	VMASKMOVPS  (R8)(DX*1), Y2, Y5
-	VMASKMOVPS  (BX)(DX*1), Y2, Y6
+	MOVQ        80(AX), R12
+	MOVQ        CX, R13
+	MOVQ        $0x00000008, R14
+	CMPQ        R13, R14
+	CMOVQGT     R14, R13
+	MOVQ        (R12)(R13*8), R13
+	VMOVUPS     (R13), Y2
+	PREFETCHT1  (BX)
+	ADDQ        $0x00000040, BX
+	VMASKMOVPS  (DI)(DX*1), Y2, Y3
+	VMASKMOVPS  (R8)(DX*1), Y2, Y4
+	VMASKMOVPS  (R9)(DX*1), Y2, Y5
+	VMASKMOVPS  (SI)(DX*1), Y2, Y6
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VADDPS      Y4, Y3, Y3
@@ -14455,15 +14379,15 @@ rest:
 	VPMAXSD     Y3, Y4, Y4
 	VBLENDVPS   Y2, Y4, Y0, Y0
 	ADDQ        $0x00000020, DX
-	XORQ        R12, R12
+	XORQ        R13, R13
 	SUBQ        $0x08, CX
-	CMOVQLT     R12, CX
-	MOVQ        (R11)(CX*8), CX
+	CMOVQLT     R13, CX
+	MOVQ        (R12)(CX*8), CX
 	VMOVUPS     (CX), Y2
-	VMASKMOVPS  (SI)(DX*1), Y2, Y3
-	VMASKMOVPS  (DI)(DX*1), Y2, Y4
-	VMASKMOVPS  (R8)(DX*1), Y2, Y5
-	VMASKMOVPS  (BX)(DX*1), Y2, Y6
+	VMASKMOVPS  (DI)(DX*1), Y2, Y3
+	VMASKMOVPS  (R8)(DX*1), Y2, Y4
+	VMASKMOVPS  (R9)(DX*1), Y2, Y5
+	VMASKMOVPS  (SI)(DX*1), Y2, Y6
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VADDPS      Y4, Y3, Y3
@@ -14487,70 +14411,76 @@ done:
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VPMAXSD    Y1, Y0, Y0
 	MOVQ       360(AX), CX
-	VMOVSS     X0, (CX)(R9*4)
-	ADDQ       328(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       312(AX), DI
-	ADDQ       320(AX), R8
-	ADDQ       296(AX), R10
-	INCQ       R9
-	CMPQ       R9, 288(AX)
+	VMOVSS     X0, (CX)(R10*4)
+	ADDQ       328(AX), SI
+	ADDQ       304(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       296(AX), R11
+	INCQ       R10
+	CMPQ       R10, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
 // func vecRowsTop_avx2(p *vectorTile)
-// Requires: AVX, AVX2, CMOV
+// Requires: AVX, AVX2, CMOV, MMX+
 TEXT ·vecRowsTop_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	XORQ SI, SI
-	MOVQ CX, DI
+	MOVQ 368(AX), BX
+	MOVQ 8(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
 
 row:
 	VMOVUPS constants_avx2<>+1728(SB), Y0
 	VMOVUPS constants_avx2<>+1728(SB), Y1
-	MOVQ    DI, CX
+	MOVQ    R8, CX
 	XORQ    DX, DX
 	SUBQ    $0x10, CX
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y0, Y0
-	ADDQ    $0x00000020, DX
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y1, Y1
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT1 (BX)
+	ADDQ       $0x00000010, BX
+	VMOVUPS    (SI)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y0, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (SI)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y1, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
 	JEQ        done
-	MOVQ       80(AX), R8
-	MOVQ       CX, R9
-	MOVQ       $0x00000008, R10
-	CMPQ       R9, R10
-	CMOVQGT    R10, R9
-	MOVQ       (R8)(R9*8), R9
-	VMOVUPS    (R9), Y2
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	MOVQ       80(AX), R9
+	MOVQ       CX, R10
+	MOVQ       $0x00000008, R11
+	CMPQ       R10, R11
+	CMOVQGT    R11, R10
+	MOVQ       (R9)(R10*8), R10
+	VMOVUPS    (R10), Y2
+	PREFETCHT1 (BX)
+	ADDQ       $0x00000010, BX
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
 	VMOVUPS    Y0, Y4
 	VPMAXSD    Y3, Y4, Y4
 	VBLENDVPS  Y2, Y4, Y0, Y0
 	ADDQ       $0x00000020, DX
-	XORQ       R9, R9
+	XORQ       R10, R10
 	SUBQ       $0x08, CX
-	CMOVQLT    R9, CX
-	MOVQ       (R8)(CX*8), CX
+	CMOVQLT    R10, CX
+	MOVQ       (R9)(CX*8), CX
 	VMOVUPS    (CX), Y2
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
 	VMOVUPS    Y1, Y4
 	VPMAXSD    Y3, Y4, Y4
@@ -14566,65 +14496,71 @@ done:
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VPMAXSD    Y1, Y0, Y0
 	MOVQ       360(AX), CX
-	VMOVSS     X0, (CX)(SI*4)
-	ADDQ       304(AX), BX
-	ADDQ       296(AX), DI
-	INCQ       SI
-	CMPQ       SI, 288(AX)
+	VMOVSS     X0, (CX)(DI*4)
+	ADDQ       304(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
 // func vecRowsSquares_avx2(p *vectorTile)
-// Requires: AVX, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecRowsSquares_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 32(AX), SI
-	MOVQ 8(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 24(AX), R9
-	XORQ R10, R10
-	MOVQ CX, R11
+	MOVQ 368(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
+	XORQ R11, R11
+	MOVQ CX, R12
 
 row:
-	MOVQ R11, CX
+	MOVQ R12, CX
 	XORQ DX, DX
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMOVUPS (R8)(DX*1), Y2
-	VMOVUPS (R9)(DX*1), Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VMULPS  Y1, Y1, Y1
-	VADDPS  Y1, Y0, Y0
-	VMULPS  Y2, Y2, Y1
-	VADDPS  Y1, Y0, Y0
-	VMULPS  Y3, Y3, Y1
-	VADDPS  Y1, Y0, Y0
-	VMULPS  Y4, Y4, Y1
-	VADDPS  Y1, Y0, Y0
-	VMOVUPS Y0, (BX)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT1 (BX)
+	ADDQ       $0x00000030, BX
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VMOVUPS    (R9)(DX*1), Y2
+	VMOVUPS    (R10)(DX*1), Y3
+	VMOVUPS    (DI)(DX*1), Y4
+	VMULPS     Y1, Y1, Y1
+	VADDPS     Y1, Y0, Y0
+	VMULPS     Y2, Y2, Y1
+	VADDPS     Y1, Y0, Y0
+	VMULPS     Y3, Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMULPS     Y4, Y4, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
-	MOVQ       80(AX), R12
-	MOVQ       (R12)(CX*8), CX
+	MOVQ       80(AX), R13
+	MOVQ       (R13)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
-	VMASKMOVPS (R9)(DX*1), Y0, Y4
-	VMASKMOVPS (SI)(DX*1), Y0, Y5
+	PREFETCHT1 (BX)
+	ADDQ       $0x00000030, BX
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VMASKMOVPS (R9)(DX*1), Y0, Y3
+	VMASKMOVPS (R10)(DX*1), Y0, Y4
+	VMASKMOVPS (DI)(DX*1), Y0, Y5
 	VMULPS     Y2, Y2, Y2
 	VADDPS     Y2, Y1, Y1
 	VMULPS     Y3, Y3, Y2
@@ -14634,45 +14570,46 @@ rest:
 	VMULPS     Y5, Y5, Y2
 	VADDPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, CX
-	LEAQ       (BX)(DX*1), R12
+	LEAQ       (SI)(DX*1), R13
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part316Four
-	VMOVUPS    Y0, (R12)
+	JEQ        part315Four
+	VMOVUPS    Y0, (R13)
 
-part316Four:
+part315Four:
 	TESTL      $0x00000004, CX
-	JEQ        part316Two
-	VMOVUPS    X0, (R12)
+	JEQ        part315Two
+	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, R12
+	ADDQ       $0x10, R13
 
-part316Two:
+part315Two:
 	TESTL     $0x00000002, CX
-	JEQ       part316One
-	VMOVLPS   X0, (R12)
+	JEQ       part315One
+	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, R12
+	ADDQ      $0x08, R13
 
-part316One:
+part315One:
 	TESTL  $0x00000001, CX
-	JEQ    part316None
-	VMOVSS X0, (R12)
+	JEQ    part315None
+	VMOVSS X0, (R13)
 
-part316None:
+part315None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 328(AX), SI
-	ADDQ 304(AX), DI
-	ADDQ 312(AX), R8
-	ADDQ 320(AX), R9
-	ADDQ 296(AX), R11
-	INCQ R10
-	CMPQ R10, 288(AX)
+	ADDQ 336(AX), SI
+	ADDQ 328(AX), DI
+	ADDQ 304(AX), R8
+	ADDQ 312(AX), R9
+	ADDQ 320(AX), R10
+	ADDQ 296(AX), R12
+	INCQ R11
+	CMPQ R11, 288(AX)
 	JLT  row
+	MOVQ BX, 368(AX)
 	VZEROUPPER
 	RET
 
@@ -14776,57 +14713,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part317Four
+	JEQ         part316Four
 	VMOVUPS     Y1, (CX)
 
-part317Four:
+part316Four:
 	TESTL      $0x00000004, AX
-	JEQ        part317Two
+	JEQ        part316Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part317Two:
+part316Two:
 	TESTL     $0x00000002, AX
-	JEQ       part317One
+	JEQ       part316One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part317One:
+part316One:
 	TESTL  $0x00000001, AX
-	JEQ    part317None
+	JEQ    part316None
 	VMOVSS X1, (CX)
 
-part317None:
+part316None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part318Four
+	JEQ       part317Four
 	VMOVUPS   Y0, (CX)
 
-part318Four:
+part317Four:
 	TESTL      $0x00000004, AX
-	JEQ        part318Two
+	JEQ        part317Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part318Two:
+part317Two:
 	TESTL     $0x00000002, AX
-	JEQ       part318One
+	JEQ       part317One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part318One:
+part317One:
 	TESTL  $0x00000001, AX
-	JEQ    part318None
+	JEQ    part317None
 	VMOVSS X0, (CX)
 
-part318None:
+part317None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14951,8 +14888,36 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part319Four
+	JEQ         part318Four
 	VMOVUPS     Y2, (CX)
+
+part318Four:
+	TESTL      $0x00000004, AX
+	JEQ        part318Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part318Two:
+	TESTL     $0x00000002, AX
+	JEQ       part318One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part318One:
+	TESTL  $0x00000001, AX
+	JEQ    part318None
+	VMOVSS X2, (CX)
+
+part318None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part319Four
+	VMOVUPS   Y2, (CX)
 
 part319Four:
 	TESTL      $0x00000004, AX
@@ -14975,89 +14940,61 @@ part319One:
 
 part319None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part320Four
-	VMOVUPS   Y2, (CX)
+	VMOVUPS   Y1, (CX)
 
 part320Four:
 	TESTL      $0x00000004, AX
 	JEQ        part320Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part320Two:
 	TESTL     $0x00000002, AX
 	JEQ       part320One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part320One:
 	TESTL  $0x00000001, AX
 	JEQ    part320None
-	VMOVSS X2, (CX)
-
-part320None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part321Four
-	VMOVUPS   Y1, (CX)
-
-part321Four:
-	TESTL      $0x00000004, AX
-	JEQ        part321Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part321Two:
-	TESTL     $0x00000002, AX
-	JEQ       part321One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part321One:
-	TESTL  $0x00000001, AX
-	JEQ    part321None
 	VMOVSS X1, (CX)
 
-part321None:
+part320None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part322Four
+	JEQ       part321Four
 	VMOVUPS   Y0, (CX)
 
-part322Four:
+part321Four:
 	TESTL      $0x00000004, AX
-	JEQ        part322Two
+	JEQ        part321Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part322Two:
+part321Two:
 	TESTL     $0x00000002, AX
-	JEQ       part322One
+	JEQ       part321One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part322One:
+part321One:
 	TESTL  $0x00000001, AX
-	JEQ    part322None
+	JEQ    part321None
 	VMOVSS X0, (CX)
 
-part322None:
+part321None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15182,8 +15119,36 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part323Four
+	JEQ         part322Four
 	VMOVUPS     Y2, (CX)
+
+part322Four:
+	TESTL      $0x00000004, AX
+	JEQ        part322Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part322Two:
+	TESTL     $0x00000002, AX
+	JEQ       part322One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part322One:
+	TESTL  $0x00000001, AX
+	JEQ    part322None
+	VMOVSS X2, (CX)
+
+part322None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part323Four
+	VMOVUPS   Y2, (CX)
 
 part323Four:
 	TESTL      $0x00000004, AX
@@ -15206,89 +15171,61 @@ part323One:
 
 part323None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part324Four
-	VMOVUPS   Y2, (CX)
+	VMOVUPS   Y1, (CX)
 
 part324Four:
 	TESTL      $0x00000004, AX
 	JEQ        part324Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part324Two:
 	TESTL     $0x00000002, AX
 	JEQ       part324One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part324One:
 	TESTL  $0x00000001, AX
 	JEQ    part324None
-	VMOVSS X2, (CX)
-
-part324None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part325Four
-	VMOVUPS   Y1, (CX)
-
-part325Four:
-	TESTL      $0x00000004, AX
-	JEQ        part325Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part325Two:
-	TESTL     $0x00000002, AX
-	JEQ       part325One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part325One:
-	TESTL  $0x00000001, AX
-	JEQ    part325None
 	VMOVSS X1, (CX)
 
-part325None:
+part324None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part326Four
+	JEQ       part325Four
 	VMOVUPS   Y0, (CX)
 
-part326Four:
+part325Four:
 	TESTL      $0x00000004, AX
-	JEQ        part326Two
+	JEQ        part325Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part326Two:
+part325Two:
 	TESTL     $0x00000002, AX
-	JEQ       part326One
+	JEQ       part325One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part326One:
+part325One:
 	TESTL  $0x00000001, AX
-	JEQ    part326None
+	JEQ    part325None
 	VMOVSS X0, (CX)
 
-part326None:
+part325None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15296,40 +15233,44 @@ done:
 	RET
 
 // func vecRowsBytes_avx2(p *vectorTile)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecRowsBytes_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         56(AX), BX
-	MOVQ         32(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
-	MOVQ         24(AX), R9
+	MOVQ         368(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 120(AX), Y1
-	XORQ         R10, R10
-	MOVQ         CX, R11
+	XORQ         R11, R11
+	MOVQ         CX, R12
 
 row:
 	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R10*4), Y0
+	VBROADCASTSS (CX)(R11*4), Y0
 	VMOVUPS      constants_avx2<>+1728(SB), Y2
 	VMOVUPS      constants_avx2<>+1728(SB), Y3
-	MOVQ         R11, CX
+	MOVQ         R12, CX
 	XORQ         DX, DX
 	SUBQ         $0x10, CX
 	JLT          few
 
 abreast:
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     32(DI)(DX*1), Y5
-	VMOVUPS     (R8)(DX*1), Y6
-	VMOVUPS     32(R8)(DX*1), Y7
-	VMOVUPS     (R9)(DX*1), Y8
-	VMOVUPS     32(R9)(DX*1), Y9
-	VMOVUPS     (SI)(DX*1), Y10
-	VMOVUPS     32(SI)(DX*1), Y11
+	PREFETCHT1  (BX)
+	PREFETCHT1  64(BX)
+	ADDQ        $0x00000060, BX
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     32(R8)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     32(R9)(DX*1), Y7
+	VMOVUPS     (R10)(DX*1), Y8
+	VMOVUPS     32(R10)(DX*1), Y9
+	VMOVUPS     (DI)(DX*1), Y10
+	VMOVUPS     32(DI)(DX*1), Y11
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
@@ -15364,9 +15305,9 @@ abreast:
 	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
 	VCVTDQ2PS   Y4, Y4
 	VCVTDQ2PS   Y5, Y5
-	VMOVUPS     Y6, (BX)(DX*1)
+	VMOVUPS     Y6, (SI)(DX*1)
 	VADDPS      Y4, Y2, Y2
-	VMOVUPS     Y7, 32(BX)(DX*1)
+	VMOVUPS     Y7, 32(SI)(DX*1)
 	VADDPS      Y5, Y3, Y3
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -15378,10 +15319,13 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
-	VMOVUPS     (R9)(DX*1), Y6
-	VMOVUPS     (SI)(DX*1), Y7
+	PREFETCHT1  (BX)
+	PREFETCHT1  64(BX)
+	ADDQ        $0x00000060, BX
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     (R9)(DX*1), Y5
+	VMOVUPS     (R10)(DX*1), Y6
+	VMOVUPS     (DI)(DX*1), Y7
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VPSLLD      $0x08, Y5, Y8
@@ -15399,13 +15343,13 @@ loop:
 	VPXOR       Y1, Y5, Y5
 	VPSUBD      constants_avx2<>+4224(SB), Y4, Y4
 	VCVTDQ2PS   Y4, Y4
-	VMOVUPS     Y5, (BX)(DX*1)
+	VMOVUPS     Y5, (SI)(DX*1)
 	VADDPS      Y4, Y2, Y2
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
-	VMOVUPS     (R9)(DX*1), Y6
-	VMOVUPS     (SI)(DX*1), Y7
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     (R9)(DX*1), Y5
+	VMOVUPS     (R10)(DX*1), Y6
+	VMOVUPS     (DI)(DX*1), Y7
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VPSLLD      $0x08, Y5, Y8
@@ -15423,7 +15367,7 @@ loop:
 	VPXOR       Y1, Y5, Y5
 	VPSUBD      constants_avx2<>+4224(SB), Y4, Y4
 	VCVTDQ2PS   Y4, Y4
-	VMOVUPS     Y5, (BX)(DX*1)
+	VMOVUPS     Y5, (SI)(DX*1)
 	VADDPS      Y4, Y3, Y3
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x10, CX
@@ -15432,17 +15376,20 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R12
-	MOVQ        CX, R13
-	MOVQ        $0x00000008, R14
-	CMPQ        R13, R14
-	CMOVQGT     R14, R13
-	MOVQ        (R12)(R13*8), R13
-	VMOVUPS     (R13), Y4
-	VMASKMOVPS  (DI)(DX*1), Y4, Y5
-	VMASKMOVPS  (R8)(DX*1), Y4, Y6
-	VMASKMOVPS  (R9)(DX*1), Y4, Y7
-	VMASKMOVPS  (SI)(DX*1), Y4, Y8
+	MOVQ        80(AX), R13
+	MOVQ        CX, R14
+	MOVQ        $0x00000008, R15
+	CMPQ        R14, R15
+	CMOVQGT     R15, R14
+	MOVQ        (R13)(R14*8), R14
+	VMOVUPS     (R14), Y4
+	PREFETCHT1  (BX)
+	PREFETCHT1  64(BX)
+	ADDQ        $0x00000060, BX
+	VMASKMOVPS  (R8)(DX*1), Y4, Y5
+	VMASKMOVPS  (R9)(DX*1), Y4, Y6
+	VMASKMOVPS  (R10)(DX*1), Y4, Y7
+	VMASKMOVPS  (DI)(DX*1), Y4, Y8
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x08, Y6, Y9
@@ -15460,47 +15407,47 @@ rest:
 	VPXOR       Y1, Y6, Y6
 	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
 	VCVTDQ2PS   Y5, Y5
-	VMOVMSKPS   Y4, R13
-	LEAQ        (BX)(DX*1), R14
+	VMOVMSKPS   Y4, R14
+	LEAQ        (SI)(DX*1), R15
 	VMOVAPS     Y6, Y6
-	POPCNTL     R13, R13
-	TESTL       $0x00000008, R13
-	JEQ         part327Four
-	VMOVUPS     Y6, (R14)
+	POPCNTL     R14, R14
+	TESTL       $0x00000008, R14
+	JEQ         part326Four
+	VMOVUPS     Y6, (R15)
 
-part327Four:
-	TESTL      $0x00000004, R13
-	JEQ        part327Two
-	VMOVUPS    X6, (R14)
+part326Four:
+	TESTL      $0x00000004, R14
+	JEQ        part326Two
+	VMOVUPS    X6, (R15)
 	VPERM2F128 $0x11, Y6, Y6, Y6
-	ADDQ       $0x10, R14
+	ADDQ       $0x10, R15
 
-part327Two:
-	TESTL     $0x00000002, R13
-	JEQ       part327One
-	VMOVLPS   X6, (R14)
+part326Two:
+	TESTL     $0x00000002, R14
+	JEQ       part326One
+	VMOVLPS   X6, (R15)
 	VPERMILPS $0x0e, Y6, Y6
-	ADDQ      $0x08, R14
+	ADDQ      $0x08, R15
 
-part327One:
-	TESTL  $0x00000001, R13
-	JEQ    part327None
-	VMOVSS X6, (R14)
+part326One:
+	TESTL  $0x00000001, R14
+	JEQ    part326None
+	VMOVSS X6, (R15)
 
-part327None:
+part326None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
 	ADDQ        $0x00000020, DX
-	XORQ        R13, R13
+	XORQ        R14, R14
 	SUBQ        $0x08, CX
-	CMOVQLT     R13, CX
-	MOVQ        (R12)(CX*8), CX
+	CMOVQLT     R14, CX
+	MOVQ        (R13)(CX*8), CX
 	VMOVUPS     (CX), Y4
-	VMASKMOVPS  (DI)(DX*1), Y4, Y5
-	VMASKMOVPS  (R8)(DX*1), Y4, Y6
-	VMASKMOVPS  (R9)(DX*1), Y4, Y7
-	VMASKMOVPS  (SI)(DX*1), Y4, Y8
+	VMASKMOVPS  (R8)(DX*1), Y4, Y5
+	VMASKMOVPS  (R9)(DX*1), Y4, Y6
+	VMASKMOVPS  (R10)(DX*1), Y4, Y7
+	VMASKMOVPS  (DI)(DX*1), Y4, Y8
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x08, Y6, Y9
@@ -15519,33 +15466,33 @@ part327None:
 	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
 	VCVTDQ2PS   Y5, Y5
 	VMOVMSKPS   Y4, CX
-	LEAQ        (BX)(DX*1), R12
+	LEAQ        (SI)(DX*1), R13
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part328Four
-	VMOVUPS     Y0, (R12)
+	JEQ         part327Four
+	VMOVUPS     Y0, (R13)
 
-part328Four:
+part327Four:
 	TESTL      $0x00000004, CX
-	JEQ        part328Two
-	VMOVUPS    X0, (R12)
+	JEQ        part327Two
+	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, R12
+	ADDQ       $0x10, R13
 
-part328Two:
+part327Two:
 	TESTL     $0x00000002, CX
-	JEQ       part328One
-	VMOVLPS   X0, (R12)
+	JEQ       part327One
+	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, R12
+	ADDQ      $0x08, R13
 
-part328One:
+part327One:
 	TESTL  $0x00000001, CX
-	JEQ    part328None
-	VMOVSS X0, (R12)
+	JEQ    part327None
+	VMOVSS X0, (R13)
 
-part328None:
+part327None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y5, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -15560,16 +15507,17 @@ done:
 	VSHUFPS    $0xb1, Y2, Y2, Y0
 	VADDPS     Y0, Y2, Y2
 	MOVQ       360(AX), CX
-	VMOVSS     X2, (CX)(R10*4)
-	ADDQ       336(AX), BX
-	ADDQ       328(AX), SI
-	ADDQ       304(AX), DI
-	ADDQ       312(AX), R8
-	ADDQ       320(AX), R9
-	ADDQ       296(AX), R11
-	INCQ       R10
-	CMPQ       R10, 288(AX)
+	VMOVSS     X2, (CX)(R11*4)
+	ADDQ       336(AX), SI
+	ADDQ       328(AX), DI
+	ADDQ       304(AX), R8
+	ADDQ       312(AX), R9
+	ADDQ       320(AX), R10
+	ADDQ       296(AX), R12
+	INCQ       R11
+	CMPQ       R11, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
@@ -15678,57 +15626,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part329Four
+	JEQ         part328Four
 	VMOVUPS     Y1, (CX)
 
-part329Four:
+part328Four:
 	TESTL      $0x00000004, AX
-	JEQ        part329Two
+	JEQ        part328Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part329Two:
+part328Two:
 	TESTL     $0x00000002, AX
-	JEQ       part329One
+	JEQ       part328One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part329One:
+part328One:
 	TESTL  $0x00000001, AX
-	JEQ    part329None
+	JEQ    part328None
 	VMOVSS X1, (CX)
 
-part329None:
+part328None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part330Four
+	JEQ       part329Four
 	VMOVUPS   Y0, (CX)
 
-part330Four:
+part329Four:
 	TESTL      $0x00000004, AX
-	JEQ        part330Two
+	JEQ        part329Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part330Two:
+part329Two:
 	TESTL     $0x00000002, AX
-	JEQ       part330One
+	JEQ       part329One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part330One:
+part329One:
 	TESTL  $0x00000001, AX
-	JEQ    part330None
+	JEQ    part329None
 	VMOVSS X0, (CX)
 
-part330None:
+part329None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15797,29 +15745,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part331Four
+	JEQ         part330Four
 	VMOVUPS     Y0, (R11)
 
-part331Four:
+part330Four:
 	TESTL      $0x00000004, CX
-	JEQ        part331Two
+	JEQ        part330Two
 	VMOVUPS    X0, (R11)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R11
 
-part331Two:
+part330Two:
 	TESTL     $0x00000002, CX
-	JEQ       part331One
+	JEQ       part330One
 	VMOVLPS   X0, (R11)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R11
 
-part331One:
+part330One:
 	TESTL  $0x00000001, CX
-	JEQ    part331None
+	JEQ    part330None
 	VMOVSS X0, (R11)
 
-part331None:
+part330None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15830,6 +15778,81 @@ done:
 	ADDQ 296(AX), R10
 	INCQ R9
 	CMPQ R9, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsAdd_avx2(p *vectorTile)
+// Requires: AVX, POPCNT
+TEXT ·vecRowsAdd_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
+
+row:
+	MOVQ R8, CX
+	XORQ DX, DX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (SI)(DX*1), Y1
+	VADDPS  Y1, Y0, Y0
+	VMOVUPS Y0, (BX)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R9
+	MOVQ       (R9)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, CX
+	LEAQ       (BX)(DX*1), R9
+	VMOVAPS    Y1, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part331Four
+	VMOVUPS    Y0, (R9)
+
+part331Four:
+	TESTL      $0x00000004, CX
+	JEQ        part331Two
+	VMOVUPS    X0, (R9)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R9
+
+part331Two:
+	TESTL     $0x00000002, CX
+	JEQ       part331One
+	VMOVLPS   X0, (R9)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R9
+
+part331One:
+	TESTL  $0x00000001, CX
+	JEQ    part331None
+	VMOVSS X0, (R9)
+
+part331None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
 	JLT  row
 	VZEROUPPER
 	RET

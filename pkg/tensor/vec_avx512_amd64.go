@@ -314,9 +314,6 @@ func vecGRUBack_avx512(p *vector)
 func vecRound_avx512(p *vector)
 
 //go:noescape
-func vecRowsMul_avx512(p *vectorTile)
-
-//go:noescape
 func vecRowsTopOfPairs_avx512(p *vectorTile)
 
 //go:noescape
@@ -342,6 +339,9 @@ func vecBytesOfColumns_avx512(p *vector)
 
 //go:noescape
 func vecRowsScaleSums_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsAdd_avx512(p *vectorTile)
 
 //go:noescape
 func vecRowsQuantizeSums_avx512(p *vectorTile)
@@ -497,7 +497,6 @@ func vectors_avx512() vectors {
 		opGRU:               vecGRU_avx512,
 		opGRUBack:           vecGRUBack_avx512,
 		opRound:             vecRound_avx512,
-		opRowsMul:           vecRowsMul_avx512,
 		opRowsTopOfPairs:    vecRowsTopOfPairs_avx512,
 		opRowsTop:           vecRowsTop_avx512,
 		opRowsSquares:       vecRowsSquares_avx512,
@@ -507,6 +506,7 @@ func vectors_avx512() vectors {
 		opRowsBytes:         vecRowsBytes_avx512,
 		opBytesOfColumns:    vecBytesOfColumns_avx512,
 		opRowsScaleSums:     vecRowsScaleSums_avx512,
+		opRowsAdd:           vecRowsAdd_avx512,
 		opRowsQuantizeSums:  vecRowsQuantizeSums_avx512,
 		opSignedButterflies: vecSignedButterflies_avx512,
 		opButterflies:       vecButterflies_avx512,

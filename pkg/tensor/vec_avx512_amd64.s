@@ -11017,99 +11017,49 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecRowsMul_avx512(p *vectorTile)
-// Requires: AVX, AVX512F, MMX+
-TEXT ·vecRowsMul_avx512(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	XORQ R8, R8
-	MOVQ CX, R9
-
-row:
-	MOVQ R9, CX
-	XORQ DX, DX
-	SUBQ $0x10, CX
-	JLT  rest
-
-loop:
-	MOVQ       152(AX), R10
-	ADDQ       DX, R10
-	PREFETCHT0 (SI)(R10*1)
-	VMOVUPS    (SI)(DX*1), Z0
-	VMOVUPS    (DI)(DX*1), Z1
-	VMULPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), R10
-	MOVQ       (R10)(CX*8), CX
-	KMOVW      (CX), K1
-	MOVQ       152(AX), CX
-	ADDQ       DX, CX
-	PREFETCHT0 (SI)(CX*1)
-	VMOVUPS.Z  (SI)(DX*1), K1, Z0
-	VMOVUPS.Z  (DI)(DX*1), K1, Z1
-	VMULPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-
-done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 296(AX), R9
-	INCQ R8
-	CMPQ R8, 288(AX)
-	JLT  row
-	VZEROUPPER
-	RET
-
 // func vecRowsTopOfPairs_avx512(p *vectorTile)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRowsTopOfPairs_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 32(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 24(AX), R8
-	XORQ R9, R9
-	MOVQ CX, R10
+	MOVQ 368(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	XORQ R10, R10
+	MOVQ CX, R11
 
 row:
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	MOVQ         R10, CX
+	MOVQ         R11, CX
 	XORQ         DX, DX
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	VMOVUPS          (SI)(DX*1), Z1
-	VMOVUPS          64(SI)(DX*1), Z2
-	VMOVUPS          128(SI)(DX*1), Z3
-	VMOVUPS          192(SI)(DX*1), Z4
-	VMOVUPS          (DI)(DX*1), Z5
-	VMOVUPS          64(DI)(DX*1), Z6
-	VMOVUPS          128(DI)(DX*1), Z7
-	VMOVUPS          192(DI)(DX*1), Z8
-	VMOVUPS          (R8)(DX*1), Z9
-	VMOVUPS          64(R8)(DX*1), Z10
-	VMOVUPS          128(R8)(DX*1), Z11
-	VMOVUPS          192(R8)(DX*1), Z12
-	VMOVUPS          (BX)(DX*1), Z13
-	VMOVUPS          64(BX)(DX*1), Z14
-	VMOVUPS          128(BX)(DX*1), Z15
-	VMOVUPS          192(BX)(DX*1), Z16
+	PREFETCHT1       (BX)
+	PREFETCHT1       64(BX)
+	PREFETCHT1       128(BX)
+	PREFETCHT1       192(BX)
+	ADDQ             $0x00000100, BX
+	VMOVUPS          (DI)(DX*1), Z1
+	VMOVUPS          64(DI)(DX*1), Z2
+	VMOVUPS          128(DI)(DX*1), Z3
+	VMOVUPS          192(DI)(DX*1), Z4
+	VMOVUPS          (R8)(DX*1), Z5
+	VMOVUPS          64(R8)(DX*1), Z6
+	VMOVUPS          128(R8)(DX*1), Z7
+	VMOVUPS          192(R8)(DX*1), Z8
+	VMOVUPS          (R9)(DX*1), Z9
+	VMOVUPS          64(R9)(DX*1), Z10
+	VMOVUPS          128(R9)(DX*1), Z11
+	VMOVUPS          192(R9)(DX*1), Z12
+	VMOVUPS          (SI)(DX*1), Z13
+	VMOVUPS          64(SI)(DX*1), Z14
+	VMOVUPS          128(SI)(DX*1), Z15
+	VMOVUPS          192(SI)(DX*1), Z16
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
@@ -11160,10 +11110,12 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS          (SI)(DX*1), Z1
-	VMOVUPS          (DI)(DX*1), Z2
-	VMOVUPS          (R8)(DX*1), Z3
-	VMOVUPS          (BX)(DX*1), Z4
+	PREFETCHT1       (BX)
+	ADDQ             $0x00000040, BX
+	VMOVUPS          (DI)(DX*1), Z1
+	VMOVUPS          (R8)(DX*1), Z2
+	VMOVUPS          (R9)(DX*1), Z3
+	VMOVUPS          (SI)(DX*1), Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VADDPS           Z2, Z1, Z1
@@ -11181,13 +11133,15 @@ loop:
 rest:
 	ADDQ             $0x10, CX
 	JEQ              done
-	MOVQ             80(AX), R11
-	MOVQ             (R11)(CX*8), CX
+	MOVQ             80(AX), R12
+	MOVQ             (R12)(CX*8), CX
 	KMOVW            (CX), K1
-	VMOVUPS.Z        (SI)(DX*1), K1, Z1
-	VMOVUPS.Z        (DI)(DX*1), K1, Z2
-	VMOVUPS.Z        (R8)(DX*1), K1, Z3
-	VMOVUPS.Z        (BX)(DX*1), K1, Z4
+	PREFETCHT1       (BX)
+	ADDQ             $0x00000040, BX
+	VMOVUPS.Z        (DI)(DX*1), K1, Z1
+	VMOVUPS.Z        (R8)(DX*1), K1, Z2
+	VMOVUPS.Z        (R9)(DX*1), K1, Z3
+	VMOVUPS.Z        (SI)(DX*1), K1, Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VADDPS           Z2, Z1, Z1
@@ -11212,37 +11166,41 @@ done:
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VPMAXSD    Z1, Z0, Z0
 	MOVQ       360(AX), CX
-	VMOVSS     X0, (CX)(R9*4)
-	ADDQ       328(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       312(AX), DI
-	ADDQ       320(AX), R8
-	ADDQ       296(AX), R10
-	INCQ       R9
-	CMPQ       R9, 288(AX)
+	VMOVSS     X0, (CX)(R10*4)
+	ADDQ       328(AX), SI
+	ADDQ       304(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       296(AX), R11
+	INCQ       R10
+	CMPQ       R10, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
 // func vecRowsTop_avx512(p *vectorTile)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRowsTop_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	XORQ SI, SI
-	MOVQ CX, DI
+	MOVQ 368(AX), BX
+	MOVQ 8(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
 
 row:
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	MOVQ         DI, CX
+	MOVQ         R8, CX
 	XORQ         DX, DX
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	VMOVUPS     (BX)(DX*1), Z1
+	PREFETCHT1  (BX)
+	ADDQ        $0x00000010, BX
+	VMOVUPS     (SI)(DX*1), Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VPMAXSD     Z1, Z0, Z0
 	ADDQ        $0x00000040, DX
@@ -11252,10 +11210,12 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R8
-	MOVQ        (R8)(CX*8), CX
+	MOVQ        80(AX), R9
+	MOVQ        (R9)(CX*8), CX
 	KMOVW       (CX), K1
-	VMOVUPS.Z   (BX)(DX*1), K1, Z1
+	PREFETCHT1  (BX)
+	ADDQ        $0x00000010, BX
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VMOVUPS     Z0, Z2
 	VPMAXSD     Z1, Z2, Z2
@@ -11272,86 +11232,95 @@ done:
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VPMAXSD    Z1, Z0, Z0
 	MOVQ       360(AX), CX
-	VMOVSS     X0, (CX)(SI*4)
-	ADDQ       304(AX), BX
-	ADDQ       296(AX), DI
-	INCQ       SI
-	CMPQ       SI, 288(AX)
+	VMOVSS     X0, (CX)(DI*4)
+	ADDQ       304(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
 // func vecRowsSquares_avx512(p *vectorTile)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRowsSquares_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 56(AX), BX
-	MOVQ 32(AX), SI
-	MOVQ 8(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 24(AX), R9
-	XORQ R10, R10
-	MOVQ CX, R11
+	MOVQ 368(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
+	XORQ R11, R11
+	MOVQ CX, R12
 
 row:
-	MOVQ R11, CX
+	MOVQ R12, CX
 	XORQ DX, DX
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VMOVUPS (R8)(DX*1), Z2
-	VMOVUPS (R9)(DX*1), Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VMULPS  Z1, Z1, Z1
-	VADDPS  Z1, Z0, Z0
-	VMULPS  Z2, Z2, Z1
-	VADDPS  Z1, Z0, Z0
-	VMULPS  Z3, Z3, Z1
-	VADDPS  Z1, Z0, Z0
-	VMULPS  Z4, Z4, Z1
-	VADDPS  Z1, Z0, Z0
-	VMOVUPS Z0, (BX)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT1 (BX)
+	PREFETCHT1 64(BX)
+	ADDQ       $0x00000060, BX
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (R8)(DX*1), Z1
+	VMOVUPS    (R9)(DX*1), Z2
+	VMOVUPS    (R10)(DX*1), Z3
+	VMOVUPS    (DI)(DX*1), Z4
+	VMULPS     Z1, Z1, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z2, Z2, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z3, Z3, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z4, Z4, Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), R12
-	MOVQ      (R12)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VMOVUPS.Z (R8)(DX*1), K1, Z2
-	VMOVUPS.Z (R9)(DX*1), K1, Z3
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMULPS    Z1, Z1, Z1
-	VADDPS    Z1, Z0, Z0
-	VMULPS    Z2, Z2, Z1
-	VADDPS    Z1, Z0, Z0
-	VMULPS    Z3, Z3, Z1
-	VADDPS    Z1, Z0, Z0
-	VMULPS    Z4, Z4, Z1
-	VADDPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (BX)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R13
+	MOVQ       (R13)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT1 (BX)
+	PREFETCHT1 64(BX)
+	ADDQ       $0x00000060, BX
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
+	VMOVUPS.Z  (R9)(DX*1), K1, Z2
+	VMOVUPS.Z  (R10)(DX*1), K1, Z3
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMULPS     Z1, Z1, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z2, Z2, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z3, Z3, Z1
+	VADDPS     Z1, Z0, Z0
+	VMULPS     Z4, Z4, Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 328(AX), SI
-	ADDQ 304(AX), DI
-	ADDQ 312(AX), R8
-	ADDQ 320(AX), R9
-	ADDQ 296(AX), R11
-	INCQ R10
-	CMPQ R10, 288(AX)
+	ADDQ 336(AX), SI
+	ADDQ 328(AX), DI
+	ADDQ 304(AX), R8
+	ADDQ 312(AX), R9
+	ADDQ 320(AX), R10
+	ADDQ 296(AX), R12
+	INCQ R11
+	CMPQ R11, 288(AX)
 	JLT  row
+	MOVQ BX, 368(AX)
 	VZEROUPPER
 	RET
 
@@ -11969,47 +11938,55 @@ done:
 	RET
 
 // func vecRowsBytes_avx512(p *vectorTile)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRowsBytes_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         56(AX), BX
-	MOVQ         32(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
-	MOVQ         24(AX), R9
+	MOVQ         368(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 120(AX), Z1
-	XORQ         R10, R10
-	MOVQ         CX, R11
+	XORQ         R11, R11
+	MOVQ         CX, R12
 
 row:
 	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R10*4), Z0
+	VBROADCASTSS (CX)(R11*4), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
-	MOVQ         R11, CX
+	MOVQ         R12, CX
 	XORQ         DX, DX
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	VMOVUPS          (DI)(DX*1), Z3
-	VMOVUPS          64(DI)(DX*1), Z4
-	VMOVUPS          128(DI)(DX*1), Z5
-	VMOVUPS          192(DI)(DX*1), Z6
-	VMOVUPS          (R8)(DX*1), Z7
-	VMOVUPS          64(R8)(DX*1), Z8
-	VMOVUPS          128(R8)(DX*1), Z9
-	VMOVUPS          192(R8)(DX*1), Z10
-	VMOVUPS          (R9)(DX*1), Z11
-	VMOVUPS          64(R9)(DX*1), Z12
-	VMOVUPS          128(R9)(DX*1), Z13
-	VMOVUPS          192(R9)(DX*1), Z14
-	VMOVUPS          (SI)(DX*1), Z15
-	VMOVUPS          64(SI)(DX*1), Z16
-	VMOVUPS          128(SI)(DX*1), Z17
-	VMOVUPS          192(SI)(DX*1), Z18
+	PREFETCHT1       (BX)
+	PREFETCHT1       64(BX)
+	PREFETCHT1       128(BX)
+	PREFETCHT1       192(BX)
+	PREFETCHT1       256(BX)
+	PREFETCHT1       320(BX)
+	ADDQ             $0x00000180, BX
+	VMOVUPS          (R8)(DX*1), Z3
+	VMOVUPS          64(R8)(DX*1), Z4
+	VMOVUPS          128(R8)(DX*1), Z5
+	VMOVUPS          192(R8)(DX*1), Z6
+	VMOVUPS          (R9)(DX*1), Z7
+	VMOVUPS          64(R9)(DX*1), Z8
+	VMOVUPS          128(R9)(DX*1), Z9
+	VMOVUPS          192(R9)(DX*1), Z10
+	VMOVUPS          (R10)(DX*1), Z11
+	VMOVUPS          64(R10)(DX*1), Z12
+	VMOVUPS          128(R10)(DX*1), Z13
+	VMOVUPS          192(R10)(DX*1), Z14
+	VMOVUPS          (DI)(DX*1), Z15
+	VMOVUPS          64(DI)(DX*1), Z16
+	VMOVUPS          128(DI)(DX*1), Z17
+	VMOVUPS          192(DI)(DX*1), Z18
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z5
@@ -12078,13 +12055,13 @@ abreast:
 	VCVTDQ2PS        Z4, Z4
 	VCVTDQ2PS        Z5, Z5
 	VCVTDQ2PS        Z6, Z6
-	VMOVUPS          Z7, (BX)(DX*1)
+	VMOVUPS          Z7, (SI)(DX*1)
 	VADDPS           Z3, Z2, Z2
-	VMOVUPS          Z8, 64(BX)(DX*1)
+	VMOVUPS          Z8, 64(SI)(DX*1)
 	VADDPS           Z4, Z2, Z2
-	VMOVUPS          Z9, 128(BX)(DX*1)
+	VMOVUPS          Z9, 128(SI)(DX*1)
 	VADDPS           Z5, Z2, Z2
-	VMOVUPS          Z10, 192(BX)(DX*1)
+	VMOVUPS          Z10, 192(SI)(DX*1)
 	VADDPS           Z6, Z2, Z2
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
@@ -12096,10 +12073,13 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS          (DI)(DX*1), Z3
-	VMOVUPS          (R8)(DX*1), Z4
-	VMOVUPS          (R9)(DX*1), Z5
-	VMOVUPS          (SI)(DX*1), Z6
+	PREFETCHT1       (BX)
+	PREFETCHT1       64(BX)
+	ADDQ             $0x00000060, BX
+	VMOVUPS          (R8)(DX*1), Z3
+	VMOVUPS          (R9)(DX*1), Z4
+	VMOVUPS          (R10)(DX*1), Z5
+	VMOVUPS          (DI)(DX*1), Z6
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
 	VPSLLD           $0x08, Z4, Z7
@@ -12117,7 +12097,7 @@ loop:
 	VPXORD           Z1, Z4, Z4
 	VPSUBD.BCST      constants_avx512<>+4480(SB), Z3, Z3
 	VCVTDQ2PS        Z3, Z3
-	VMOVUPS          Z4, (BX)(DX*1)
+	VMOVUPS          Z4, (SI)(DX*1)
 	VADDPS           Z3, Z2, Z2
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
@@ -12126,13 +12106,16 @@ loop:
 rest:
 	ADDQ             $0x10, CX
 	JEQ              done
-	MOVQ             80(AX), R12
-	MOVQ             (R12)(CX*8), CX
+	MOVQ             80(AX), R13
+	MOVQ             (R13)(CX*8), CX
 	KMOVW            (CX), K1
-	VMOVUPS.Z        (DI)(DX*1), K1, Z3
-	VMOVUPS.Z        (R8)(DX*1), K1, Z4
-	VMOVUPS.Z        (R9)(DX*1), K1, Z5
-	VMOVUPS.Z        (SI)(DX*1), K1, Z6
+	PREFETCHT1       (BX)
+	PREFETCHT1       64(BX)
+	ADDQ             $0x00000060, BX
+	VMOVUPS.Z        (R8)(DX*1), K1, Z3
+	VMOVUPS.Z        (R9)(DX*1), K1, Z4
+	VMOVUPS.Z        (R10)(DX*1), K1, Z5
+	VMOVUPS.Z        (DI)(DX*1), K1, Z6
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
 	VPSLLD           $0x08, Z4, Z7
@@ -12150,7 +12133,7 @@ rest:
 	VPXORD           Z1, Z0, Z0
 	VPSUBD.BCST      constants_avx512<>+4480(SB), Z3, Z3
 	VCVTDQ2PS        Z3, Z3
-	VMOVUPS          Z0, K1, (BX)(DX*1)
+	VMOVUPS          Z0, K1, (SI)(DX*1)
 	VMOVUPS          Z2, Z0
 	VADDPS           Z3, Z0, Z0
 	VBLENDMPS        Z0, Z2, K1, Z2
@@ -12166,16 +12149,17 @@ done:
 	VSHUFPS    $0xb1, Z2, Z2, Z0
 	VADDPS     Z0, Z2, Z2
 	MOVQ       360(AX), CX
-	VMOVSS     X2, (CX)(R10*4)
-	ADDQ       336(AX), BX
-	ADDQ       328(AX), SI
-	ADDQ       304(AX), DI
-	ADDQ       312(AX), R8
-	ADDQ       320(AX), R9
-	ADDQ       296(AX), R11
-	INCQ       R10
-	CMPQ       R10, 288(AX)
+	VMOVSS     X2, (CX)(R11*4)
+	ADDQ       336(AX), SI
+	ADDQ       328(AX), DI
+	ADDQ       304(AX), R8
+	ADDQ       312(AX), R9
+	ADDQ       320(AX), R10
+	ADDQ       296(AX), R12
+	INCQ       R11
+	CMPQ       R11, 288(AX)
 	JLT        row
+	MOVQ       BX, 368(AX)
 	VZEROUPPER
 	RET
 
@@ -12466,6 +12450,54 @@ done:
 	ADDQ 296(AX), R10
 	INCQ R9
 	CMPQ R9, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsAdd_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsAdd_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
+
+row:
+	MOVQ R8, CX
+	XORQ DX, DX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Z0
+	VMOVUPS (SI)(DX*1), Z1
+	VADDPS  Z1, Z0, Z0
+	VMOVUPS Z0, (BX)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ      $0x10, CX
+	JEQ       done
+	MOVQ      80(AX), R9
+	MOVQ      (R9)(CX*8), CX
+	KMOVW     (CX), K1
+	VMOVUPS.Z (BX)(DX*1), K1, Z0
+	VMOVUPS.Z (SI)(DX*1), K1, Z1
+	VADDPS    Z1, Z0, Z0
+	VMOVUPS   Z0, K1, (BX)(DX*1)
+	ADDQ      $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
 	JLT  row
 	VZEROUPPER
 	RET

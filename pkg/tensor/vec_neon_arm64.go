@@ -314,9 +314,6 @@ func vecGRUBack_neon(p *vector)
 func vecRound_neon(p *vector)
 
 //go:noescape
-func vecRowsMul_neon(p *vector)
-
-//go:noescape
 func vecRowsTopOfPairs_neon(p *vector)
 
 //go:noescape
@@ -342,6 +339,9 @@ func vecBytesOfColumns_neon(p *vector)
 
 //go:noescape
 func vecRowsScaleSums_neon(p *vector)
+
+//go:noescape
+func vecRowsAdd_neon(p *vector)
 
 //go:noescape
 func vecRowsQuantizeSums_neon(p *vector)
@@ -531,16 +531,6 @@ func vectors_neon() vectors {
 		opGRU:             vecGRU_neon,
 		opGRUBack:         vecGRUBack_neon,
 		opRound:           vecRound_neon,
-		opRowsMul: func(t *vectorTile) {
-			v := t.vector
-			for i := range uintptr(t.rows) {
-				v.p = moved(t.p, i*t.pStep)
-				v.x = moved(t.x, i*t.xStep)
-				v.y = moved(t.y, i*t.yStep)
-				vecRowsMul_neon(&v)
-				v.n += t.growth
-			}
-		},
 		opRowsTopOfPairs: func(t *vectorTile) {
 			v := t.vector
 			for i := range uintptr(t.rows) {
@@ -605,6 +595,15 @@ func vectors_neon() vectors {
 				v.s0 = bits(*at32(t.ofRow0, 4*i))
 				v.s1 = bits(*at32(t.ofRow1, 4*i))
 				vecRowsScaleSums_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsAdd: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				vecRowsAdd_neon(&v)
 				v.n += t.growth
 			}
 		},

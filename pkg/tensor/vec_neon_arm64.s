@@ -16779,78 +16779,6 @@ one:
 done:
 	RET
 
-// func vecRowsMul_neon(p *vector)
-TEXT ·vecRowsMul_neon(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	MOVD 0(R0), R1
-	MOVD $constants_vec<>(SB), R3
-	MOVD $0, R2
-	MOVD 8(R0), R4
-	MOVD 16(R0), R5
-	MOVD 56(R0), R6
-	SUBS $16, R1
-	BLT few
-
-abreast:
-	FMOVQ 0(R4), F0
-	FMOVQ 16(R4), F1
-	FMOVQ 32(R4), F2
-	FMOVQ 48(R4), F3
-	FMOVQ 0(R5), F4
-	FMOVQ 16(R5), F5
-	FMOVQ 32(R5), F6
-	FMOVQ 48(R5), F7
-	WORD $0x6e24dc04 // fmul v4.4s, v0.4s, v4.4s
-	WORD $0x6e25dc25 // fmul v5.4s, v1.4s, v5.4s
-	WORD $0x6e26dc46 // fmul v6.4s, v2.4s, v6.4s
-	WORD $0x6e27dc67 // fmul v7.4s, v3.4s, v7.4s
-	FMOVQ F4, 0(R6)
-	FMOVQ F5, 16(R6)
-	FMOVQ F6, 32(R6)
-	FMOVQ F7, 48(R6)
-	ADD $64, R4
-	ADD $64, R5
-	ADD $64, R6
-	ADD $16, R2
-	SUBS $16, R1
-	BGE abreast
-
-few:
-	ADD $16, R1
-	SUBS $4, R1
-	BLT rest
-
-four:
-	FMOVQ 0(R4), F7
-	FMOVQ 0(R5), F6
-	WORD $0x6e26dce6 // fmul v6.4s, v7.4s, v6.4s
-	FMOVQ F6, 0(R6)
-	ADD $16, R4
-	ADD $16, R5
-	ADD $16, R6
-	ADD $4, R2
-	SUBS $4, R1
-	BGE four
-
-rest:
-	ADDS $4, R1
-	BEQ done
-
-one:
-	FMOVS 0(R4), F6
-	FMOVS 0(R5), F7
-	WORD $0x6e27dcc7 // fmul v7.4s, v6.4s, v7.4s
-	FMOVS F7, 0(R6)
-	ADD $4, R4
-	ADD $4, R5
-	ADD $4, R6
-	ADD $1, R2
-	SUBS $1, R1
-	BNE one
-
-done:
-	RET
-
 // func vecRowsTopOfPairs_neon(p *vector)
 TEXT ·vecRowsTopOfPairs_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
@@ -18553,6 +18481,74 @@ one:
 	ADD $4, R5
 	ADD $4, R6
 	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsAdd_neon(p *vector)
+TEXT ·vecRowsAdd_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 56(R0), R4
+	MOVD 8(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	WORD $0x4e24d404 // fadd v4.4s, v0.4s, v4.4s
+	WORD $0x4e25d425 // fadd v5.4s, v1.4s, v5.4s
+	WORD $0x4e26d446 // fadd v6.4s, v2.4s, v6.4s
+	WORD $0x4e27d467 // fadd v7.4s, v3.4s, v7.4s
+	FMOVQ F4, 0(R4)
+	FMOVQ F5, 16(R4)
+	FMOVQ F6, 32(R4)
+	FMOVQ F7, 48(R4)
+	ADD $64, R5
+	ADD $64, R4
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F7
+	FMOVQ 0(R5), F6
+	WORD $0x4e26d4e6 // fadd v6.4s, v7.4s, v6.4s
+	FMOVQ F6, 0(R4)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F6
+	FMOVS 0(R5), F7
+	WORD $0x4e27d4c7 // fadd v7.4s, v6.4s, v7.4s
+	FMOVS F7, 0(R4)
+	ADD $4, R5
+	ADD $4, R4
 	ADD $1, R2
 	SUBS $1, R1
 	BNE one

@@ -3073,19 +3073,6 @@ func vecRound(v *vector) {
 	}
 }
 
-// vecRowsMul is p = x * y.
-func vecRowsMul(v *vector) {
-	x := unsafe.Slice((*float32)(v.x), v.n)
-	y := unsafe.Slice((*float32)(v.y), v.n)
-	p := unsafe.Slice((*float32)(v.p), v.n)
-	for i := range v.n {
-		v0 := x[i]
-		v1 := y[i]
-		v2 := float32(v0 * v1)
-		p[i] = v2
-	}
-}
-
 // vecRowsTopOfPairs is total = the greatest |x| + |y| and |z| + |u|.
 func vecRowsTopOfPairs(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -3452,6 +3439,18 @@ func vecRowsScaleSums(v *vector) {
 		v7 := z[i]
 		v8 := fma32(v5, s1, v7)
 		p[i] = v8
+	}
+}
+
+// vecRowsAdd is p += x.
+func vecRowsAdd(v *vector) {
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	for i := range v.n {
+		v0 := p[i]
+		v1 := x[i]
+		v2 := v0 + v1
+		p[i] = v2
 	}
 }
 
@@ -4125,7 +4124,6 @@ type vectors struct {
 	opGRU               func(*vector)     // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
 	opGRUBack           func(*vector)     // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
 	opRound             func(*vector)     // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
-	opRowsMul           func(*vectorTile) // p = x * y
 	opRowsTopOfPairs    func(*vectorTile) // total = the greatest |x| + |y| and |z| + |u|
 	opRowsTop           func(*vectorTile) // total = the greatest |x|
 	opRowsSquares       func(*vectorTile) // p = p + x² + y² + z² + u²
@@ -4135,6 +4133,7 @@ type vectors struct {
 	opRowsBytes         func(*vectorTile) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; total is their sum
 	opBytesOfColumns    func(*vector)     // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
 	opRowsScaleSums     func(*vectorTile) // p = float32(x + s0)*y * s1 + z of integers x and s0
+	opRowsAdd           func(*vectorTile) // p += x
 	opRowsQuantizeSums  func(*vectorTile) // p += round(g*s2) in integers, where g = float32(x + s0)*y * s1; total is the greatest |g|
 	opSignedButterflies func(*vector)     // p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u
 	opButterflies       func(*vector)     // x, y, z, u = their Hadamard transform
@@ -4303,16 +4302,6 @@ func vectors_portable() vectors {
 		opGRU:             vecGRU,
 		opGRUBack:         vecGRUBack,
 		opRound:           vecRound,
-		opRowsMul: func(t *vectorTile) {
-			v := t.vector
-			for i := range uintptr(t.rows) {
-				v.p = moved(t.p, i*t.pStep)
-				v.x = moved(t.x, i*t.xStep)
-				v.y = moved(t.y, i*t.yStep)
-				vecRowsMul(&v)
-				v.n += t.growth
-			}
-		},
 		opRowsTopOfPairs: func(t *vectorTile) {
 			v := t.vector
 			for i := range uintptr(t.rows) {
@@ -4377,6 +4366,15 @@ func vectors_portable() vectors {
 				v.s0 = bits(*at32(t.ofRow0, 4*i))
 				v.s1 = bits(*at32(t.ofRow1, 4*i))
 				vecRowsScaleSums(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsAdd: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				vecRowsAdd(&v)
 				v.n += t.growth
 			}
 		},

@@ -44,12 +44,19 @@ type prog struct {
 	// prefetched.
 	ahead  []string
 	ofRows []value // ofRows lists the scalars that change from row to row, in a multi-row kernel.
+	// upcoming is the number of bytes that the kernel prefetches per element, as set by prefetchUpcoming.
+	upcoming int
 }
 
 // prefetchOnly restricts the kernel's prefetching on x86 to the given operands, at the byte distance passed in the
 // scalar argument s8. By default, a kernel prefetches past the end of all operands. That is useless if the kernel's
 // next call does not read the memory that follows.
 func (p *prog) prefetchOnly(fields ...string) { p.ahead = append([]string{}, fields...) }
+
+// prefetchUpcoming makes a multi-row kernel on x86 prefetch the given number of bytes per element into L2, from the
+// address vectorTile.upcoming, which it advances. Kernels that work on cached data can thus take turns at loading the
+// next rows from memory.
+func (p *prog) prefetchUpcoming(bytes int) { p.upcoming = bytes }
 
 // output describes one store to an output of an elementwise kernel. A paired store writes two values for each index i,
 // at the positions 2i and 2i+1.

@@ -59,7 +59,7 @@ func (g *int8Writer) rotate(f layout) {
 	arg := g.begin("int8Rotate_"+g.isa.name, "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
 	load, bias, step := g.field(arg("load")), g.field(arg("bias")), g.field(arg("dstStep"))
-	ahead := g.field(arg("ahead"))
+	ahead, before := g.field(arg("ahead")), g.field(arg("before"))
 	g.Label("block")
 	for at := 0; at < 256; at += 64 { // The output rows are too far apart for the hardware prefetcher.
 		g.PREFETCHT0(operand.Mem{Base: dst, Index: step, Scale: 4, Disp: at})
@@ -68,6 +68,11 @@ func (g *int8Writer) rotate(f layout) {
 	for at := 0; at < 256; at += 64 {
 		g.PREFETCHT1(operand.Mem{Base: dst, Index: ahead, Scale: 1, Disp: at})
 	}
+	g.TESTQ(before, before)
+	g.JEQ(operand.LabelRef("rotate"))
+	g.combine(g.VMULPS, v, before)
+	g.ADDQ(operand.U32(256), before)
+	g.Label("rotate")
 	g.hadamard(v)
 	g.combine(g.VMULPS, v, factors)
 	for i, term := range [][2]reg.GPVirtual{{load, dst}, {bias, bias}} {

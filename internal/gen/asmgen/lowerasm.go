@@ -100,6 +100,7 @@ type lowerer struct {
 	arg     reg.GPVirtual
 	f       layout
 	n, i    reg.GPVirtual // n counts the remaining elements, and i is the current byte offset.
+	next    reg.GPVirtual // next holds vectorTile.upcoming, if the kernel prefetches from there.
 	ptr     map[string]reg.GPVirtual
 	scalars map[value]reg.VecVirtual
 	acc     [][]reg.VecVirtual // acc holds the partial results of each reduction, in one register or two.
@@ -138,6 +139,9 @@ func (l *lowerer) write() {
 		l.eachPart(func(acc reg.VecVirtual, part operand.Mem) { l.VMOVUPS(part, acc) })
 		l.elements()
 		l.eachPart(func(acc reg.VecVirtual, part operand.Mem) { l.VMOVUPS(acc, part) })
+	}
+	if l.p.upcoming > 0 {
+		l.MOVQ(l.next, l.field("upcoming"))
 	}
 	l.VZEROUPPER()
 	l.RET()
@@ -233,6 +237,10 @@ func (l *lowerer) begin() {
 	l.n, l.i = l.GP64(), l.GP64()
 	l.MOVQ(l.field("n"), l.n)
 	l.XORQ(l.i, l.i)
+	if l.p.upcoming > 0 {
+		l.next = l.GP64()
+		l.MOVQ(l.field("upcoming"), l.next)
+	}
 	l.ptr, l.scalars = map[string]reg.GPVirtual{}, map[value]reg.VecVirtual{}
 	for _, name := range l.p.operands() {
 		l.ptr[name] = l.GP64()
@@ -307,6 +315,7 @@ func (l *lowerer) bodies(many, half int, m []mask) {
 	}
 	if half == 0 {
 		l.prefetch(many * l.bytes())
+		l.prefetchUpcoming(max(many, l.halves()) * l.lanes * l.p.upcoming)
 	}
 	for i := range l.p.exprs {
 		each(func() { l.expr(value(i), m) })

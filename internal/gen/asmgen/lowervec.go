@@ -279,6 +279,17 @@ func (l *lowerer) prefetch(bytes int) {
 	}
 }
 
+// prefetchUpcoming prefetches the given number of bytes from vectorTile.upcoming, and advances that address.
+func (l *lowerer) prefetchUpcoming(bytes int) {
+	if bytes == 0 {
+		return
+	}
+	for at := 0; at < bytes; at += 64 {
+		l.PREFETCHT1(operand.Mem{Base: l.next, Disp: at})
+	}
+	l.ADDQ(operand.U32(uint32(bytes)), l.next)
+}
+
 // prefetchChosen prefetches only the operands that were passed to prog.prefetchOnly, at the byte distance in the scalar
 // argument s8.
 func (l *lowerer) prefetchChosen(bytes int) {

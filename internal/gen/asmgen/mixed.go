@@ -5,21 +5,23 @@ import "math"
 // mixed defines the elementwise kernels of mixed-precision matrix products. They quantize the operands to int8 and
 // scale the integer sums back to float32. In the quantizing kernels, the inputs x, y, z and u are the four values along
 // k that are packed into one 32-bit word. See mixedKernel in package tensor for the format.
+//
+// A rotated row passes through three kernels: one that finds its largest magnitude, vecRowsSquares and vecRowsBytes.
+// Together they prefetch the next rows, at about the rate at which memory can deliver them.
 func mixed(def define) {
-	def("vecRowsMul", "p = x * y", func(p *prog) {
-		p.prefetchOnly("x")
-		p.out(0, p.mul(p.in(0), p.in(1)))
-	})
 	def("vecRowsTopOfPairs", "total = the greatest |x| + |y| and |z| + |u|", func(p *prog) {
 		p.prefetchOnly()
+		p.prefetchUpcoming(4)
 		p.top(p.word(p.maxMagnitude(p.pairSums(p.steps(false)))))
 	})
 	def("vecRowsTop", "total = the greatest |x|", func(p *prog) {
 		p.prefetchOnly()
+		p.prefetchUpcoming(1)
 		p.top(p.word(p.abs(p.in(0))))
 	})
 	def("vecRowsSquares", "p = p + x² + y² + z² + u²", func(p *prog) {
 		p.prefetchOnly()
+		p.prefetchUpcoming(6)
 		squares := p.into(0)
 		for _, v := range p.steps(false) {
 			squares = p.add(squares, p.mul(v, v))
@@ -41,6 +43,7 @@ func mixed(def define) {
 	})
 	def("vecRowsBytes", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; total is their sum", func(p *prog) {
 		p.prefetchOnly()
+		p.prefetchUpcoming(6)
 		word, sum := p.bytes(p.steps(false), p.ofRow(0, float), true)
 		p.out(0, word)
 		p.sum(p.fromInt(sum))
@@ -54,6 +57,10 @@ func mixed(def define) {
 	def("vecRowsScaleSums", "p = float32(x + s0)*y * s1 + z of integers x and s0", func(p *prog) {
 		p.prefetchOnly("p")
 		p.out(0, p.fma(p.scaledSum(), p.ofRow(1, float), p.in(2)))
+	})
+	def("vecRowsAdd", "p += x", func(p *prog) {
+		p.prefetchOnly()
+		p.out(0, p.add(p.into(0), p.in(0)))
 	})
 	def("vecRowsQuantizeSums", "p += round(g*s2) in integers, where g = float32(x + s0)*y * s1; total is the greatest |g|", func(p *prog) {
 		p.prefetchOnly()

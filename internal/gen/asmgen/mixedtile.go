@@ -15,8 +15,12 @@ type mixedTile struct {
 	int8Tile
 	arg       func(string) operand.Mem
 	b, column reg.GPVirtual
-	left      operand.Mem   // left counts the output rows that remain to be prefetched.
-	panel     reg.GPVirtual // panel is the size of a panel of B in bytes. It is set only when two panels are computed at once.
+	left      operand.Mem // left counts the output rows that remain to be prefetched.
+	// The VNNI kernel prefetches the cache line at the address in line next. lines counts those that remain in its row.
+	line, lines reg.GPVirtual
+	// finish writes the code that consumes the sums of a panel in the VNNI kernel. If it is nil, they are just stored.
+	finish func(*mixedTile)
+	panel       reg.GPVirtual // panel is the size of a panel of B in bytes. It is set only when two panels are computed at once.
 }
 
 // panelVecs is the width of a panel of B in vectors.
@@ -39,6 +43,8 @@ func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
 		g.mixedOffsets(g.begin(offsets, "mixedTile", f))
 		t.rows, depth = groupedRows, 1
 		more = ", offsets: " + offsets
+	} else {
+		more = t.finishingKernels(f)
 	}
 	t.arg = g.begin(name, "mixedTile", f)
 	t.write()
@@ -77,8 +83,10 @@ func (t *mixedTile) width() int { return panelVecs * t.isa.bytes() }
 
 func (t *mixedTile) write() {
 	t.b, t.column = t.field(t.arg("b")), t.count(0)
-	if t.grouped {
-		t.left = t.AllocLocal(8)
+	t.left = t.AllocLocal(8)
+	if !t.grouped {
+		t.line, t.lines = t.field(t.arg("ahead")), t.count(0)
+		t.MOVQ(t.field(t.arg("aheadRows")), t.left)
 	}
 	if t.grouped && t.isa.wide() {
 		t.pairs()
@@ -110,7 +118,6 @@ func (t *mixedTile) multiply() {
 	if t.grouped {
 		t.sumGroups()
 	} else {
-		t.eachRow(t.arg("ahead"), t.arg("aheadRow"), t.column, func(_ int, row operand.Mem) { t.prefetchRow(row) })
 		t.sumWords()
 	}
 	t.ADDQ(operand.U32(t.vecs*t.isa.bytes()), t.column)
@@ -121,6 +128,26 @@ func (t *mixedTile) prefetchRow(row operand.Mem) {
 	for at := 0; at < t.vecs*t.isa.bytes(); at += 64 {
 		t.PREFETCHT1(row.Offset(at))
 	}
+}
+
+// prefetchLine prefetches one more cache line of the caller's result, if any remain, and goes through them row by row.
+// The lines are spread over the inner loop, because a burst of prefetches hides only half of their latency.
+func (t *mixedTile) prefetchLine() {
+	t.TESTQ(t.lines, t.lines)
+	t.JNE(operand.LabelRef("line"))
+	t.CMPQ(t.left, operand.Imm(0))
+	t.JEQ(operand.LabelRef("prefetched"))
+	t.DECQ(t.left)
+	t.MOVQ(t.arg("ahead"), t.line)
+	t.MOVQ(t.arg("aheadRow"), t.lines)
+	t.ADDQ(t.lines, t.arg("ahead"))
+	t.MOVQ(t.arg("aheadLines"), t.lines)
+
+	t.Label("line")
+	t.PREFETCHT1(operand.Mem{Base: t.line})
+	t.ADDQ(operand.Imm(64), t.line)
+	t.DECQ(t.lines)
+	t.Label("prefetched")
 }
 
 // prefetchLeft prefetches one more row of the caller's result. If all rows have been prefetched, it jumps to the given
@@ -143,11 +170,18 @@ func (t *mixedTile) sumWords() {
 		t.ADDQ(aRow, next)
 		thirds = append(thirds, next)
 	}
-	for i := range t.rows * t.vecs {
-		t.VXORPS(t.vec(i), t.vec(i), t.vec(i))
+	if t.finish != nil {
+		t.startFromOffsets()
+	} else {
+		for i := range t.rows * t.vecs {
+			t.VXORPS(t.vec(i), t.vec(i), t.vec(i))
+		}
 	}
-	words := t.field(t.arg("words"))
+	words, aNext := t.field(t.arg("words")), t.field(t.arg("aNext"))
 	t.Label("words")
+	t.prefetchLine()
+	t.PREFETCHT1(operand.Mem{Base: aNext})
+	t.ADDQ(operand.Imm(uint64(4*t.rows)), aNext) // At this rate, a pair of panels covers the next rows of A.
 	for i := range mixedUnroll {
 		t.step(i, false, func(r int) operand.Mem {
 			if r%3 == 0 {
@@ -162,7 +196,12 @@ func (t *mixedTile) sumWords() {
 	t.ADDQ(operand.U32(mixedUnroll*t.width()), t.b)
 	t.SUBQ(operand.Imm(mixedUnroll), words)
 	t.JNE(operand.LabelRef("words"))
-	t.eachSum(func(sum reg.Physical, c operand.Mem) { t.VMOVUPS(sum, c) })
+	t.MOVQ(aNext, t.arg("aNext"))
+	if t.finish != nil {
+		t.finish(t)
+	} else {
+		t.eachSum(func(sum reg.Physical, c operand.Mem) { t.VMOVUPS(sum, c) })
+	}
 }
 
 // sumGroups computes one panel without VNNI, accumulating one group of words at a time in int16. The sums of a group
@@ -180,7 +219,7 @@ func (t *mixedTile) sumGroups() {
 		t.SUBQ(groups, index)
 	}
 	t.SUBQ(groups, index)
-	t.MOVQ(operand.I32(t.rows), t.left)
+	t.MOVQ(t.field(t.arg("aheadRows")), t.left)
 	t.Label(group)
 	// Prefetch only one row per group. All rows at once would occupy the CPU's fill buffers, which are needed for B.
 	t.prefetchLeft(group + "Sum")

@@ -108,8 +108,13 @@ func (a *Asm) int8Rotate(f Layout) {
 	a.Func("int8Rotate_neon", "int8Rows", f, 0)
 	dst, src, factors, n := a.Load("dst"), a.Load("src"), a.Load("factors"), a.Load("n")
 	load, bias, signs := a.Load("load"), a.Load("bias"), a.butterflySigns()
+	before := a.Load("before")
 	a.Label("block")
 	v := a.int8Block(src)
+	a.I("CBZ %v, rotate", before)
+	a.combine("fmul", v, before)
+	a.I("ADD $256, %v", before)
+	a.Label("rotate")
 	a.hadamard(v, signs)
 	a.combine("fmul", v, factors)
 	for i, term := range [][2]Reg{{load, dst}, {bias, bias}} {
