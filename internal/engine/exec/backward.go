@@ -120,11 +120,29 @@ func (k *backprop) turn(b *record.Batch, from, to int) error {
 	return nil
 }
 
+// bypassTemporaries lets the current layer add its input gradients directly to the accumulated gradients of those
+// inputs, if it can do so in this pass (see layer.PassAdder).
+func (p *Pass) bypassTemporaries() {
+	if l, ok := p.N.Layer.(layer.PassAdder); !ok || !l.AddsIn(&p.Pass) {
+		return
+	}
+	node := &p.unit.node
+	for j, d := range p.unit.sinks {
+		if d.sum != nil {
+			node.DX[j], node.Adds[j] = d.sum[:len(node.DX[j])], true
+		}
+	}
+}
+
 // addInputs adds the input gradients that the current layer has written to temporary buffers to the accumulated
 // gradients of those inputs. Temporary buffers are needed when several layers read the same input.
 func (k *backprop) addInputs(p *Pass) {
 	for j, d := range p.unit.sinks {
-		if d.sum != nil {
+		switch adds := &p.unit.node.Adds[j]; {
+		case d.sum == nil:
+		case *adds: // The layer has bypassed the temporary buffer, which holds only for this pass.
+			*adds = false
+		default:
 			n := k.plan.Values[p.N.In[j]].Elements(p.Batch)
 			p.Engine().Add(d.sum[:n], d.sum[:n], d.buf[:n])
 		}

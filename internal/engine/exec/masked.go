@@ -34,6 +34,7 @@ func (p *Pass) backward() {
 		return
 	}
 	if !p.N.Masked || p.Mask == nil {
+		p.bypassTemporaries()
 		p.N.Layer.Backward(&p.Pass)
 		if p.view().Postponed {
 			p.E.Back.Postponed = *p

@@ -88,16 +88,14 @@ func (Attention) KeepsDY() bool { return true }
 func (l Attention) Backward(p *Pass) { l.backward(p, nil) }
 
 func (l Attention) backward(p *Pass, flags []int32) {
-	d, eng, positions, dy := l.dim, p.Engine(), p.positions(), p.DY()
+	d, positions, dy := l.dim, p.positions(), p.DY()
 	n := positions * d
 	dqkv, dheads := p.Scratch()[:3*n], p.Scratch()[3*n:4*n]
 	lanes := p.LanePositions()
-	eng.ColSumLanes(p.Grad(3), dy, d, lanes)
-	p.gemmLanes(2, dy, p.Keep(1), d, d, lanes)
+	p.gemmLanesBias(2, dy, p.Keep(1), d, d, lanes)
 	p.gemm(dheads, dy, 2, tensor.Gemm{M: positions, N: d, K: d})
 	l.Inner().run(p, sdpaTensors{x: [4][]float32{p.Keep(0)}, dx: [4][]float32{dqkv}, dy: dheads, flags: flags})
-	eng.ColSumLanes(p.Grad(1), dqkv, 3*d, lanes)
-	p.gemmLanes(0, dqkv, p.X(0), 3*d, d, lanes)
+	p.gemmLanesBias(0, dqkv, p.X(0), 3*d, d, lanes)
 	if dx := p.DX(0); dx != nil {
 		p.gemm(dx, dqkv, 0, tensor.Gemm{M: positions, N: d, K: 3 * d})
 	}

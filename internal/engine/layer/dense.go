@@ -130,20 +130,33 @@ func (d Dense) Backward(p *Pass) {
 	if d.Softcap > 0 {
 		d.SoftcapBackward(dy, p.Y())
 	}
-	rows := p.LaneRows(d.Each)
-	if d.Bias {
-		p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)
-	}
 
-	if p.v.FirstOnly {
+	rows := p.LaneRows(d.Each)
+	switch {
+	case p.v.FirstOnly:
+		if d.Bias {
+			p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)
+		}
 		d.backwardFirst(p)
 		return
+	case d.Bias:
+		p.gemmLanesBias(0, dy, p.X(0), d.Out, d.In, rows)
+	default:
+		p.gemmLanes(0, dy, p.X(0), d.Out, d.In, rows)
 	}
-	p.gemmLanes(0, dy, p.X(0), d.Out, d.In, rows)
-	if dx := p.DX(0); dx != nil {
+
+	switch dx := p.DX(0); {
+	case dx == nil:
+	case p.adds(0):
+		g := tensor.Gemm{M: p.Rows() * d.Each, N: d.In, K: d.Out, Outliers: &p.v.Outliers[p.v.Node.Params[0]]}
+		p.Engine().AddGemmMixed(dx, dy, p.Param(0), g)
+	default:
 		d.ProjectBack(p, dx, dy, p.Rows()*d.Each)
 	}
 }
+
+// AddsIn implements PassAdder. Only a mixed-precision product can add to its result without changing the rounding.
+func (d Dense) AddsIn(p *Pass) bool { return p.v.Mixed && !p.v.FirstOnly }
 
 // ProjectBack computes the input gradient dx from the output gradient dy, for the given number of rows.
 func (d Dense) ProjectBack(p *Pass, dx, dy []float32, rows int) {

@@ -76,7 +76,7 @@ func (p *Pass) DY() []float32 { return p.v.DY }
 func (p *Pass) DX(i int) []float32 { return p.v.Node.DX[i] }
 
 // adds reports whether DX(i) already holds a gradient, in which case the layer must add to it instead of overwriting
-// it. This happens only to layers that implement Adder.
+// it. This happens only to layers that implement Adder or PassAdder.
 func (p *Pass) adds(i int) bool { return p.v.Node.Adds[i] }
 
 // addDY passes the output gradient unchanged to input i. It copies DY to DX(i), or adds it if DX(i) already holds a
@@ -130,6 +130,16 @@ func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
 	} else {
 		p.Engine().GemmLanes(p.Grad(j), dy, x, out, in, rows)
 	}
+}
+
+// gemmLanesBias is like gemmLanes, but also adds the column sums of dy to the gradient of the bias in parameter j+1.
+func (p *Pass) gemmLanesBias(j int, dy, x []float32, out, in int, rows []int) {
+	if p.v.MixedLanes {
+		p.Engine().GemmLanesMixedBias(p.Grad(j), p.Grad(j+1), dy, x, out, in, rows)
+		return
+	}
+	p.Engine().ColSumLanes(p.Grad(j+1), dy, out, rows)
+	p.gemmLanes(j, dy, x, out, in, rows)
 }
 
 // gather copies the rows with the given ids from the embedding table in parameter j to dst. The table may be stored as

@@ -29,6 +29,10 @@ type Keeper interface{ KeepsDY() bool }
 // reports when it must do so.
 type Adder interface{ Adds() bool }
 
+// PassAdder is a layer that can act as an [Adder] in some passes only. The memory plan reserves temporary buffers for
+// its input gradients, and the executor bypasses them if AddsIn returns true.
+type PassAdder interface{ AddsIn(p *Pass) bool }
+
 // Postponer is a layer that can compute its weight gradient after Backward has returned. The rest of the backward pass
 // does not depend on that gradient. Computing it later therefore fills the time that the next layer spends waiting for
 // an all-reduce:
