@@ -134,6 +134,9 @@ func packLine2_avx2(p *pack)
 func packGather_avx2(p *pack)
 
 //go:noescape
+func packPrefetch_avx2(p *pack)
+
+//go:noescape
 func transposed1_avx2(p *tile)
 
 //go:noescape

@@ -11320,6 +11320,20 @@ row:
 	VZEROUPPER
 	RET
 
+// func packPrefetch_avx2(p *pack)
+// Requires: MMX+
+TEXT ·packPrefetch_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ 8(AX), CX
+	MOVQ 88(AX), AX
+
+line:
+	PREFETCHT1 (CX)
+	ADDQ       $0x40, CX
+	SUBQ       $0x10, AX
+	JGT        line
+	RET
+
 // func transposed1_avx2(p *tile)
 // Requires: AVX, AVX2, FMA3, MMX+
 TEXT ·transposed1_avx2(SB), $8-8

@@ -301,6 +301,8 @@ type kernels struct {
 	// gather copies 8 columns of a convolution's im2col matrix from arbitrary positions in the image. It sets dst[k][j]
 	// = src[offsets[k]+columns[j]], where the indexes into src are in bytes.
 	gather func(*pack)
+	// prefetch starts to load n elements at src into L2. It may be nil.
+	prefetch func(*pack)
 
 	vectors
 	// sum64 accumulates a sum in float64. It adds 16*n float32 values from the input x to 16 partial sums in the output

@@ -67,7 +67,7 @@ func (k *kernels) packs() {
 	if k.width == 16 {
 		k.panels = packPanels4_avx2
 	}
-	k.turn = packTurn_avx2
+	k.turn, k.prefetch = packTurn_avx2, packPrefetch_avx2
 	k.transpose, k.taps, k.gather = packTranspose_avx2, packTaps_avx2, packGather_avx2
 }
 

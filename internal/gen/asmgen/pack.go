@@ -22,6 +22,19 @@ func packs(c *build.Context, s isa, f layout) {
 	p.line(1)
 	p.line(2)
 	p.gather()
+	p.prefetchRun()
+}
+
+// prefetchRun writes the kernel that prefetches n consecutive elements into L2.
+func (p *packer) prefetchRun() {
+	p.begin("packPrefetch")
+	src, n := p.load("src"), p.load("n")
+	p.Label("line")
+	p.PREFETCHT1(operand.Mem{Base: src})
+	p.ADDQ(operand.Imm(64), src)
+	p.SUBQ(operand.Imm(16), n)
+	p.JGT(operand.LabelRef("line"))
+	p.RET()
 }
 
 // peak writes a kernel for measuring the CPU's peak throughput. It runs n rounds of 24 fused multiply-adds, on 12
