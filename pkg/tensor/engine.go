@@ -48,6 +48,7 @@ type Engine struct {
 	panelJob    panelJob
 	spare       []float32
 	eachJob     eachJob
+	gateJob     gateJob
 	rowJob      rowJob
 	maskJob     maskJob
 	poolJob     poolJob

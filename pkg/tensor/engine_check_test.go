@@ -112,6 +112,8 @@ func calls(e *Engine) map[string]call {
 		"NormalCDF":                    {args: []any{f32(5), f32(5)}, free: "0"},
 		"ActForward":                   {args: []any{f32(5), f32(5), ActGELU}, free: "0"},
 		"ActForwardSlope":              {args: []any{f32(5), f32(5), ActELU, float32(2)}, free: "0"},
+		"Gate":                         {args: []any{f32(5), f32(5), f32(5), ActSiLU}, free: "0"},
+		"GateBackward":                 {args: []any{f32(5), f32(5), f32(5), f32(5), f32(5), ActSiLU}, free: "0"},
 		"ActBackward":                  {args: []any{f32(5), f32(5), f32(5), []float32(nil), ActGELU}, free: "0"},
 		"ActBackwardSlope":             {args: []any{f32(5), f32(5), []float32(nil), f32(5), ActELU, float32(2)}, free: "0"},
 		"Sum":                          {args: []any{f32(5)}, free: "0"},

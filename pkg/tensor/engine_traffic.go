@@ -60,6 +60,8 @@ func streamedBytes(j job) int {
 		return 4 * j.v.n * j.rows * j.v.operands()
 	case *rowJob:
 		return 4 * j.rows * j.cols * atLeast(j.rows*j.cols, j.y, j.x, j.z, j.u, j.dst, j.dst2)
+	case *gateJob:
+		return 4 * len(j.gate) * atLeast(1, j.gate, j.x, j.y, j.dgate, j.dx, j.dy)
 	case *columnJob:
 		return 4 * j.n * (j.rows[len(j.rows)-1] - j.rows[0]) * (1 + flag(j.y != nil))
 	case *maskJob:

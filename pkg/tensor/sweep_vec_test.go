@@ -23,6 +23,7 @@ func elementSweeps() []sweep {
 		unary("NormalCDF", (*Engine).NormalCDF, num.normal),
 		{[]string{"ActForward", "ActForwardSlope"}, 400, sweepActForward},
 		{[]string{"ActBackward", "ActBackwardSlope"}, 400, sweepActBackward},
+		{[]string{"Gate", "GateBackward"}, 100, sweepGate},
 		{[]string{"Axpy"}, 120, sweepAxpy},
 		{[]string{"Scale"}, 120, sweepScale},
 		{[]string{"Fill", "ClearInt", "Copy"}, 120, sweepFillAndCopy},
@@ -128,6 +129,18 @@ func sweepActBackward(c *trial) {
 	})
 	was := c.was(dy)
 	c.check("dx", dx, 10, func(i int) num { return exact(was[i]).slope(act, from[i], from[i], slope) })
+}
+
+func sweepGate(c *trial) {
+	act, n := []Act{ActSiLU, ActGELU, ActGELUTanh, ActSoftplus, ActHardSwish}[c.i%5], c.length()+c.r.IntN(2)*gateRun
+	gate, x, dy, y, dgate, dx := c.in(n), c.in(n), c.in(n), c.out(n), c.out(n), c.out(n)
+	c.batch(n, func(from, to int) {
+		c.e.Gate(y[from:to], gate[from:to], x[from:to], act)
+		c.e.GateBackward(dgate[from:to], dx[from:to], dy[from:to], gate[from:to], x[from:to], act)
+	})
+	c.check("y", y, 10, func(i int) num { return exact(gate[i]).act(act, 1).mul(exact(x[i])) })
+	c.check("dx", dx, 10, func(i int) num { return exact(gate[i]).act(act, 1).mul(exact(dy[i])) })
+	c.check("dgate", dgate, 10, func(i int) num { return exact(dy[i]).mul(exact(x[i])).slope(act, gate[i], gate[i], 1) })
 }
 
 // slope takes a gradient back through an activation by its definition.

@@ -1,6 +1,10 @@
 package graph
 
-import "github.com/lockstep-ml/lockstep/internal/engine/layer"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
+)
 
 // fuse merges activations and additions into the layers that precede them, so that the intermediate result is not
 // written and read again. This saves memory and time, and does not change any result.
@@ -13,6 +17,11 @@ func (p compiler) fuse() {
 	for i := range p.Nodes {
 		if sum, ok := p.Nodes[i].Layer.(layer.Add); ok && len(p.Nodes[i].In) == 2 {
 			p.fuseAdd(&p.Nodes[i], sum)
+		}
+	}
+	for i := range p.Nodes {
+		if n := &p.Nodes[i]; n.Kind == "multiply" && !n.custom && len(n.In) == 2 {
+			p.fuseGate(n)
 		}
 	}
 }
@@ -53,6 +62,30 @@ func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 			producer.Layer, producer.Extra = with, 1
 			producer.In = append(producer.In, other)
 			p.join(n, producer)
+			return
+		}
+	}
+}
+
+// fuseGate merges an activation into the multiply node n that follows it, as in a gated MLP. The activation must follow
+// a trained dense layer. Its output then needs a gradient, and is never cached between epochs.
+func (p compiler) fuseGate(n *Node) {
+	if !slices.Equal(p.Values[n.In[0]].Shape, p.Values[n.In[1]].Shape) {
+		return
+	}
+	for i, v := range n.In {
+		gate := p.soleProducer(v)
+		if gate == nil {
+			continue
+		}
+		act, ok := gate.Layer.(layer.Activation)
+		dense := p.soleProducer(gate.In[0])
+		if !ok || dense == nil || dense.Kind != "dense" || dense.Factor == 0 {
+			continue
+		}
+		if gated := layer.Gated(n.Layer, i, act); gated != nil {
+			n.Layer, gate.gates = gated, true
+			p.join(gate, dense)
 			return
 		}
 	}

@@ -28,7 +28,8 @@ func (p costModel) total() cost.Network {
 	recomputed := p.recomputedProducts()
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
-		if n.Alias {
+		// A fused gate counts as a layer of its own, because the defaults that earlier releases chose depend on that.
+		if n.Alias && !n.gates {
 			continue
 		}
 		forward, backward := p.nodeCost(n)

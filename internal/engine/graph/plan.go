@@ -174,6 +174,7 @@ type Node struct {
 	// InLoss marks a final activation that is fused into the loss, such as a softmax before cross-entropy. Only the
 	// loss reads its output.
 	InLoss bool
+	gates  bool // gates marks an activation that is fused into the multiply layer after it.
 }
 
 // Param is one parameter tensor of a plan, together with its position in the flat parameter array.
