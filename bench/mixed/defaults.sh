@@ -115,7 +115,7 @@ echo '| Job | Seed | Test loss, float32 | Accuracy, float32 | Test loss, default
 echo '| --- | ---: | ---: | ---: | ---: | ---: |'
 for job; do
 	case $job in
-	frozen-*) default=int8 ;;
+	frozen-*) default=int8_training ;;
 	*) default=mixed ;;
 	esac
 	for seed in 1 2 3; do
