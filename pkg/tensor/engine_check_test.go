@@ -45,6 +45,8 @@ func calls(e *Engine) map[string]call {
 		"GatherInt8":                   {args: []any{f32(6), NewInt8Matrix(4, 3), i32(2)}, free: "1"},
 		"GemmMixed":                    {args: []any{f32(6), f32(8), f32(12), product}},
 		"GemmLanesMixed":               {args: []any{exact, f32(12), f32(18), 6, 9, rows}},
+		"AddGemmMixed":                 {args: []any{f32(6), f32(8), f32(12), product}},
+		"GemmLanesMixedBias":           {args: []any{exact, &Grad{Float: f32(6)}, f32(12), f32(18), 6, 9, rows}},
 		"ConvForwardMixed":             {args: []any{f32(120), f32(80), f32(54), f32(3), conv, ActReLU}},
 		"ConvBackwardInputMixed":       {args: []any{f32(80), f32(120), f32(54), conv}},
 		"ConvBackwardWeightLanesMixed": {args: []any{exact, f32(80), f32(120), conv, rows}},

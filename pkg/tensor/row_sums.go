@@ -14,15 +14,13 @@ func tree[T float32 | float64](p *[sums]T) T {
 	return (a + c) + (b + d)
 }
 
-func tree64(p *[sums]float64) float64 { return tree(p) }
-
 // Sum returns the sum of x. It accumulates in float64, and adds element i to partial sum i mod 16.
 func (e *Engine) Sum(x []float32) float64 {
 	p := e.pool.workers[0].sum64(e.k.sum64, x)
 	for i, v := range x[len(x)/sums*sums:] {
 		p[i] += float64(v)
 	}
-	return tree64(p)
+	return tree(p)
 }
 
 // SumSquares returns the sum of the squares of x. It accumulates in float64, and adds element i to partial sum i mod
@@ -34,7 +32,7 @@ func (w *worker) sumSquares(x []float32) float64 {
 	for i, v := range x[len(x)/sums*sums:] {
 		p[i] += float64(float64(v) * float64(v))
 	}
-	return tree64(p)
+	return tree(p)
 }
 
 // sum64 runs the reduction kernel op over x and returns its 16 float64 partial sums. The caller must add the last

@@ -264,7 +264,7 @@ func (c *trial) sums64(name string, got float64, x []float32, f func(v float64) 
 		p[i%sums] += f(float64(v))
 		all += math.Abs(f(float64(v)))
 	}
-	if want := tree64(&p); math.Float64bits(got) != math.Float64bits(want) && (got == got || want == want) {
+	if want := tree(&p); math.Float64bits(got) != math.Float64bits(want) && (got == got || want == want) {
 		c.t.Fatalf("%s: %s is %g, by definition %g", c.what, name, got, want)
 	}
 	var exactly float64

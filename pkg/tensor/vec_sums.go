@@ -48,7 +48,7 @@ func (e *Engine) SumSquaresInt(q []int32, scale float32) float64 {
 		g := float64(float32(float32(x) * scale))
 		w.part64[i] += float64(g * g)
 	}
-	return tree64(&w.part64)
+	return tree(&w.part64)
 }
 
 // converted returns a buffer for one run of converted sums.
