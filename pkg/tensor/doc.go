@@ -154,7 +154,7 @@
 //	int8     int8 products: int8.go has the weights, int8_gemm.go the product, and
 //	         int8_kernels.go defines the inner loops; int8_lowrank.go adds a LoRA adapter
 //	mixed    mixed products: mixed.go multiplies, mixed_rows.go, mixed_strips.go and mixed_lanes.go quantize,
-//	         and mixed_output.go writes the result
+//	         mixed_outliers.go gathers the weights of outlier channels, and mixed_output.go writes the result
 //	conv     convolutions and their gradients: conv_plan.go chooses the path;
 //	         depthwise and Winograd convolutions compute on the copies of conv_block.go;
 //	         conv_pixelwise.go and conv_planar.go take channels-last images;

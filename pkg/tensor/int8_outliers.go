@@ -22,15 +22,12 @@ type outlierJobs struct {
 	wide    Strided // wide is the matrix that contains the outlier columns: A with TransB, and C without.
 	transB  bool
 
-	gather columnGather
 	// values holds the outlier columns of the input A or of the result C. It has one row per row of A, and one column
 	// per outlier channel.
-	values []float32
-	// weights holds the outlier columns of the weight matrix B. It has one row per stored row of B, and one column per
-	// outlier channel.
-	weights    []float32
-	transposed []float32 // transposed is a transposed copy of the weights of the outlier channels.
-	factors    []float32 // factors is a copy of an Int8Matrix's column factors, with 0 for the outlier channels.
+	values     []float32
+	weights    outlierWeights // weights is used only by mixed-precision products.
+	transposed []float32      // transposed is a transposed copy of the weights of the outlier channels.
+	factors    []float32      // factors is a copy of an Int8Matrix's column factors, with 0 for the outlier channels.
 }
 
 // outlierRows is the number of rows for which the float32 outlier product is computed at once. It is large enough to
@@ -119,8 +116,8 @@ func (s *outlierJobs) from(row, col int) outlierPart { return outlierPart{s, row
 // the result, and read computes them in float32.
 func (o *outlierPart) read(w *worker, rows interval) {
 	switch from, to := o.row+rows.from, o.row+rows.to; {
-	// There are no outliers, or the first slab of columns has already stored the values for all rows.
-	case o.channels == nil || o.col > 0:
+	// There are no outliers, or the first slab of columns has already copied them for all rows.
+	case o.channels == nil || o.transB && o.col > 0:
 	case o.transB:
 		gatherColumns(o.values, o.wide, o.channels, interval{from, to})
 	default:
@@ -182,34 +179,6 @@ func (e *Engine) int8WithOutliers(op string, c, a []float32, b Int8Matrix, form 
 	b.colFactors = s.factors
 
 	e.withOutliers(c, a, g.Outliers.Weights, true, g, func() { e.multiplyInt8(c, a, &b, form, g) })
-}
-
-// mixedWithOutliers computes a mixed-precision product whose outlier channels are handled in float32.
-func (e *Engine) mixedWithOutliers(op string, c, a, b []float32, g *Gemm) {
-	g.checkOutliers(op)
-
-	s := &e.outliers
-	rows, _ := g.storedB()
-	s.weights = grow(s.weights, rows*len(g.outliers()))
-	s.gather = columnGather{s.weights, Strided{b, g.Ldb}, g.outliers(), rows, 1}
-	// Count a whole cache line of work per element, because the elements are scattered.
-	s.gather.parts = threadsFor(rows*len(g.outliers())*cacheLine/4, e.k.eachPart, min(e.threads, rows))
-	e.pool.run(&s.gather, s.gather.parts)
-	s.gather = columnGather{}
-
-	e.withOutliers(c, a, s.weights, false, g, func() { e.multiplyMixed(c, a, b, g) })
-}
-
-// columnGather runs gatherColumns in parallel. Threads divide the rows.
-type columnGather struct {
-	dst         []float32
-	x           Strided
-	channels    []int
-	rows, parts int
-}
-
-func (j *columnGather) part(_ *worker, part int) {
-	gatherColumns(j.dst, j.x, j.channels, interval{0, j.rows}.piece(part, j.parts))
 }
 
 // gatherColumns copies the listed columns of x to dst, for the given range of rows. dst has one column for each listed

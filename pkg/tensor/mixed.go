@@ -108,6 +108,7 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			rows := interval{0, g.M}.piece(i, down)
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
 			p.outliers = e.outliers.from(rows.from, cols.from)
+			ofB.outliers = p.outliers
 			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers}})
 			ofB.n = 0 // B is now quantized, so skip it for the following slabs of A.
 			e.multiplyTerms()

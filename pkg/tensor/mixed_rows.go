@@ -12,6 +12,7 @@ type mixedRows struct {
 	outliers   outlierPart
 	term       *mixedTerm
 	parts      int
+	unit       int // unit is the granularity, in rows of A or columns of B, at which the operand is divided into parts.
 }
 
 // mixedOperands is the job that quantizes both operands, B and then A. The parts of B are scheduled first, because they
@@ -19,10 +20,21 @@ type mixedRows struct {
 type mixedOperands [2]mixedRows
 
 func (e *Engine) quantizeRows(operands mixedOperands) {
+	// Without TransB, the outlier channels of the result are computed as A is read. That needs their weights, which are
+	// gathered as B is read.
+	if b := &operands[0]; b.transposed && b.n > 0 && operands[1].n > 0 && b.outliers.channels != nil {
+		e.quantizeRows(mixedOperands{*b})
+		b.n = 0
+	}
+
 	j, parts := &e.mixed.rows, 0
 	*j = operands
 	for i, unit := range [2]int{e.k.int8.mixed.cols, 1} {
 		r := &j[i]
+		if r.transposed && r.n >= stripCols*e.threads { // Whole strips read memory faster than single panels.
+			unit = stripCols / unit * unit
+		}
+		r.unit = unit
 		r.term, r.parts = &e.mixed.product.terms[0], min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, unit))
 		parts += r.parts
 	}
@@ -47,7 +59,7 @@ func (j *mixedOperands) part(w *worker, i int) {
 func (r *mixedRows) part(w *worker, part int) {
 	t, cols := r.term, w.k.int8.mixed.cols
 	if r.ofB {
-		own := interval{0, r.n}.alignedPiece(part, r.parts, cols)
+		own := interval{0, r.n}.alignedPiece(part, r.parts, r.unit)
 		quantize := (*mixedRows).panel
 		if r.transposed {
 			quantize, cols = (*mixedRows).strip, stripCols/cols*cols
@@ -72,6 +84,7 @@ func (r *mixedRows) panel(w *worker, j, n int) {
 	t, s, cols := r.term, &w.mixed, w.k.int8.mixed.cols
 	s.words = grow(s.words, cols*t.aRow)
 	r.quantize(w, s.words, r.src[j*r.step:], t.bScales[j:][:n], nil)
+	r.outliers.weights.gather(interval{r.outliers.col + j, r.outliers.col + j + n}, interval{0, r.k})
 
 	s.rotated = grow(s.rotated, cols*t.words)
 	w.turn(s.rotated, cols, s.words, t.aRow, n, t.words)

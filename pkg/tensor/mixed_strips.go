@@ -16,6 +16,7 @@ func (r *mixedRows) strip(w *worker, j, n int) {
 	strip := s.rotated[:depth*n]
 	for first := 0; first < depth; first += Int8Block {
 		r.rotateBlock(w, strip[first*n:][:Int8Block*n], first, j)
+		r.outliers.weights.gather(interval{first, min(first+Int8Block, r.k)}, interval{r.outliers.col + j, r.outliers.col + j + n})
 	}
 
 	tops, squares := w.stripBounds(strip, n)
@@ -32,7 +33,7 @@ func (r *mixedRows) strip(w *worker, j, n int) {
 // each column. The last two arguments are the row and the column of B at which to start. The result is written to the
 // given slice, which has Int8Block rows.
 func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
-	const rowsAhead = 8 // rowsAhead is the prefetch distance, in rows.
+	const rowsAhead = 16 // rowsAhead is the prefetch distance, in rows.
 	n, signs := len(block)/Int8Block, w.bentSigns(Int8Block)
 	row := func(i int) []float32 {
 		if first+i >= r.k {
