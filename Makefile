@@ -126,7 +126,7 @@ record: build # record what later releases must keep: stored data, hashes, the w
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	internal/testing/e2e/testdata/frozen/record.sh bin/lockstep
 	git archive -9 -o internal/testing/compat/testdata/manual.zip HEAD README.md 'docs/*.md' 'examples/*.md' 'examples/*/*.go' \
-		':!*_test.go' ':!docs/development' ':!docs/changelog' ':!docs/packages.md'
+		':!*_test.go' ':!docs/development' ':!docs/packages.md'
 	go test -count=1 ./internal/testing/compat -record
 
 lint: ## run gofmt, go vet and staticcheck

@@ -117,4 +117,4 @@ nav:
       - Methods: [bench/README.md, bench/*/README.md]
   - Project:
       - Development: [CONTRIBUTING.md, ARCHITECTURE.md, docs/development/*.md, docs/packages.md, python/ARCHITECTURE.md]
-      - Changes: [CHANGELOG.md, docs/changelog/*.md]
+      - Changes: CHANGELOG.md
