@@ -16,6 +16,8 @@ func productSweeps() []sweep {
 			g := Gemm{M: c.upTo(30), N: c.upTo(50), K: c.upTo(12), TransA: c.r.IntN(2) == 0, Accumulate: c.r.IntN(2) == 0}
 			sweepGemmBatch(c, g, 2+c.r.IntN(6), 15+c.r.IntN(3))
 		}},
+		{[]string{"GemmCausal"}, 200, sweepGemmCausal},
+		{[]string{"CopyScaledStrided", "RotateStrided"}, 120, sweepHeadRows},
 		{[]string{"GemmLanes"}, 400, func(c *trial) { sweepGemmLanes(c, c.lanesProduct()) }},
 		{[]string{"ColSumLanes"}, 120, func(c *trial) { sweepColumns(c, false) }},
 		{[]string{"ColDotLanes"}, 120, func(c *trial) { sweepColumns(c, true) }},

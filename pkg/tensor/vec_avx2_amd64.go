@@ -146,6 +146,12 @@ func vecRowsDot_avx2(p *vectorTile)
 func vecRowsSoftmaxBack_avx2(p *vectorTile)
 
 //go:noescape
+func vecRowsCopyScaled_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsRotate_avx2(p *vectorTile)
+
+//go:noescape
 func vecChannel_avx2(p *vector)
 
 //go:noescape
@@ -441,6 +447,8 @@ func vectors_avx2() vectors {
 		opRowsScale:         vecRowsScale_avx2,
 		opRowsDot:           vecRowsDot_avx2,
 		opRowsSoftmaxBack:   vecRowsSoftmaxBack_avx2,
+		opRowsCopyScaled:    vecRowsCopyScaled_avx2,
+		opRowsRotate:        vecRowsRotate_avx2,
 		opChannel:           vecChannel_avx2,
 		opSquares:           vecSquares_avx2,
 		opPixelSquares:      vecPixelSquares_avx2,

@@ -6454,6 +6454,214 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecRowsCopyScaled_avx2(p *vectorTile)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRowsCopyScaled_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ R8, CX
+	XORQ DX, DX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	MOVQ       152(AX), R9
+	ADDQ       DX, R9
+	PREFETCHT0 (SI)(R9*1)
+	PREFETCHT0 (BX)(R9*1)
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    Y1, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R9
+	MOVQ       (R9)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	MOVQ       152(AX), CX
+	ADDQ       DX, CX
+	PREFETCHT0 (SI)(CX*1)
+	PREFETCHT0 (BX)(CX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
+	VMULPS     Y0, Y2, Y2
+	VMOVMSKPS  Y1, CX
+	LEAQ       (BX)(DX*1), R9
+	VMOVAPS    Y2, Y1
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part224Four
+	VMOVUPS    Y1, (R9)
+
+part224Four:
+	TESTL      $0x00000004, CX
+	JEQ        part224Two
+	VMOVUPS    X1, (R9)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, R9
+
+part224Two:
+	TESTL     $0x00000002, CX
+	JEQ       part224One
+	VMOVLPS   X1, (R9)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, R9
+
+part224One:
+	TESTL  $0x00000001, CX
+	JEQ    part224None
+	VMOVSS X1, (R9)
+
+part224None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsRotate_avx2(p *vectorTile)
+// Requires: AVX, POPCNT
+TEXT ·vecRowsRotate_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
+	XORQ R11, R11
+	MOVQ CX, R12
+
+row:
+	MOVQ R12, CX
+	XORQ DX, DX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (R8)(DX*1), Y0
+	VMOVUPS (R9)(DX*1), Y1
+	VMOVUPS (R10)(DX*1), Y2
+	VMOVUPS (DI)(DX*1), Y3
+	VMULPS  Y2, Y0, Y4
+	VMULPS  Y3, Y1, Y5
+	VSUBPS  Y5, Y4, Y4
+	VMULPS  Y2, Y1, Y1
+	VMULPS  Y3, Y0, Y0
+	VADDPS  Y0, Y1, Y0
+	VMOVUPS Y4, (BX)(DX*1)
+	VMOVUPS Y0, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R13
+	MOVQ       (R13)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VMASKMOVPS (R10)(DX*1), Y0, Y3
+	VMASKMOVPS (DI)(DX*1), Y0, Y4
+	VMULPS     Y3, Y1, Y5
+	VMULPS     Y4, Y2, Y6
+	VSUBPS     Y6, Y5, Y5
+	VMULPS     Y3, Y2, Y2
+	VMULPS     Y4, Y1, Y1
+	VADDPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, CX
+	LEAQ       (BX)(DX*1), R13
+	VMOVAPS    Y5, Y2
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part225Four
+	VMOVUPS    Y2, (R13)
+
+part225Four:
+	TESTL      $0x00000004, CX
+	JEQ        part225Two
+	VMOVUPS    X2, (R13)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, R13
+
+part225Two:
+	TESTL     $0x00000002, CX
+	JEQ       part225One
+	VMOVLPS   X2, (R13)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, R13
+
+part225One:
+	TESTL  $0x00000001, CX
+	JEQ    part225None
+	VMOVSS X2, (R13)
+
+part225None:
+	VMOVMSKPS Y0, CX
+	LEAQ      (SI)(DX*1), R13
+	VMOVAPS   Y1, Y0
+	POPCNTL   CX, CX
+	TESTL     $0x00000008, CX
+	JEQ       part226Four
+	VMOVUPS   Y0, (R13)
+
+part226Four:
+	TESTL      $0x00000004, CX
+	JEQ        part226Two
+	VMOVUPS    X0, (R13)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R13
+
+part226Two:
+	TESTL     $0x00000002, CX
+	JEQ       part226One
+	VMOVLPS   X0, (R13)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R13
+
+part226One:
+	TESTL  $0x00000001, CX
+	JEQ    part226None
+	VMOVSS X0, (R13)
+
+part226None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 336(AX), SI
+	ADDQ 328(AX), DI
+	ADDQ 304(AX), R8
+	ADDQ 312(AX), R9
+	ADDQ 320(AX), R10
+	ADDQ 296(AX), R12
+	INCQ R11
+	CMPQ R11, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
 // func vecChannel_avx2(p *vector)
 // Requires: AVX, MMX+, POPCNT
 TEXT ·vecChannel_avx2(SB), $0-8
@@ -6494,29 +6702,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part224Four
+	JEQ        part227Four
 	VMOVUPS    Y0, (CX)
 
-part224Four:
+part227Four:
 	TESTL      $0x00000004, AX
-	JEQ        part224Two
+	JEQ        part227Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part224Two:
+part227Two:
 	TESTL     $0x00000002, AX
-	JEQ       part224One
+	JEQ       part227One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part224One:
+part227One:
 	TESTL  $0x00000001, AX
-	JEQ    part224None
+	JEQ    part227None
 	VMOVSS X0, (CX)
 
-part224None:
+part227None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6629,29 +6837,29 @@ rest:
 	VMOVAPS     Y2, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part225Four
+	JEQ         part228Four
 	VMOVUPS     Y0, (CX)
 
-part225Four:
+part228Four:
 	TESTL      $0x00000004, AX
-	JEQ        part225Two
+	JEQ        part228Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part225Two:
+part228Two:
 	TESTL     $0x00000002, AX
-	JEQ       part225One
+	JEQ       part228One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part225One:
+part228One:
 	TESTL  $0x00000001, AX
-	JEQ    part225None
+	JEQ    part228None
 	VMOVSS X0, (CX)
 
-part225None:
+part228None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6711,57 +6919,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part226Four
+	JEQ        part229Four
 	VMOVUPS    Y2, (CX)
 
-part226Four:
+part229Four:
 	TESTL      $0x00000004, AX
-	JEQ        part226Two
+	JEQ        part229Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part226Two:
+part229Two:
 	TESTL     $0x00000002, AX
-	JEQ       part226One
+	JEQ       part229One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part226One:
+part229One:
 	TESTL  $0x00000001, AX
-	JEQ    part226None
+	JEQ    part229None
 	VMOVSS X2, (CX)
 
-part226None:
+part229None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part227Four
+	JEQ       part230Four
 	VMOVUPS   Y0, (CX)
 
-part227Four:
+part230Four:
 	TESTL      $0x00000004, AX
-	JEQ        part227Two
+	JEQ        part230Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part227Two:
+part230Two:
 	TESTL     $0x00000002, AX
-	JEQ       part227One
+	JEQ       part230One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part227One:
+part230One:
 	TESTL  $0x00000001, AX
-	JEQ    part227None
+	JEQ    part230None
 	VMOVSS X0, (CX)
 
-part227None:
+part230None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6823,29 +7031,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part228Four
+	JEQ        part231Four
 	VMOVUPS    Y0, (CX)
 
-part228Four:
+part231Four:
 	TESTL      $0x00000004, AX
-	JEQ        part228Two
+	JEQ        part231Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part228Two:
+part231Two:
 	TESTL     $0x00000002, AX
-	JEQ       part228One
+	JEQ       part231One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part228One:
+part231One:
 	TESTL  $0x00000001, AX
-	JEQ    part228None
+	JEQ    part231None
 	VMOVSS X0, (CX)
 
-part228None:
+part231None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6914,29 +7122,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part229Four
+	JEQ        part232Four
 	VMOVUPS    Y0, (CX)
 
-part229Four:
+part232Four:
 	TESTL      $0x00000004, AX
-	JEQ        part229Two
+	JEQ        part232Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part229Two:
+part232Two:
 	TESTL     $0x00000002, AX
-	JEQ       part229One
+	JEQ       part232One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part229One:
+part232One:
 	TESTL  $0x00000001, AX
-	JEQ    part229None
+	JEQ    part232None
 	VMOVSS X0, (CX)
 
-part229None:
+part232None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7001,57 +7209,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part230Four
+	JEQ         part233Four
 	VMOVUPS     Y1, (CX)
 
-part230Four:
+part233Four:
 	TESTL      $0x00000004, AX
-	JEQ        part230Two
+	JEQ        part233Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part230Two:
+part233Two:
 	TESTL     $0x00000002, AX
-	JEQ       part230One
+	JEQ       part233One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part230One:
+part233One:
 	TESTL  $0x00000001, AX
-	JEQ    part230None
+	JEQ    part233None
 	VMOVSS X1, (CX)
 
-part230None:
+part233None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part231Four
+	JEQ       part234Four
 	VMOVUPS   Y0, (CX)
 
-part231Four:
+part234Four:
 	TESTL      $0x00000004, AX
-	JEQ        part231Two
+	JEQ        part234Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part231Two:
+part234Two:
 	TESTL     $0x00000002, AX
-	JEQ       part231One
+	JEQ       part234One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part231One:
+part234One:
 	TESTL  $0x00000001, AX
-	JEQ    part231None
+	JEQ    part234None
 	VMOVSS X0, (CX)
 
-part231None:
+part234None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7127,29 +7335,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part232Four
+	JEQ        part235Four
 	VMOVUPS    Y0, (CX)
 
-part232Four:
+part235Four:
 	TESTL      $0x00000004, AX
-	JEQ        part232Two
+	JEQ        part235Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part232Two:
+part235Two:
 	TESTL     $0x00000002, AX
-	JEQ       part232One
+	JEQ       part235One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part232One:
+part235One:
 	TESTL  $0x00000001, AX
-	JEQ    part232None
+	JEQ    part235None
 	VMOVSS X0, (CX)
 
-part232None:
+part235None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7215,29 +7423,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part233Four
+	JEQ        part236Four
 	VMOVUPS    Y0, (CX)
 
-part233Four:
+part236Four:
 	TESTL      $0x00000004, AX
-	JEQ        part233Two
+	JEQ        part236Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part233Two:
+part236Two:
 	TESTL     $0x00000002, AX
-	JEQ       part233One
+	JEQ       part236One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part233One:
+part236One:
 	TESTL  $0x00000001, AX
-	JEQ    part233None
+	JEQ    part236None
 	VMOVSS X0, (CX)
 
-part233None:
+part236None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7310,29 +7518,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part234Four
+	JEQ        part237Four
 	VMOVUPS    Y0, (CX)
 
-part234Four:
+part237Four:
 	TESTL      $0x00000004, AX
-	JEQ        part234Two
+	JEQ        part237Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part234Two:
+part237Two:
 	TESTL     $0x00000002, AX
-	JEQ       part234One
+	JEQ       part237One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part234One:
+part237One:
 	TESTL  $0x00000001, AX
-	JEQ    part234None
+	JEQ    part237None
 	VMOVSS X0, (CX)
 
-part234None:
+part237None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7417,57 +7625,57 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part235Four
+	JEQ         part238Four
 	VMOVUPS     Y1, (CX)
 
-part235Four:
+part238Four:
 	TESTL      $0x00000004, AX
-	JEQ        part235Two
+	JEQ        part238Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part235Two:
+part238Two:
 	TESTL     $0x00000002, AX
-	JEQ       part235One
+	JEQ       part238One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part235One:
+part238One:
 	TESTL  $0x00000001, AX
-	JEQ    part235None
+	JEQ    part238None
 	VMOVSS X1, (CX)
 
-part235None:
+part238None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part236Four
+	JEQ       part239Four
 	VMOVUPS   Y0, (CX)
 
-part236Four:
+part239Four:
 	TESTL      $0x00000004, AX
-	JEQ        part236Two
+	JEQ        part239Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part236Two:
+part239Two:
 	TESTL     $0x00000002, AX
-	JEQ       part236One
+	JEQ       part239One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part236One:
+part239One:
 	TESTL  $0x00000001, AX
-	JEQ    part236None
+	JEQ    part239None
 	VMOVSS X0, (CX)
 
-part236None:
+part239None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7638,29 +7846,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part237Four
+	JEQ        part240Four
 	VMOVUPS    Y0, (CX)
 
-part237Four:
+part240Four:
 	TESTL      $0x00000004, AX
-	JEQ        part237Two
+	JEQ        part240Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part237Two:
+part240Two:
 	TESTL     $0x00000002, AX
-	JEQ       part237One
+	JEQ       part240One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part237One:
+part240One:
 	TESTL  $0x00000001, AX
-	JEQ    part237None
+	JEQ    part240None
 	VMOVSS X0, (CX)
 
-part237None:
+part240None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7730,29 +7938,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part238Four
+	JEQ        part241Four
 	VMOVUPS    Y0, (CX)
 
-part238Four:
+part241Four:
 	TESTL      $0x00000004, AX
-	JEQ        part238Two
+	JEQ        part241Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part238Two:
+part241Two:
 	TESTL     $0x00000002, AX
-	JEQ       part238One
+	JEQ       part241One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part238One:
+part241One:
 	TESTL  $0x00000001, AX
-	JEQ    part238None
+	JEQ    part241None
 	VMOVSS X0, (CX)
 
-part238None:
+part241None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7829,29 +8037,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part239Four
+	JEQ        part242Four
 	VMOVUPS    Y0, (CX)
 
-part239Four:
+part242Four:
 	TESTL      $0x00000004, AX
-	JEQ        part239Two
+	JEQ        part242Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part239Two:
+part242Two:
 	TESTL     $0x00000002, AX
-	JEQ       part239One
+	JEQ       part242One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part239One:
+part242One:
 	TESTL  $0x00000001, AX
-	JEQ    part239None
+	JEQ    part242None
 	VMOVSS X0, (CX)
 
-part239None:
+part242None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8021,57 +8229,57 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part240Four
+	JEQ         part243Four
 	VMOVUPS     Y1, (CX)
 
-part240Four:
+part243Four:
 	TESTL      $0x00000004, AX
-	JEQ        part240Two
+	JEQ        part243Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part240Two:
+part243Two:
 	TESTL     $0x00000002, AX
-	JEQ       part240One
+	JEQ       part243One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part240One:
+part243One:
 	TESTL  $0x00000001, AX
-	JEQ    part240None
+	JEQ    part243None
 	VMOVSS X1, (CX)
 
-part240None:
+part243None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part241Four
+	JEQ       part244Four
 	VMOVUPS   Y0, (CX)
 
-part241Four:
+part244Four:
 	TESTL      $0x00000004, AX
-	JEQ        part241Two
+	JEQ        part244Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part241Two:
+part244Two:
 	TESTL     $0x00000002, AX
-	JEQ       part241One
+	JEQ       part244One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part241One:
+part244One:
 	TESTL  $0x00000001, AX
-	JEQ    part241None
+	JEQ    part244None
 	VMOVSS X0, (CX)
 
-part241None:
+part244None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8252,29 +8460,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part242Four
+	JEQ        part245Four
 	VMOVUPS    Y0, (CX)
 
-part242Four:
+part245Four:
 	TESTL      $0x00000004, AX
-	JEQ        part242Two
+	JEQ        part245Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part242Two:
+part245Two:
 	TESTL     $0x00000002, AX
-	JEQ       part242One
+	JEQ       part245One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part242One:
+part245One:
 	TESTL  $0x00000001, AX
-	JEQ    part242None
+	JEQ    part245None
 	VMOVSS X0, (CX)
 
-part242None:
+part245None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8324,29 +8532,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part243Four
+	JEQ        part246Four
 	VMOVUPS    Y0, (CX)
 
-part243Four:
+part246Four:
 	TESTL      $0x00000004, AX
-	JEQ        part243Two
+	JEQ        part246Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part243Two:
+part246Two:
 	TESTL     $0x00000002, AX
-	JEQ       part243One
+	JEQ       part246One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part243One:
+part246One:
 	TESTL  $0x00000001, AX
-	JEQ    part243None
+	JEQ    part246None
 	VMOVSS X0, (CX)
 
-part243None:
+part246None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8403,29 +8611,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part244Four
+	JEQ        part247Four
 	VMOVUPS    Y0, (CX)
 
-part244Four:
+part247Four:
 	TESTL      $0x00000004, AX
-	JEQ        part244Two
+	JEQ        part247Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part244Two:
+part247Two:
 	TESTL     $0x00000002, AX
-	JEQ       part244One
+	JEQ       part247One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part244One:
+part247One:
 	TESTL  $0x00000001, AX
-	JEQ    part244None
+	JEQ    part247None
 	VMOVSS X0, (CX)
 
-part244None:
+part247None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8565,29 +8773,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part245Four
+	JEQ        part248Four
 	VMOVUPS    Y0, (CX)
 
-part245Four:
+part248Four:
 	TESTL      $0x00000004, AX
-	JEQ        part245Two
+	JEQ        part248Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part245Two:
+part248Two:
 	TESTL     $0x00000002, AX
-	JEQ       part245One
+	JEQ       part248One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part245One:
+part248One:
 	TESTL  $0x00000001, AX
-	JEQ    part245None
+	JEQ    part248None
 	VMOVSS X0, (CX)
 
-part245None:
+part248None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8641,29 +8849,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part246Four
+	JEQ        part249Four
 	VMOVUPS    Y0, (CX)
 
-part246Four:
+part249Four:
 	TESTL      $0x00000004, AX
-	JEQ        part246Two
+	JEQ        part249Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part246Two:
+part249Two:
 	TESTL     $0x00000002, AX
-	JEQ       part246One
+	JEQ       part249One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part246One:
+part249One:
 	TESTL  $0x00000001, AX
-	JEQ    part246None
+	JEQ    part249None
 	VMOVSS X0, (CX)
 
-part246None:
+part249None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8724,29 +8932,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part247Four
+	JEQ        part250Four
 	VMOVUPS    Y0, (CX)
 
-part247Four:
+part250Four:
 	TESTL      $0x00000004, AX
-	JEQ        part247Two
+	JEQ        part250Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part247Two:
+part250Two:
 	TESTL     $0x00000002, AX
-	JEQ       part247One
+	JEQ       part250One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part247One:
+part250One:
 	TESTL  $0x00000001, AX
-	JEQ    part247None
+	JEQ    part250None
 	VMOVSS X0, (CX)
 
-part247None:
+part250None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8974,29 +9182,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part248Four
+	JEQ        part251Four
 	VMOVUPS    Y0, (CX)
 
-part248Four:
+part251Four:
 	TESTL      $0x00000004, AX
-	JEQ        part248Two
+	JEQ        part251Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part248Two:
+part251Two:
 	TESTL     $0x00000002, AX
-	JEQ       part248One
+	JEQ       part251One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part248One:
+part251One:
 	TESTL  $0x00000001, AX
-	JEQ    part248None
+	JEQ    part251None
 	VMOVSS X0, (CX)
 
-part248None:
+part251None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9054,29 +9262,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part249Four
+	JEQ        part252Four
 	VMOVUPS    Y0, (CX)
 
-part249Four:
+part252Four:
 	TESTL      $0x00000004, AX
-	JEQ        part249Two
+	JEQ        part252Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part249Two:
+part252Two:
 	TESTL     $0x00000002, AX
-	JEQ       part249One
+	JEQ       part252One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part249One:
+part252One:
 	TESTL  $0x00000001, AX
-	JEQ    part249None
+	JEQ    part252None
 	VMOVSS X0, (CX)
 
-part249None:
+part252None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9141,29 +9349,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part250Four
+	JEQ        part253Four
 	VMOVUPS    Y0, (CX)
 
-part250Four:
+part253Four:
 	TESTL      $0x00000004, AX
-	JEQ        part250Two
+	JEQ        part253Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part250Two:
+part253Two:
 	TESTL     $0x00000002, AX
-	JEQ       part250One
+	JEQ       part253One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part250One:
+part253One:
 	TESTL  $0x00000001, AX
-	JEQ    part250None
+	JEQ    part253None
 	VMOVSS X0, (CX)
 
-part250None:
+part253None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9409,29 +9617,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part251Four
+	JEQ        part254Four
 	VMOVUPS    Y0, (CX)
 
-part251Four:
+part254Four:
 	TESTL      $0x00000004, AX
-	JEQ        part251Two
+	JEQ        part254Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part251Two:
+part254Two:
 	TESTL     $0x00000002, AX
-	JEQ       part251One
+	JEQ       part254One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part251One:
+part254One:
 	TESTL  $0x00000001, AX
-	JEQ    part251None
+	JEQ    part254None
 	VMOVSS X0, (CX)
 
-part251None:
+part254None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9486,29 +9694,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part252Four
+	JEQ        part255Four
 	VMOVUPS    Y0, (CX)
 
-part252Four:
+part255Four:
 	TESTL      $0x00000004, AX
-	JEQ        part252Two
+	JEQ        part255Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part252Two:
+part255Two:
 	TESTL     $0x00000002, AX
-	JEQ       part252One
+	JEQ       part255One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part252One:
+part255One:
 	TESTL  $0x00000001, AX
-	JEQ    part252None
+	JEQ    part255None
 	VMOVSS X0, (CX)
 
-part252None:
+part255None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9577,29 +9785,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part253Four
+	JEQ        part256Four
 	VMOVUPS    Y0, (CX)
 
-part253Four:
+part256Four:
 	TESTL      $0x00000004, AX
-	JEQ        part253Two
+	JEQ        part256Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part253Two:
+part256Two:
 	TESTL     $0x00000002, AX
-	JEQ       part253One
+	JEQ       part256One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part253One:
+part256One:
 	TESTL  $0x00000001, AX
-	JEQ    part253None
+	JEQ    part256None
 	VMOVSS X0, (CX)
 
-part253None:
+part256None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9655,29 +9863,29 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    R8, R8
 	TESTL      $0x00000008, R8
-	JEQ        part254Four
+	JEQ        part257Four
 	VMOVUPS    Y5, (R9)
 
-part254Four:
+part257Four:
 	TESTL      $0x00000004, R8
-	JEQ        part254Two
+	JEQ        part257Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part254Two:
+part257Two:
 	TESTL     $0x00000002, R8
-	JEQ       part254One
+	JEQ       part257One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part254One:
+part257One:
 	TESTL  $0x00000001, R8
-	JEQ    part254None
+	JEQ    part257None
 	VMOVSS X5, (R9)
 
-part254None:
+part257None:
 	VMOVUPS     Y1, Y5
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -9694,29 +9902,29 @@ part254None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part255Four
+	JEQ         part258Four
 	VMOVUPS     Y4, (BX)
 
-part255Four:
+part258Four:
 	TESTL      $0x00000004, CX
-	JEQ        part255Two
+	JEQ        part258Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part255Two:
+part258Two:
 	TESTL     $0x00000002, CX
-	JEQ       part255One
+	JEQ       part258One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part255One:
+part258One:
 	TESTL  $0x00000001, CX
-	JEQ    part255None
+	JEQ    part258None
 	VMOVSS X4, (BX)
 
-part255None:
+part258None:
 	VMOVUPS     Y2, Y4
 	VFMADD231PS Y0, Y0, Y4
 	VBLENDVPS   Y3, Y4, Y2, Y2
@@ -9783,57 +9991,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part256Four
+	JEQ        part259Four
 	VMOVUPS    Y0, (CX)
 
-part256Four:
+part259Four:
 	TESTL      $0x00000004, AX
-	JEQ        part256Two
+	JEQ        part259Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part256Two:
+part259Two:
 	TESTL     $0x00000002, AX
-	JEQ       part256One
+	JEQ       part259One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part256One:
+part259One:
 	TESTL  $0x00000001, AX
-	JEQ    part256None
+	JEQ    part259None
 	VMOVSS X0, (CX)
 
-part256None:
+part259None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part257Four
+	JEQ       part260Four
 	VMOVUPS   Y0, (CX)
 
-part257Four:
+part260Four:
 	TESTL      $0x00000004, AX
-	JEQ        part257Two
+	JEQ        part260Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part257Two:
+part260Two:
 	TESTL     $0x00000002, AX
-	JEQ       part257One
+	JEQ       part260One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part257One:
+part260One:
 	TESTL  $0x00000001, AX
-	JEQ    part257None
+	JEQ    part260None
 	VMOVSS X0, (CX)
 
-part257None:
+part260None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9983,29 +10191,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part258Four
+	JEQ        part261Four
 	VMOVUPS    Y0, (CX)
 
-part258Four:
+part261Four:
 	TESTL      $0x00000004, AX
-	JEQ        part258Two
+	JEQ        part261Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part258Two:
+part261Two:
 	TESTL     $0x00000002, AX
-	JEQ       part258One
+	JEQ       part261One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part258One:
+part261One:
 	TESTL  $0x00000001, AX
-	JEQ    part258None
+	JEQ    part261None
 	VMOVSS X0, (CX)
 
-part258None:
+part261None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10073,29 +10281,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part259Four
+	JEQ        part262Four
 	VMOVUPS    Y0, (CX)
 
-part259Four:
+part262Four:
 	TESTL      $0x00000004, AX
-	JEQ        part259Two
+	JEQ        part262Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part259Two:
+part262Two:
 	TESTL     $0x00000002, AX
-	JEQ       part259One
+	JEQ       part262One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part259One:
+part262One:
 	TESTL  $0x00000001, AX
-	JEQ    part259None
+	JEQ    part262None
 	VMOVSS X0, (CX)
 
-part259None:
+part262None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10150,57 +10358,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part260Four
+	JEQ        part263Four
 	VMOVUPS    Y0, (CX)
 
-part260Four:
+part263Four:
 	TESTL      $0x00000004, AX
-	JEQ        part260Two
+	JEQ        part263Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part260Two:
+part263Two:
 	TESTL     $0x00000002, AX
-	JEQ       part260One
+	JEQ       part263One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part260One:
+part263One:
 	TESTL  $0x00000001, AX
-	JEQ    part260None
+	JEQ    part263None
 	VMOVSS X0, (CX)
 
-part260None:
+part263None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part261Four
+	JEQ       part264Four
 	VMOVUPS   Y0, (CX)
 
-part261Four:
+part264Four:
 	TESTL      $0x00000004, AX
-	JEQ        part261Two
+	JEQ        part264Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part261Two:
+part264Two:
 	TESTL     $0x00000002, AX
-	JEQ       part261One
+	JEQ       part264One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part261One:
+part264One:
 	TESTL  $0x00000001, AX
-	JEQ    part261None
+	JEQ    part264None
 	VMOVSS X0, (CX)
 
-part261None:
+part264None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10259,29 +10467,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part262Four
+	JEQ         part265Four
 	VMOVUPS     Y0, (CX)
 
-part262Four:
+part265Four:
 	TESTL      $0x00000004, AX
-	JEQ        part262Two
+	JEQ        part265Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part262Two:
+part265Two:
 	TESTL     $0x00000002, AX
-	JEQ       part262One
+	JEQ       part265One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part262One:
+part265One:
 	TESTL  $0x00000001, AX
-	JEQ    part262None
+	JEQ    part265None
 	VMOVSS X0, (CX)
 
-part262None:
+part265None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10344,29 +10552,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part263Four
+	JEQ         part266Four
 	VMOVUPS     Y0, (CX)
 
-part263Four:
+part266Four:
 	TESTL      $0x00000004, AX
-	JEQ        part263Two
+	JEQ        part266Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part263Two:
+part266Two:
 	TESTL     $0x00000002, AX
-	JEQ       part263One
+	JEQ       part266One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part263One:
+part266One:
 	TESTL  $0x00000001, AX
-	JEQ    part263None
+	JEQ    part266None
 	VMOVSS X0, (CX)
 
-part263None:
+part266None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10422,29 +10630,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part264Four
+	JEQ        part267Four
 	VMOVUPS    Y0, (CX)
 
-part264Four:
+part267Four:
 	TESTL      $0x00000004, AX
-	JEQ        part264Two
+	JEQ        part267Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part264Two:
+part267Two:
 	TESTL     $0x00000002, AX
-	JEQ       part264One
+	JEQ       part267One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part264One:
+part267One:
 	TESTL  $0x00000001, AX
-	JEQ    part264None
+	JEQ    part267None
 	VMOVSS X0, (CX)
 
-part264None:
+part267None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10514,57 +10722,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part265Four
+	JEQ        part268Four
 	VMOVUPS    Y1, (CX)
 
-part265Four:
+part268Four:
 	TESTL      $0x00000004, AX
-	JEQ        part265Two
+	JEQ        part268Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part265Two:
+part268Two:
 	TESTL     $0x00000002, AX
-	JEQ       part265One
+	JEQ       part268One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part265One:
+part268One:
 	TESTL  $0x00000001, AX
-	JEQ    part265None
+	JEQ    part268None
 	VMOVSS X1, (CX)
 
-part265None:
+part268None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part266Four
+	JEQ       part269Four
 	VMOVUPS   Y0, (CX)
 
-part266Four:
+part269Four:
 	TESTL      $0x00000004, AX
-	JEQ        part266Two
+	JEQ        part269Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part266Two:
+part269Two:
 	TESTL     $0x00000002, AX
-	JEQ       part266One
+	JEQ       part269One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part266One:
+part269One:
 	TESTL  $0x00000001, AX
-	JEQ    part266None
+	JEQ    part269None
 	VMOVSS X0, (CX)
 
-part266None:
+part269None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10638,57 +10846,57 @@ rest:
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part267Four
+	JEQ        part270Four
 	VMOVUPS    Y1, (CX)
 
-part267Four:
+part270Four:
 	TESTL      $0x00000004, AX
-	JEQ        part267Two
+	JEQ        part270Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part267Two:
+part270Two:
 	TESTL     $0x00000002, AX
-	JEQ       part267One
+	JEQ       part270One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part267One:
+part270One:
 	TESTL  $0x00000001, AX
-	JEQ    part267None
+	JEQ    part270None
 	VMOVSS X1, (CX)
 
-part267None:
+part270None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part268Four
+	JEQ       part271Four
 	VMOVUPS   Y0, (CX)
 
-part268Four:
+part271Four:
 	TESTL      $0x00000004, AX
-	JEQ        part268Two
+	JEQ        part271Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part268Two:
+part271Two:
 	TESTL     $0x00000002, AX
-	JEQ       part268One
+	JEQ       part271One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part268One:
+part271One:
 	TESTL  $0x00000001, AX
-	JEQ    part268None
+	JEQ    part271None
 	VMOVSS X0, (CX)
 
-part268None:
+part271None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10793,85 +11001,85 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part269Four
+	JEQ        part272Four
 	VMOVUPS    Y2, (CX)
 
-part269Four:
+part272Four:
 	TESTL      $0x00000004, AX
-	JEQ        part269Two
+	JEQ        part272Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part269Two:
+part272Two:
 	TESTL     $0x00000002, AX
-	JEQ       part269One
+	JEQ       part272One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part269One:
+part272One:
 	TESTL  $0x00000001, AX
-	JEQ    part269None
+	JEQ    part272None
 	VMOVSS X2, (CX)
 
-part269None:
+part272None:
 	VMOVMSKPS Y9, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part270Four
+	JEQ       part273Four
 	VMOVUPS   Y1, (CX)
 
-part270Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part270Two
+	JEQ        part273Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part270Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part270One
+	JEQ       part273One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part270One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part270None
+	JEQ    part273None
 	VMOVSS X1, (CX)
 
-part270None:
+part273None:
 	VMOVMSKPS Y9, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part271Four
+	JEQ       part274Four
 	VMOVUPS   Y0, (CX)
 
-part271Four:
+part274Four:
 	TESTL      $0x00000004, AX
-	JEQ        part271Two
+	JEQ        part274Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part271Two:
+part274Two:
 	TESTL     $0x00000002, AX
-	JEQ       part271One
+	JEQ       part274One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part271One:
+part274One:
 	TESTL  $0x00000001, AX
-	JEQ    part271None
+	JEQ    part274None
 	VMOVSS X0, (CX)
 
-part271None:
+part274None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10926,29 +11134,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part272Four
+	JEQ        part275Four
 	VMOVUPS    Y0, (CX)
 
-part272Four:
+part275Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part275Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part275Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part275One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part275One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part275None
 	VMOVSS X0, (CX)
 
-part272None:
+part275None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10999,29 +11207,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part273Four
+	JEQ         part276Four
 	VMOVUPS     Y0, (CX)
 
-part273Four:
+part276Four:
 	TESTL      $0x00000004, AX
-	JEQ        part273Two
+	JEQ        part276Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part273Two:
+part276Two:
 	TESTL     $0x00000002, AX
-	JEQ       part273One
+	JEQ       part276One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part273One:
+part276One:
 	TESTL  $0x00000001, AX
-	JEQ    part273None
+	JEQ    part276None
 	VMOVSS X0, (CX)
 
-part273None:
+part276None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11157,57 +11365,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part274Four
+	JEQ          part277Four
 	VMOVUPS      Y1, (CX)
 
-part274Four:
+part277Four:
 	TESTL      $0x00000004, AX
-	JEQ        part274Two
+	JEQ        part277Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part274Two:
+part277Two:
 	TESTL     $0x00000002, AX
-	JEQ       part274One
+	JEQ       part277One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part274One:
+part277One:
 	TESTL  $0x00000001, AX
-	JEQ    part274None
+	JEQ    part277None
 	VMOVSS X1, (CX)
 
-part274None:
+part277None:
 	VMOVMSKPS Y2, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part275Four
+	JEQ       part278Four
 	VMOVUPS   Y0, (CX)
 
-part275Four:
+part278Four:
 	TESTL      $0x00000004, AX
-	JEQ        part275Two
+	JEQ        part278Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part275Two:
+part278Two:
 	TESTL     $0x00000002, AX
-	JEQ       part275One
+	JEQ       part278One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part275One:
+part278One:
 	TESTL  $0x00000001, AX
-	JEQ    part275None
+	JEQ    part278None
 	VMOVSS X0, (CX)
 
-part275None:
+part278None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11463,57 +11671,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part276Four
+	JEQ          part279Four
 	VMOVUPS      Y1, (CX)
 
-part276Four:
+part279Four:
 	TESTL      $0x00000004, AX
-	JEQ        part276Two
+	JEQ        part279Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part276Two:
+part279Two:
 	TESTL     $0x00000002, AX
-	JEQ       part276One
+	JEQ       part279One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part276One:
+part279One:
 	TESTL  $0x00000001, AX
-	JEQ    part276None
+	JEQ    part279None
 	VMOVSS X1, (CX)
 
-part276None:
+part279None:
 	VMOVMSKPS Y2, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part277Four
+	JEQ       part280Four
 	VMOVUPS   Y0, (CX)
 
-part277Four:
+part280Four:
 	TESTL      $0x00000004, AX
-	JEQ        part277Two
+	JEQ        part280Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part277Two:
+part280Two:
 	TESTL     $0x00000002, AX
-	JEQ       part277One
+	JEQ       part280One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part277One:
+part280One:
 	TESTL  $0x00000001, AX
-	JEQ    part277None
+	JEQ    part280None
 	VMOVSS X0, (CX)
 
-part277None:
+part280None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11637,96 +11845,8 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part278Four
+	JEQ          part281Four
 	VMOVUPS      Y0, (CX)
-
-part278Four:
-	TESTL      $0x00000004, AX
-	JEQ        part278Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part278Two:
-	TESTL     $0x00000002, AX
-	JEQ       part278One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part278One:
-	TESTL  $0x00000001, AX
-	JEQ    part278None
-	VMOVSS X0, (CX)
-
-part278None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(BX)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part279Four
-	VMOVUPS   Y0, (CX)
-
-part279Four:
-	TESTL      $0x00000004, AX
-	JEQ        part279Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part279Two:
-	TESTL     $0x00000002, AX
-	JEQ       part279One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part279One:
-	TESTL  $0x00000001, AX
-	JEQ    part279None
-	VMOVSS X0, (CX)
-
-part279None:
-	VUNPCKLPS  Y1, Y7, Y0
-	VUNPCKHPS  Y1, Y7, Y2
-	VPERM2F128 $0x20, Y2, Y0, Y1
-	VPERM2F128 $0x31, Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*2), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part280Four
-	VMOVUPS    Y1, (CX)
-
-part280Four:
-	TESTL      $0x00000004, AX
-	JEQ        part280Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part280Two:
-	TESTL     $0x00000002, AX
-	JEQ       part280One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part280One:
-	TESTL  $0x00000001, AX
-	JEQ    part280None
-	VMOVSS X1, (CX)
-
-part280None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(SI)(DX*2), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part281Four
-	VMOVUPS   Y0, (CX)
 
 part281Four:
 	TESTL      $0x00000004, AX
@@ -11748,6 +11868,94 @@ part281One:
 	VMOVSS X0, (CX)
 
 part281None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part282Four
+	VMOVUPS   Y0, (CX)
+
+part282Four:
+	TESTL      $0x00000004, AX
+	JEQ        part282Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part282Two:
+	TESTL     $0x00000002, AX
+	JEQ       part282One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part282One:
+	TESTL  $0x00000001, AX
+	JEQ    part282None
+	VMOVSS X0, (CX)
+
+part282None:
+	VUNPCKLPS  Y1, Y7, Y0
+	VUNPCKHPS  Y1, Y7, Y2
+	VPERM2F128 $0x20, Y2, Y0, Y1
+	VPERM2F128 $0x31, Y2, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (SI)(DX*2), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part283Four
+	VMOVUPS    Y1, (CX)
+
+part283Four:
+	TESTL      $0x00000004, AX
+	JEQ        part283Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part283Two:
+	TESTL     $0x00000002, AX
+	JEQ       part283One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part283One:
+	TESTL  $0x00000001, AX
+	JEQ    part283None
+	VMOVSS X1, (CX)
+
+part283None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part284Four
+	VMOVUPS   Y0, (CX)
+
+part284Four:
+	TESTL      $0x00000004, AX
+	JEQ        part284Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part284Two:
+	TESTL     $0x00000002, AX
+	JEQ       part284One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part284One:
+	TESTL  $0x00000001, AX
+	JEQ    part284None
+	VMOVSS X0, (CX)
+
+part284None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11835,29 +12043,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part282Four
+	JEQ        part285Four
 	VMOVUPS    Y0, (CX)
 
-part282Four:
+part285Four:
 	TESTL      $0x00000004, AX
-	JEQ        part282Two
+	JEQ        part285Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part282Two:
+part285Two:
 	TESTL     $0x00000002, AX
-	JEQ       part282One
+	JEQ       part285One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part282One:
+part285One:
 	TESTL  $0x00000001, AX
-	JEQ    part282None
+	JEQ    part285None
 	VMOVSS X0, (CX)
 
-part282None:
+part285None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11926,57 +12134,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part283Four
+	JEQ        part286Four
 	VMOVUPS    Y2, (CX)
 
-part283Four:
+part286Four:
 	TESTL      $0x00000004, AX
-	JEQ        part283Two
+	JEQ        part286Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part283Two:
+part286Two:
 	TESTL     $0x00000002, AX
-	JEQ       part283One
+	JEQ       part286One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part283One:
+part286One:
 	TESTL  $0x00000001, AX
-	JEQ    part283None
+	JEQ    part286None
 	VMOVSS X2, (CX)
 
-part283None:
+part286None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part284Four
+	JEQ       part287Four
 	VMOVUPS   Y0, (CX)
 
-part284Four:
+part287Four:
 	TESTL      $0x00000004, AX
-	JEQ        part284Two
+	JEQ        part287Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part284Two:
+part287Two:
 	TESTL     $0x00000002, AX
-	JEQ       part284One
+	JEQ       part287One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part284One:
+part287One:
 	TESTL  $0x00000001, AX
-	JEQ    part284None
+	JEQ    part287None
 	VMOVSS X0, (CX)
 
-part284None:
+part287None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12045,57 +12253,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part285Four
+	JEQ        part288Four
 	VMOVUPS    Y0, (CX)
 
-part285Four:
+part288Four:
 	TESTL      $0x00000004, AX
-	JEQ        part285Two
+	JEQ        part288Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part285Two:
+part288Two:
 	TESTL     $0x00000002, AX
-	JEQ       part285One
+	JEQ       part288One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part285One:
+part288One:
 	TESTL  $0x00000001, AX
-	JEQ    part285None
+	JEQ    part288None
 	VMOVSS X0, (CX)
 
-part285None:
+part288None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(BX)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part286Four
+	JEQ       part289Four
 	VMOVUPS   Y0, (CX)
 
-part286Four:
+part289Four:
 	TESTL      $0x00000004, AX
-	JEQ        part286Two
+	JEQ        part289Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part286Two:
+part289Two:
 	TESTL     $0x00000002, AX
-	JEQ       part286One
+	JEQ       part289One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part286One:
+part289One:
 	TESTL  $0x00000001, AX
-	JEQ    part286None
+	JEQ    part289None
 	VMOVSS X0, (CX)
 
-part286None:
+part289None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12163,57 +12371,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part287Four
+	JEQ        part290Four
 	VMOVUPS    Y0, (CX)
 
-part287Four:
+part290Four:
 	TESTL      $0x00000004, AX
-	JEQ        part287Two
+	JEQ        part290Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part287Two:
+part290Two:
 	TESTL     $0x00000002, AX
-	JEQ       part287One
+	JEQ       part290One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part287One:
+part290One:
 	TESTL  $0x00000001, AX
-	JEQ    part287None
+	JEQ    part290None
 	VMOVSS X0, (CX)
 
-part287None:
+part290None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(BX)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part288Four
+	JEQ       part291Four
 	VMOVUPS   Y0, (CX)
 
-part288Four:
+part291Four:
 	TESTL      $0x00000004, AX
-	JEQ        part288Two
+	JEQ        part291Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part288Two:
+part291Two:
 	TESTL     $0x00000002, AX
-	JEQ       part288One
+	JEQ       part291One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part288One:
+part291One:
 	TESTL  $0x00000001, AX
-	JEQ    part288None
+	JEQ    part291None
 	VMOVSS X0, (CX)
 
-part288None:
+part291None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12614,92 +12822,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part289Four
+	JEQ         part292Four
 	VMOVUPS     Y1, (CX)
-
-part289Four:
-	TESTL      $0x00000004, AX
-	JEQ        part289Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part289Two:
-	TESTL     $0x00000002, AX
-	JEQ       part289One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part289One:
-	TESTL  $0x00000001, AX
-	JEQ    part289None
-	VMOVSS X1, (CX)
-
-part289None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part290Four
-	VMOVUPS   Y1, (CX)
-
-part290Four:
-	TESTL      $0x00000004, AX
-	JEQ        part290Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part290Two:
-	TESTL     $0x00000002, AX
-	JEQ       part290One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part290One:
-	TESTL  $0x00000001, AX
-	JEQ    part290None
-	VMOVSS X1, (CX)
-
-part290None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part291Four
-	VMOVUPS   Y1, (CX)
-
-part291Four:
-	TESTL      $0x00000004, AX
-	JEQ        part291Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part291Two:
-	TESTL     $0x00000002, AX
-	JEQ       part291One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part291One:
-	TESTL  $0x00000001, AX
-	JEQ    part291None
-	VMOVSS X1, (CX)
-
-part291None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y4, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part292Four
-	VMOVUPS   Y1, (CX)
 
 part292Four:
 	TESTL      $0x00000004, AX
@@ -12722,8 +12846,8 @@ part292One:
 
 part292None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part293Four
@@ -12750,8 +12874,8 @@ part293One:
 
 part293None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part294Four
@@ -12778,33 +12902,117 @@ part294One:
 
 part294None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part295Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part295Four:
 	TESTL      $0x00000004, AX
 	JEQ        part295Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part295Two:
 	TESTL     $0x00000002, AX
 	JEQ       part295One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part295One:
 	TESTL  $0x00000001, AX
 	JEQ    part295None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part295None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part296Four
+	VMOVUPS   Y1, (CX)
+
+part296Four:
+	TESTL      $0x00000004, AX
+	JEQ        part296Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part296Two:
+	TESTL     $0x00000002, AX
+	JEQ       part296One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part296One:
+	TESTL  $0x00000001, AX
+	JEQ    part296None
+	VMOVSS X1, (CX)
+
+part296None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part297Four
+	VMOVUPS   Y1, (CX)
+
+part297Four:
+	TESTL      $0x00000004, AX
+	JEQ        part297Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part297Two:
+	TESTL     $0x00000002, AX
+	JEQ       part297One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part297One:
+	TESTL  $0x00000001, AX
+	JEQ    part297None
+	VMOVSS X1, (CX)
+
+part297None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part298Four
+	VMOVUPS   Y0, (CX)
+
+part298Four:
+	TESTL      $0x00000004, AX
+	JEQ        part298Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part298Two:
+	TESTL     $0x00000002, AX
+	JEQ       part298One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part298One:
+	TESTL  $0x00000001, AX
+	JEQ    part298None
+	VMOVSS X0, (CX)
+
+part298None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12937,170 +13145,170 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part296Four
+	JEQ        part299Four
 	VMOVUPS    Y3, (CX)
-
-part296Four:
-	TESTL      $0x00000004, AX
-	JEQ        part296Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part296Two:
-	TESTL     $0x00000002, AX
-	JEQ       part296One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part296One:
-	TESTL  $0x00000001, AX
-	JEQ    part296None
-	VMOVSS X3, (CX)
-
-part296None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part297Four
-	VMOVUPS   Y3, (CX)
-
-part297Four:
-	TESTL      $0x00000004, AX
-	JEQ        part297Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part297Two:
-	TESTL     $0x00000002, AX
-	JEQ       part297One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part297One:
-	TESTL  $0x00000001, AX
-	JEQ    part297None
-	VMOVSS X3, (CX)
-
-part297None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y5, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part298Four
-	VMOVUPS   Y3, (CX)
-
-part298Four:
-	TESTL      $0x00000004, AX
-	JEQ        part298Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part298Two:
-	TESTL     $0x00000002, AX
-	JEQ       part298One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part298One:
-	TESTL  $0x00000001, AX
-	JEQ    part298None
-	VMOVSS X3, (CX)
-
-part298None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part299Four
-	VMOVUPS   Y1, (CX)
 
 part299Four:
 	TESTL      $0x00000004, AX
 	JEQ        part299Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part299Two:
 	TESTL     $0x00000002, AX
 	JEQ       part299One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part299One:
 	TESTL  $0x00000001, AX
 	JEQ    part299None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part299None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part300Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part300Four:
 	TESTL      $0x00000004, AX
 	JEQ        part300Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part300Two:
 	TESTL     $0x00000002, AX
 	JEQ       part300One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part300One:
 	TESTL  $0x00000001, AX
 	JEQ    part300None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part300None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y5, Y3
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part301Four
+	VMOVUPS   Y3, (CX)
+
+part301Four:
+	TESTL      $0x00000004, AX
+	JEQ        part301Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part301Two:
+	TESTL     $0x00000002, AX
+	JEQ       part301One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part301One:
+	TESTL  $0x00000001, AX
+	JEQ    part301None
+	VMOVSS X3, (CX)
+
+part301None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part302Four
+	VMOVUPS   Y1, (CX)
+
+part302Four:
+	TESTL      $0x00000004, AX
+	JEQ        part302Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part302Two:
+	TESTL     $0x00000002, AX
+	JEQ       part302One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part302One:
+	TESTL  $0x00000001, AX
+	JEQ    part302None
+	VMOVSS X1, (CX)
+
+part302None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part303Four
+	VMOVUPS   Y1, (CX)
+
+part303Four:
+	TESTL      $0x00000004, AX
+	JEQ        part303Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part303Two:
+	TESTL     $0x00000002, AX
+	JEQ       part303One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part303One:
+	TESTL  $0x00000001, AX
+	JEQ    part303None
+	VMOVSS X1, (CX)
+
+part303None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part301Four
+	JEQ       part304Four
 	VMOVUPS   Y0, (CX)
 
-part301Four:
+part304Four:
 	TESTL      $0x00000004, AX
-	JEQ        part301Two
+	JEQ        part304Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part301Two:
+part304Two:
 	TESTL     $0x00000002, AX
-	JEQ       part301One
+	JEQ       part304One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part301One:
+part304One:
 	TESTL  $0x00000001, AX
-	JEQ    part301None
+	JEQ    part304None
 	VMOVSS X0, (CX)
 
-part301None:
+part304None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13630,113 +13838,113 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part302Four
+	JEQ         part305Four
 	VMOVUPS     Y1, (CX)
-
-part302Four:
-	TESTL      $0x00000004, AX
-	JEQ        part302Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part302Two:
-	TESTL     $0x00000002, AX
-	JEQ       part302One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part302One:
-	TESTL  $0x00000001, AX
-	JEQ    part302None
-	VMOVSS X1, (CX)
-
-part302None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part303Four
-	VMOVUPS   Y1, (CX)
-
-part303Four:
-	TESTL      $0x00000004, AX
-	JEQ        part303Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part303Two:
-	TESTL     $0x00000002, AX
-	JEQ       part303One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part303One:
-	TESTL  $0x00000001, AX
-	JEQ    part303None
-	VMOVSS X1, (CX)
-
-part303None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part304Four
-	VMOVUPS   Y1, (CX)
-
-part304Four:
-	TESTL      $0x00000004, AX
-	JEQ        part304Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part304Two:
-	TESTL     $0x00000002, AX
-	JEQ       part304One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part304One:
-	TESTL  $0x00000001, AX
-	JEQ    part304None
-	VMOVSS X1, (CX)
-
-part304None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part305Four
-	VMOVUPS   Y0, (CX)
 
 part305Four:
 	TESTL      $0x00000004, AX
 	JEQ        part305Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part305Two:
 	TESTL     $0x00000002, AX
 	JEQ       part305One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part305One:
 	TESTL  $0x00000001, AX
 	JEQ    part305None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part305None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part306Four
+	VMOVUPS   Y1, (CX)
+
+part306Four:
+	TESTL      $0x00000004, AX
+	JEQ        part306Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part306Two:
+	TESTL     $0x00000002, AX
+	JEQ       part306One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part306One:
+	TESTL  $0x00000001, AX
+	JEQ    part306None
+	VMOVSS X1, (CX)
+
+part306None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part307Four
+	VMOVUPS   Y1, (CX)
+
+part307Four:
+	TESTL      $0x00000004, AX
+	JEQ        part307Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part307Two:
+	TESTL     $0x00000002, AX
+	JEQ       part307One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part307One:
+	TESTL  $0x00000001, AX
+	JEQ    part307None
+	VMOVSS X1, (CX)
+
+part307None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part308Four
+	VMOVUPS   Y0, (CX)
+
+part308Four:
+	TESTL      $0x00000004, AX
+	JEQ        part308Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part308Two:
+	TESTL     $0x00000002, AX
+	JEQ       part308One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part308One:
+	TESTL  $0x00000001, AX
+	JEQ    part308None
+	VMOVSS X0, (CX)
+
+part308None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13847,197 +14055,197 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part306Four
+	JEQ        part309Four
 	VMOVUPS    Y5, (CX)
-
-part306Four:
-	TESTL      $0x00000004, AX
-	JEQ        part306Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part306Two:
-	TESTL     $0x00000002, AX
-	JEQ       part306One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part306One:
-	TESTL  $0x00000001, AX
-	JEQ    part306None
-	VMOVSS X5, (CX)
-
-part306None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part307Four
-	VMOVUPS   Y5, (CX)
-
-part307Four:
-	TESTL      $0x00000004, AX
-	JEQ        part307Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part307Two:
-	TESTL     $0x00000002, AX
-	JEQ       part307One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part307One:
-	TESTL  $0x00000001, AX
-	JEQ    part307None
-	VMOVSS X5, (CX)
-
-part307None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y8, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part308Four
-	VMOVUPS   Y5, (CX)
-
-part308Four:
-	TESTL      $0x00000004, AX
-	JEQ        part308Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part308Two:
-	TESTL     $0x00000002, AX
-	JEQ       part308One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part308One:
-	TESTL  $0x00000001, AX
-	JEQ    part308None
-	VMOVSS X5, (CX)
-
-part308None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part309Four
-	VMOVUPS   Y1, (CX)
 
 part309Four:
 	TESTL      $0x00000004, AX
 	JEQ        part309Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part309Two:
 	TESTL     $0x00000002, AX
 	JEQ       part309One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part309One:
 	TESTL  $0x00000001, AX
 	JEQ    part309None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part309None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part310Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part310Four:
 	TESTL      $0x00000004, AX
 	JEQ        part310Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part310Two:
 	TESTL     $0x00000002, AX
 	JEQ       part310One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part310One:
 	TESTL  $0x00000001, AX
 	JEQ    part310None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part310None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part311Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part311Four:
 	TESTL      $0x00000004, AX
 	JEQ        part311Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part311Two:
 	TESTL     $0x00000002, AX
 	JEQ       part311One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part311One:
 	TESTL  $0x00000001, AX
 	JEQ    part311None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part311None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part312Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part312Four:
 	TESTL      $0x00000004, AX
 	JEQ        part312Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part312Two:
 	TESTL     $0x00000002, AX
 	JEQ       part312One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part312One:
 	TESTL  $0x00000001, AX
 	JEQ    part312None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part312None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y4, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part313Four
+	VMOVUPS   Y1, (CX)
+
+part313Four:
+	TESTL      $0x00000004, AX
+	JEQ        part313Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part313Two:
+	TESTL     $0x00000002, AX
+	JEQ       part313One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part313One:
+	TESTL  $0x00000001, AX
+	JEQ    part313None
+	VMOVSS X1, (CX)
+
+part313None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part314Four
+	VMOVUPS   Y1, (CX)
+
+part314Four:
+	TESTL      $0x00000004, AX
+	JEQ        part314Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part314Two:
+	TESTL     $0x00000002, AX
+	JEQ       part314One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part314One:
+	TESTL  $0x00000001, AX
+	JEQ    part314None
+	VMOVSS X1, (CX)
+
+part314None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part315Four
+	VMOVUPS   Y0, (CX)
+
+part315Four:
+	TESTL      $0x00000004, AX
+	JEQ        part315Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part315Two:
+	TESTL     $0x00000002, AX
+	JEQ       part315One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part315One:
+	TESTL  $0x00000001, AX
+	JEQ    part315None
+	VMOVSS X0, (CX)
+
+part315None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14194,58 +14402,58 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part313Four
+	JEQ        part316Four
 	VMOVUPS    Y0, (CX)
 
-part313Four:
+part316Four:
 	TESTL      $0x00000004, AX
-	JEQ        part313Two
+	JEQ        part316Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part313Two:
+part316Two:
 	TESTL     $0x00000002, AX
-	JEQ       part313One
+	JEQ       part316One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part313One:
+part316One:
 	TESTL  $0x00000001, AX
-	JEQ    part313None
+	JEQ    part316None
 	VMOVSS X0, (CX)
 
-part313None:
+part316None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y3, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part314Four
+	JEQ       part317Four
 	VMOVUPS   Y0, (CX)
 
-part314Four:
+part317Four:
 	TESTL      $0x00000004, AX
-	JEQ        part314Two
+	JEQ        part317Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part314Two:
+part317Two:
 	TESTL     $0x00000002, AX
-	JEQ       part314One
+	JEQ       part317One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part314One:
+part317One:
 	TESTL  $0x00000001, AX
-	JEQ    part314None
+	JEQ    part317None
 	VMOVSS X0, (CX)
 
-part314None:
+part317None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14574,29 +14782,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part315Four
+	JEQ        part318Four
 	VMOVUPS    Y0, (R13)
 
-part315Four:
+part318Four:
 	TESTL      $0x00000004, CX
-	JEQ        part315Two
+	JEQ        part318Two
 	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R13
 
-part315Two:
+part318Two:
 	TESTL     $0x00000002, CX
-	JEQ       part315One
+	JEQ       part318One
 	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R13
 
-part315One:
+part318One:
 	TESTL  $0x00000001, CX
-	JEQ    part315None
+	JEQ    part318None
 	VMOVSS X0, (R13)
 
-part315None:
+part318None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14713,57 +14921,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part316Four
+	JEQ         part319Four
 	VMOVUPS     Y1, (CX)
 
-part316Four:
+part319Four:
 	TESTL      $0x00000004, AX
-	JEQ        part316Two
+	JEQ        part319Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part316Two:
+part319Two:
 	TESTL     $0x00000002, AX
-	JEQ       part316One
+	JEQ       part319One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part316One:
+part319One:
 	TESTL  $0x00000001, AX
-	JEQ    part316None
+	JEQ    part319None
 	VMOVSS X1, (CX)
 
-part316None:
+part319None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part317Four
+	JEQ       part320Four
 	VMOVUPS   Y0, (CX)
 
-part317Four:
+part320Four:
 	TESTL      $0x00000004, AX
-	JEQ        part317Two
+	JEQ        part320Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part317Two:
+part320Two:
 	TESTL     $0x00000002, AX
-	JEQ       part317One
+	JEQ       part320One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part317One:
+part320One:
 	TESTL  $0x00000001, AX
-	JEQ    part317None
+	JEQ    part320None
 	VMOVSS X0, (CX)
 
-part317None:
+part320None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14888,113 +15096,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part318Four
+	JEQ         part321Four
 	VMOVUPS     Y2, (CX)
-
-part318Four:
-	TESTL      $0x00000004, AX
-	JEQ        part318Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part318Two:
-	TESTL     $0x00000002, AX
-	JEQ       part318One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part318One:
-	TESTL  $0x00000001, AX
-	JEQ    part318None
-	VMOVSS X2, (CX)
-
-part318None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part319Four
-	VMOVUPS   Y2, (CX)
-
-part319Four:
-	TESTL      $0x00000004, AX
-	JEQ        part319Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part319Two:
-	TESTL     $0x00000002, AX
-	JEQ       part319One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part319One:
-	TESTL  $0x00000001, AX
-	JEQ    part319None
-	VMOVSS X2, (CX)
-
-part319None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part320Four
-	VMOVUPS   Y1, (CX)
-
-part320Four:
-	TESTL      $0x00000004, AX
-	JEQ        part320Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part320Two:
-	TESTL     $0x00000002, AX
-	JEQ       part320One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part320One:
-	TESTL  $0x00000001, AX
-	JEQ    part320None
-	VMOVSS X1, (CX)
-
-part320None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part321Four
-	VMOVUPS   Y0, (CX)
 
 part321Four:
 	TESTL      $0x00000004, AX
 	JEQ        part321Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part321Two:
 	TESTL     $0x00000002, AX
 	JEQ       part321One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part321One:
 	TESTL  $0x00000001, AX
 	JEQ    part321None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part321None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part322Four
+	VMOVUPS   Y2, (CX)
+
+part322Four:
+	TESTL      $0x00000004, AX
+	JEQ        part322Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part322Two:
+	TESTL     $0x00000002, AX
+	JEQ       part322One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part322One:
+	TESTL  $0x00000001, AX
+	JEQ    part322None
+	VMOVSS X2, (CX)
+
+part322None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part323Four
+	VMOVUPS   Y1, (CX)
+
+part323Four:
+	TESTL      $0x00000004, AX
+	JEQ        part323Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part323Two:
+	TESTL     $0x00000002, AX
+	JEQ       part323One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part323One:
+	TESTL  $0x00000001, AX
+	JEQ    part323None
+	VMOVSS X1, (CX)
+
+part323None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part324Four
+	VMOVUPS   Y0, (CX)
+
+part324Four:
+	TESTL      $0x00000004, AX
+	JEQ        part324Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part324Two:
+	TESTL     $0x00000002, AX
+	JEQ       part324One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part324One:
+	TESTL  $0x00000001, AX
+	JEQ    part324None
+	VMOVSS X0, (CX)
+
+part324None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15119,113 +15327,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part322Four
+	JEQ         part325Four
 	VMOVUPS     Y2, (CX)
-
-part322Four:
-	TESTL      $0x00000004, AX
-	JEQ        part322Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part322Two:
-	TESTL     $0x00000002, AX
-	JEQ       part322One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part322One:
-	TESTL  $0x00000001, AX
-	JEQ    part322None
-	VMOVSS X2, (CX)
-
-part322None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part323Four
-	VMOVUPS   Y2, (CX)
-
-part323Four:
-	TESTL      $0x00000004, AX
-	JEQ        part323Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part323Two:
-	TESTL     $0x00000002, AX
-	JEQ       part323One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part323One:
-	TESTL  $0x00000001, AX
-	JEQ    part323None
-	VMOVSS X2, (CX)
-
-part323None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part324Four
-	VMOVUPS   Y1, (CX)
-
-part324Four:
-	TESTL      $0x00000004, AX
-	JEQ        part324Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part324Two:
-	TESTL     $0x00000002, AX
-	JEQ       part324One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part324One:
-	TESTL  $0x00000001, AX
-	JEQ    part324None
-	VMOVSS X1, (CX)
-
-part324None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part325Four
-	VMOVUPS   Y0, (CX)
 
 part325Four:
 	TESTL      $0x00000004, AX
 	JEQ        part325Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part325Two:
 	TESTL     $0x00000002, AX
 	JEQ       part325One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part325One:
 	TESTL  $0x00000001, AX
 	JEQ    part325None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part325None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part326Four
+	VMOVUPS   Y2, (CX)
+
+part326Four:
+	TESTL      $0x00000004, AX
+	JEQ        part326Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part326Two:
+	TESTL     $0x00000002, AX
+	JEQ       part326One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part326One:
+	TESTL  $0x00000001, AX
+	JEQ    part326None
+	VMOVSS X2, (CX)
+
+part326None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part327Four
+	VMOVUPS   Y1, (CX)
+
+part327Four:
+	TESTL      $0x00000004, AX
+	JEQ        part327Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part327Two:
+	TESTL     $0x00000002, AX
+	JEQ       part327One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part327One:
+	TESTL  $0x00000001, AX
+	JEQ    part327None
+	VMOVSS X1, (CX)
+
+part327None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part328Four
+	VMOVUPS   Y0, (CX)
+
+part328Four:
+	TESTL      $0x00000004, AX
+	JEQ        part328Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part328Two:
+	TESTL     $0x00000002, AX
+	JEQ       part328One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part328One:
+	TESTL  $0x00000001, AX
+	JEQ    part328None
+	VMOVSS X0, (CX)
+
+part328None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15412,29 +15620,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R14, R14
 	TESTL       $0x00000008, R14
-	JEQ         part326Four
+	JEQ         part329Four
 	VMOVUPS     Y6, (R15)
 
-part326Four:
+part329Four:
 	TESTL      $0x00000004, R14
-	JEQ        part326Two
+	JEQ        part329Two
 	VMOVUPS    X6, (R15)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R15
 
-part326Two:
+part329Two:
 	TESTL     $0x00000002, R14
-	JEQ       part326One
+	JEQ       part329One
 	VMOVLPS   X6, (R15)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R15
 
-part326One:
+part329One:
 	TESTL  $0x00000001, R14
-	JEQ    part326None
+	JEQ    part329None
 	VMOVSS X6, (R15)
 
-part326None:
+part329None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -15470,29 +15678,29 @@ part326None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part327Four
+	JEQ         part330Four
 	VMOVUPS     Y0, (R13)
 
-part327Four:
+part330Four:
 	TESTL      $0x00000004, CX
-	JEQ        part327Two
+	JEQ        part330Two
 	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R13
 
-part327Two:
+part330Two:
 	TESTL     $0x00000002, CX
-	JEQ       part327One
+	JEQ       part330One
 	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R13
 
-part327One:
+part330One:
 	TESTL  $0x00000001, CX
-	JEQ    part327None
+	JEQ    part330None
 	VMOVSS X0, (R13)
 
-part327None:
+part330None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y5, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -15626,57 +15834,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part328Four
+	JEQ         part331Four
 	VMOVUPS     Y1, (CX)
 
-part328Four:
+part331Four:
 	TESTL      $0x00000004, AX
-	JEQ        part328Two
+	JEQ        part331Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part328Two:
+part331Two:
 	TESTL     $0x00000002, AX
-	JEQ       part328One
+	JEQ       part331One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part328One:
+part331One:
 	TESTL  $0x00000001, AX
-	JEQ    part328None
+	JEQ    part331None
 	VMOVSS X1, (CX)
 
-part328None:
+part331None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part329Four
+	JEQ       part332Four
 	VMOVUPS   Y0, (CX)
 
-part329Four:
+part332Four:
 	TESTL      $0x00000004, AX
-	JEQ        part329Two
+	JEQ        part332Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part329Two:
+part332Two:
 	TESTL     $0x00000002, AX
-	JEQ       part329One
+	JEQ       part332One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part329One:
+part332One:
 	TESTL  $0x00000001, AX
-	JEQ    part329None
+	JEQ    part332None
 	VMOVSS X0, (CX)
 
-part329None:
+part332None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15745,29 +15953,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part330Four
+	JEQ         part333Four
 	VMOVUPS     Y0, (R11)
 
-part330Four:
+part333Four:
 	TESTL      $0x00000004, CX
-	JEQ        part330Two
+	JEQ        part333Two
 	VMOVUPS    X0, (R11)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R11
 
-part330Two:
+part333Two:
 	TESTL     $0x00000002, CX
-	JEQ       part330One
+	JEQ       part333One
 	VMOVLPS   X0, (R11)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R11
 
-part330One:
+part333One:
 	TESTL  $0x00000001, CX
-	JEQ    part330None
+	JEQ    part333None
 	VMOVSS X0, (R11)
 
-part330None:
+part333None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15822,29 +16030,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part331Four
+	JEQ        part334Four
 	VMOVUPS    Y0, (R9)
 
-part331Four:
+part334Four:
 	TESTL      $0x00000004, CX
-	JEQ        part331Two
+	JEQ        part334Two
 	VMOVUPS    X0, (R9)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R9
 
-part331Two:
+part334Two:
 	TESTL     $0x00000002, CX
-	JEQ       part331One
+	JEQ       part334One
 	VMOVLPS   X0, (R9)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R9
 
-part331One:
+part334One:
 	TESTL  $0x00000001, CX
-	JEQ    part331None
+	JEQ    part334None
 	VMOVSS X0, (R9)
 
-part331None:
+part334None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15983,29 +16191,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R11, R11
 	TESTL      $0x00000008, R11
-	JEQ        part332Four
+	JEQ        part335Four
 	VMOVUPS    Y6, (R12)
 
-part332Four:
+part335Four:
 	TESTL      $0x00000004, R11
-	JEQ        part332Two
+	JEQ        part335Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part332Two:
+part335Two:
 	TESTL     $0x00000002, R11
-	JEQ       part332One
+	JEQ       part335One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part332One:
+part335One:
 	TESTL  $0x00000001, R11
-	JEQ    part332None
+	JEQ    part335None
 	VMOVSS X6, (R12)
 
-part332None:
+part335None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -16032,29 +16240,29 @@ part332None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part333Four
+	JEQ        part336Four
 	VMOVUPS    Y0, (R10)
 
-part333Four:
+part336Four:
 	TESTL      $0x00000004, CX
-	JEQ        part333Two
+	JEQ        part336Two
 	VMOVUPS    X0, (R10)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R10
 
-part333Two:
+part336Two:
 	TESTL     $0x00000002, CX
-	JEQ       part333One
+	JEQ       part336One
 	VMOVLPS   X0, (R10)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R10
 
-part333One:
+part336One:
 	TESTL  $0x00000001, CX
-	JEQ    part333None
+	JEQ    part336None
 	VMOVSS X0, (R10)
 
-part333None:
+part336None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -16165,113 +16373,113 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part334Four
+	JEQ        part337Four
 	VMOVUPS    Y2, (CX)
-
-part334Four:
-	TESTL      $0x00000004, AX
-	JEQ        part334Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part334Two:
-	TESTL     $0x00000002, AX
-	JEQ       part334One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part334One:
-	TESTL  $0x00000001, AX
-	JEQ    part334None
-	VMOVSS X2, (CX)
-
-part334None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part335Four
-	VMOVUPS   Y2, (CX)
-
-part335Four:
-	TESTL      $0x00000004, AX
-	JEQ        part335Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part335Two:
-	TESTL     $0x00000002, AX
-	JEQ       part335One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part335One:
-	TESTL  $0x00000001, AX
-	JEQ    part335None
-	VMOVSS X2, (CX)
-
-part335None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part336Four
-	VMOVUPS   Y1, (CX)
-
-part336Four:
-	TESTL      $0x00000004, AX
-	JEQ        part336Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part336Two:
-	TESTL     $0x00000002, AX
-	JEQ       part336One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part336One:
-	TESTL  $0x00000001, AX
-	JEQ    part336None
-	VMOVSS X1, (CX)
-
-part336None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part337Four
-	VMOVUPS   Y0, (CX)
 
 part337Four:
 	TESTL      $0x00000004, AX
 	JEQ        part337Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part337Two:
 	TESTL     $0x00000002, AX
 	JEQ       part337One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part337One:
 	TESTL  $0x00000001, AX
 	JEQ    part337None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part337None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part338Four
+	VMOVUPS   Y2, (CX)
+
+part338Four:
+	TESTL      $0x00000004, AX
+	JEQ        part338Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part338Two:
+	TESTL     $0x00000002, AX
+	JEQ       part338One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part338One:
+	TESTL  $0x00000001, AX
+	JEQ    part338None
+	VMOVSS X2, (CX)
+
+part338None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part339Four
+	VMOVUPS   Y1, (CX)
+
+part339Four:
+	TESTL      $0x00000004, AX
+	JEQ        part339Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part339Two:
+	TESTL     $0x00000002, AX
+	JEQ       part339One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part339One:
+	TESTL  $0x00000001, AX
+	JEQ    part339None
+	VMOVSS X1, (CX)
+
+part339None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part340Four
+	VMOVUPS   Y0, (CX)
+
+part340Four:
+	TESTL      $0x00000004, AX
+	JEQ        part340Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part340Two:
+	TESTL     $0x00000002, AX
+	JEQ       part340One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part340One:
+	TESTL  $0x00000001, AX
+	JEQ    part340None
+	VMOVSS X0, (CX)
+
+part340None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16335,113 +16543,113 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part338Four
+	JEQ        part341Four
 	VMOVUPS    Y3, (CX)
-
-part338Four:
-	TESTL      $0x00000004, AX
-	JEQ        part338Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part338Two:
-	TESTL     $0x00000002, AX
-	JEQ       part338One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part338One:
-	TESTL  $0x00000001, AX
-	JEQ    part338None
-	VMOVSS X3, (CX)
-
-part338None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part339Four
-	VMOVUPS   Y3, (CX)
-
-part339Four:
-	TESTL      $0x00000004, AX
-	JEQ        part339Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part339Two:
-	TESTL     $0x00000002, AX
-	JEQ       part339One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part339One:
-	TESTL  $0x00000001, AX
-	JEQ    part339None
-	VMOVSS X3, (CX)
-
-part339None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part340Four
-	VMOVUPS   Y2, (CX)
-
-part340Four:
-	TESTL      $0x00000004, AX
-	JEQ        part340Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part340Two:
-	TESTL     $0x00000002, AX
-	JEQ       part340One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part340One:
-	TESTL  $0x00000001, AX
-	JEQ    part340None
-	VMOVSS X2, (CX)
-
-part340None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part341Four
-	VMOVUPS   Y0, (CX)
 
 part341Four:
 	TESTL      $0x00000004, AX
 	JEQ        part341Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part341Two:
 	TESTL     $0x00000002, AX
 	JEQ       part341One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part341One:
 	TESTL  $0x00000001, AX
 	JEQ    part341None
-	VMOVSS X0, (CX)
+	VMOVSS X3, (CX)
 
 part341None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y3
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part342Four
+	VMOVUPS   Y3, (CX)
+
+part342Four:
+	TESTL      $0x00000004, AX
+	JEQ        part342Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part342Two:
+	TESTL     $0x00000002, AX
+	JEQ       part342One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part342One:
+	TESTL  $0x00000001, AX
+	JEQ    part342None
+	VMOVSS X3, (CX)
+
+part342None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part343Four
+	VMOVUPS   Y2, (CX)
+
+part343Four:
+	TESTL      $0x00000004, AX
+	JEQ        part343Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part343Two:
+	TESTL     $0x00000002, AX
+	JEQ       part343One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part343One:
+	TESTL  $0x00000001, AX
+	JEQ    part343None
+	VMOVSS X2, (CX)
+
+part343None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part344Four
+	VMOVUPS   Y0, (CX)
+
+part344Four:
+	TESTL      $0x00000004, AX
+	JEQ        part344Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part344Two:
+	TESTL     $0x00000002, AX
+	JEQ       part344One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part344One:
+	TESTL  $0x00000001, AX
+	JEQ    part344None
+	VMOVSS X0, (CX)
+
+part344None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16599,57 +16807,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part342Four
+	JEQ        part345Four
 	VMOVUPS    Y1, (CX)
 
-part342Four:
+part345Four:
 	TESTL      $0x00000004, AX
-	JEQ        part342Two
+	JEQ        part345Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part342Two:
+part345Two:
 	TESTL     $0x00000002, AX
-	JEQ       part342One
+	JEQ       part345One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part342One:
+part345One:
 	TESTL  $0x00000001, AX
-	JEQ    part342None
+	JEQ    part345None
 	VMOVSS X1, (CX)
 
-part342None:
+part345None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part343Four
+	JEQ       part346Four
 	VMOVUPS   Y0, (CX)
 
-part343Four:
+part346Four:
 	TESTL      $0x00000004, AX
-	JEQ        part343Two
+	JEQ        part346Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part343Two:
+part346Two:
 	TESTL     $0x00000002, AX
-	JEQ       part343One
+	JEQ       part346One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part343One:
+part346One:
 	TESTL  $0x00000001, AX
-	JEQ    part343None
+	JEQ    part346None
 	VMOVSS X0, (CX)
 
-part343None:
+part346None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16705,57 +16913,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part344Four
+	JEQ        part347Four
 	VMOVUPS    Y1, (CX)
 
-part344Four:
+part347Four:
 	TESTL      $0x00000004, AX
-	JEQ        part344Two
+	JEQ        part347Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part344Two:
+part347Two:
 	TESTL     $0x00000002, AX
-	JEQ       part344One
+	JEQ       part347One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part344One:
+part347One:
 	TESTL  $0x00000001, AX
-	JEQ    part344None
+	JEQ    part347None
 	VMOVSS X1, (CX)
 
-part344None:
+part347None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part345Four
+	JEQ       part348Four
 	VMOVUPS   Y0, (CX)
 
-part345Four:
+part348Four:
 	TESTL      $0x00000004, AX
-	JEQ        part345Two
+	JEQ        part348Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part345Two:
+part348Two:
 	TESTL     $0x00000002, AX
-	JEQ       part345One
+	JEQ       part348One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part345One:
+part348One:
 	TESTL  $0x00000001, AX
-	JEQ    part345None
+	JEQ    part348None
 	VMOVSS X0, (CX)
 
-part345None:
+part348None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16875,29 +17083,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part346Four
+	JEQ         part349Four
 	VMOVUPS     Y0, (CX)
 
-part346Four:
+part349Four:
 	TESTL      $0x00000004, AX
-	JEQ        part346Two
+	JEQ        part349Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part346Two:
+part349Two:
 	TESTL     $0x00000002, AX
-	JEQ       part346One
+	JEQ       part349One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part346One:
+part349One:
 	TESTL  $0x00000001, AX
-	JEQ    part346None
+	JEQ    part349None
 	VMOVSS X0, (CX)
 
-part346None:
+part349None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17027,57 +17235,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part347Four
+	JEQ        part350Four
 	VMOVUPS    Y1, (CX)
 
-part347Four:
+part350Four:
 	TESTL      $0x00000004, AX
-	JEQ        part347Two
+	JEQ        part350Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part347Two:
+part350Two:
 	TESTL     $0x00000002, AX
-	JEQ       part347One
+	JEQ       part350One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part347One:
+part350One:
 	TESTL  $0x00000001, AX
-	JEQ    part347None
+	JEQ    part350None
 	VMOVSS X1, (CX)
 
-part347None:
+part350None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part348Four
+	JEQ       part351Four
 	VMOVUPS   Y0, (CX)
 
-part348Four:
+part351Four:
 	TESTL      $0x00000004, AX
-	JEQ        part348Two
+	JEQ        part351Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part348Two:
+part351Two:
 	TESTL     $0x00000002, AX
-	JEQ       part348One
+	JEQ       part351One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part348One:
+part351One:
 	TESTL  $0x00000001, AX
-	JEQ    part348None
+	JEQ    part351None
 	VMOVSS X0, (CX)
 
-part348None:
+part351None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17170,85 +17378,85 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part349Four
+	JEQ        part352Four
 	VMOVUPS    Y1, (CX)
 
-part349Four:
+part352Four:
 	TESTL      $0x00000004, AX
-	JEQ        part349Two
+	JEQ        part352Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part349Two:
+part352Two:
 	TESTL     $0x00000002, AX
-	JEQ       part349One
+	JEQ       part352One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part349One:
+part352One:
 	TESTL  $0x00000001, AX
-	JEQ    part349None
+	JEQ    part352None
 	VMOVSS X1, (CX)
 
-part349None:
+part352None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part350Four
+	JEQ       part353Four
 	VMOVUPS   Y0, (CX)
 
-part350Four:
+part353Four:
 	TESTL      $0x00000004, AX
-	JEQ        part350Two
+	JEQ        part353Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part350Two:
+part353Two:
 	TESTL     $0x00000002, AX
-	JEQ       part350One
+	JEQ       part353One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part350One:
+part353One:
 	TESTL  $0x00000001, AX
-	JEQ    part350None
+	JEQ    part353None
 	VMOVSS X0, (CX)
 
-part350None:
+part353None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part351Four
+	JEQ       part354Four
 	VMOVUPS   Y0, (CX)
 
-part351Four:
+part354Four:
 	TESTL      $0x00000004, AX
-	JEQ        part351Two
+	JEQ        part354Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part351Two:
+part354Two:
 	TESTL     $0x00000002, AX
-	JEQ       part351One
+	JEQ       part354One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part351One:
+part354One:
 	TESTL  $0x00000001, AX
-	JEQ    part351None
+	JEQ    part354None
 	VMOVSS X0, (CX)
 
-part351None:
+part354None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17350,85 +17558,85 @@ rest:
 	VMOVAPS    Y8, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part352Four
+	JEQ        part355Four
 	VMOVUPS    Y2, (CX)
 
-part352Four:
+part355Four:
 	TESTL      $0x00000004, AX
-	JEQ        part352Two
+	JEQ        part355Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part352Two:
+part355Two:
 	TESTL     $0x00000002, AX
-	JEQ       part352One
+	JEQ       part355One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part352One:
+part355One:
 	TESTL  $0x00000001, AX
-	JEQ    part352None
+	JEQ    part355None
 	VMOVSS X2, (CX)
 
-part352None:
+part355None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part353Four
+	JEQ       part356Four
 	VMOVUPS   Y1, (CX)
 
-part353Four:
+part356Four:
 	TESTL      $0x00000004, AX
-	JEQ        part353Two
+	JEQ        part356Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part353Two:
+part356Two:
 	TESTL     $0x00000002, AX
-	JEQ       part353One
+	JEQ       part356One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part353One:
+part356One:
 	TESTL  $0x00000001, AX
-	JEQ    part353None
+	JEQ    part356None
 	VMOVSS X1, (CX)
 
-part353None:
+part356None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part354Four
+	JEQ       part357Four
 	VMOVUPS   Y0, (CX)
 
-part354Four:
+part357Four:
 	TESTL      $0x00000004, AX
-	JEQ        part354Two
+	JEQ        part357Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part354Two:
+part357Two:
 	TESTL     $0x00000002, AX
-	JEQ       part354One
+	JEQ       part357One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part354One:
+part357One:
 	TESTL  $0x00000001, AX
-	JEQ    part354None
+	JEQ    part357None
 	VMOVSS X0, (CX)
 
-part354None:
+part357None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17541,113 +17749,113 @@ rest:
 	VMOVAPS    Y9, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part355Four
+	JEQ        part358Four
 	VMOVUPS    Y3, (CX)
-
-part355Four:
-	TESTL      $0x00000004, AX
-	JEQ        part355Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part355Two:
-	TESTL     $0x00000002, AX
-	JEQ       part355One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part355One:
-	TESTL  $0x00000001, AX
-	JEQ    part355None
-	VMOVSS X3, (CX)
-
-part355None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part356Four
-	VMOVUPS   Y1, (CX)
-
-part356Four:
-	TESTL      $0x00000004, AX
-	JEQ        part356Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part356Two:
-	TESTL     $0x00000002, AX
-	JEQ       part356One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part356One:
-	TESTL  $0x00000001, AX
-	JEQ    part356None
-	VMOVSS X1, (CX)
-
-part356None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part357Four
-	VMOVUPS   Y0, (CX)
-
-part357Four:
-	TESTL      $0x00000004, AX
-	JEQ        part357Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part357Two:
-	TESTL     $0x00000002, AX
-	JEQ       part357One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part357One:
-	TESTL  $0x00000001, AX
-	JEQ    part357None
-	VMOVSS X0, (CX)
-
-part357None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part358Four
-	VMOVUPS   Y0, (CX)
 
 part358Four:
 	TESTL      $0x00000004, AX
 	JEQ        part358Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part358Two:
 	TESTL     $0x00000002, AX
 	JEQ       part358One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part358One:
 	TESTL  $0x00000001, AX
 	JEQ    part358None
-	VMOVSS X0, (CX)
+	VMOVSS X3, (CX)
 
 part358None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part359Four
+	VMOVUPS   Y1, (CX)
+
+part359Four:
+	TESTL      $0x00000004, AX
+	JEQ        part359Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part359Two:
+	TESTL     $0x00000002, AX
+	JEQ       part359One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part359One:
+	TESTL  $0x00000001, AX
+	JEQ    part359None
+	VMOVSS X1, (CX)
+
+part359None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part360Four
+	VMOVUPS   Y0, (CX)
+
+part360Four:
+	TESTL      $0x00000004, AX
+	JEQ        part360Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part360Two:
+	TESTL     $0x00000002, AX
+	JEQ       part360One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part360One:
+	TESTL  $0x00000001, AX
+	JEQ    part360None
+	VMOVSS X0, (CX)
+
+part360None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part361Four
+	VMOVUPS   Y0, (CX)
+
+part361Four:
+	TESTL      $0x00000004, AX
+	JEQ        part361Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part361Two:
+	TESTL     $0x00000002, AX
+	JEQ       part361One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part361One:
+	TESTL  $0x00000001, AX
+	JEQ    part361None
+	VMOVSS X0, (CX)
+
+part361None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17744,85 +17952,85 @@ rest:
 	VMOVAPS    Y7, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part359Four
+	JEQ        part362Four
 	VMOVUPS    Y2, (CX)
 
-part359Four:
+part362Four:
 	TESTL      $0x00000004, AX
-	JEQ        part359Two
+	JEQ        part362Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part359Two:
+part362Two:
 	TESTL     $0x00000002, AX
-	JEQ       part359One
+	JEQ       part362One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part359One:
+part362One:
 	TESTL  $0x00000001, AX
-	JEQ    part359None
+	JEQ    part362None
 	VMOVSS X2, (CX)
 
-part359None:
+part362None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part360Four
+	JEQ       part363Four
 	VMOVUPS   Y1, (CX)
 
-part360Four:
+part363Four:
 	TESTL      $0x00000004, AX
-	JEQ        part360Two
+	JEQ        part363Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part360Two:
+part363Two:
 	TESTL     $0x00000002, AX
-	JEQ       part360One
+	JEQ       part363One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part360One:
+part363One:
 	TESTL  $0x00000001, AX
-	JEQ    part360None
+	JEQ    part363None
 	VMOVSS X1, (CX)
 
-part360None:
+part363None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part361Four
+	JEQ       part364Four
 	VMOVUPS   Y0, (CX)
 
-part361Four:
+part364Four:
 	TESTL      $0x00000004, AX
-	JEQ        part361Two
+	JEQ        part364Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part361Two:
+part364Two:
 	TESTL     $0x00000002, AX
-	JEQ       part361One
+	JEQ       part364One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part361One:
+part364One:
 	TESTL  $0x00000001, AX
-	JEQ    part361None
+	JEQ    part364None
 	VMOVSS X0, (CX)
 
-part361None:
+part364None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17996,29 +18204,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part362Four
+	JEQ        part365Four
 	VMOVUPS    Y0, (CX)
 
-part362Four:
+part365Four:
 	TESTL      $0x00000004, AX
-	JEQ        part362Two
+	JEQ        part365Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part362Two:
+part365Two:
 	TESTL     $0x00000002, AX
-	JEQ       part362One
+	JEQ       part365One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part362One:
+part365One:
 	TESTL  $0x00000001, AX
-	JEQ    part362None
+	JEQ    part365None
 	VMOVSS X0, (CX)
 
-part362None:
+part365None:
 done:
 	VZEROUPPER
 	RET
@@ -18161,29 +18369,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part363Four
+	JEQ        part366Four
 	VMOVUPS    Y0, (CX)
 
-part363Four:
+part366Four:
 	TESTL      $0x00000004, AX
-	JEQ        part363Two
+	JEQ        part366Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part363Two:
+part366Two:
 	TESTL     $0x00000002, AX
-	JEQ       part363One
+	JEQ       part366One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part363One:
+part366One:
 	TESTL  $0x00000001, AX
-	JEQ    part363None
+	JEQ    part366None
 	VMOVSS X0, (CX)
 
-part363None:
+part366None:
 done:
 	VZEROUPPER
 	RET

@@ -146,6 +146,12 @@ func vecRowsDot_avx512(p *vectorTile)
 func vecRowsSoftmaxBack_avx512(p *vectorTile)
 
 //go:noescape
+func vecRowsCopyScaled_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsRotate_avx512(p *vectorTile)
+
+//go:noescape
 func vecChannel_avx512(p *vector)
 
 //go:noescape
@@ -441,6 +447,8 @@ func vectors_avx512() vectors {
 		opRowsScale:         vecRowsScale_avx512,
 		opRowsDot:           vecRowsDot_avx512,
 		opRowsSoftmaxBack:   vecRowsSoftmaxBack_avx512,
+		opRowsCopyScaled:    vecRowsCopyScaled_avx512,
+		opRowsRotate:        vecRowsRotate_avx512,
 		opChannel:           vecChannel_avx512,
 		opSquares:           vecSquares_avx512,
 		opPixelSquares:      vecPixelSquares_avx512,

@@ -5207,6 +5207,133 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecRowsCopyScaled_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsCopyScaled_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Z0
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ R8, CX
+	XORQ DX, DX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	MOVQ       152(AX), R9
+	ADDQ       DX, R9
+	PREFETCHT0 (SI)(R9*1)
+	PREFETCHT0 (BX)(R9*1)
+	VMOVUPS    (SI)(DX*1), Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    Z1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R9
+	MOVQ       (R9)(CX*8), CX
+	KMOVW      (CX), K1
+	MOVQ       152(AX), CX
+	ADDQ       DX, CX
+	PREFETCHT0 (SI)(CX*1)
+	PREFETCHT0 (BX)(CX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    Z1, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsRotate_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsRotate_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
+	XORQ R11, R11
+	MOVQ CX, R12
+
+row:
+	MOVQ R12, CX
+	XORQ DX, DX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (R8)(DX*1), Z0
+	VMOVUPS (R9)(DX*1), Z1
+	VMOVUPS (R10)(DX*1), Z2
+	VMOVUPS (DI)(DX*1), Z3
+	VMULPS  Z2, Z0, Z4
+	VMULPS  Z3, Z1, Z5
+	VSUBPS  Z5, Z4, Z4
+	VMULPS  Z2, Z1, Z1
+	VMULPS  Z3, Z0, Z0
+	VADDPS  Z0, Z1, Z0
+	VMOVUPS Z4, (BX)(DX*1)
+	VMOVUPS Z0, (SI)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ      $0x10, CX
+	JEQ       done
+	MOVQ      80(AX), R13
+	MOVQ      (R13)(CX*8), CX
+	KMOVW     (CX), K1
+	VMOVUPS.Z (R8)(DX*1), K1, Z0
+	VMOVUPS.Z (R9)(DX*1), K1, Z1
+	VMOVUPS.Z (R10)(DX*1), K1, Z2
+	VMOVUPS.Z (DI)(DX*1), K1, Z3
+	VMULPS    Z2, Z0, Z4
+	VMULPS    Z3, Z1, Z5
+	VSUBPS    Z5, Z4, Z4
+	VMULPS    Z2, Z1, Z1
+	VMULPS    Z3, Z0, Z0
+	VADDPS    Z0, Z1, Z0
+	VMOVUPS   Z4, K1, (BX)(DX*1)
+	VMOVUPS   Z0, K1, (SI)(DX*1)
+	ADDQ      $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 336(AX), SI
+	ADDQ 328(AX), DI
+	ADDQ 304(AX), R8
+	ADDQ 312(AX), R9
+	ADDQ 320(AX), R10
+	ADDQ 296(AX), R12
+	INCQ R11
+	CMPQ R11, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
 // func vecChannel_avx512(p *vector)
 // Requires: AVX, AVX512F, MMX+
 TEXT ·vecChannel_avx512(SB), $0-8

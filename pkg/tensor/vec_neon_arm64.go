@@ -146,6 +146,12 @@ func vecRowsDot_neon(p *vector)
 func vecRowsSoftmaxBack_neon(p *vector)
 
 //go:noescape
+func vecRowsCopyScaled_neon(p *vector)
+
+//go:noescape
+func vecRowsRotate_neon(p *vector)
+
+//go:noescape
 func vecChannel_neon(p *vector)
 
 //go:noescape
@@ -472,6 +478,28 @@ func vectors_neon() vectors {
 				v.y = moved(t.y, i*t.yStep)
 				v.s0 = bits(*at32(t.ofRow0, 4*i))
 				vecRowsSoftmaxBack_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsCopyScaled: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				vecRowsCopyScaled_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsRotate: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.q = moved(t.q, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				vecRowsRotate_neon(&v)
 				v.n += t.growth
 			}
 		},

@@ -1343,6 +1343,42 @@ func vecRowsSoftmaxBack(v *vector) {
 	}
 }
 
+// vecRowsCopyScaled is p = s0*x, with the same s0 for all rows.
+func vecRowsCopyScaled(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		p[i] = v2
+	}
+}
+
+// vecRowsRotate is p = x*z - y*u; q = y*z + x*u, all rounded.
+func vecRowsRotate(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := z[i]
+		v3 := u[i]
+		v4 := float32(v0 * v2)
+		v5 := float32(v1 * v3)
+		v6 := v4 - v5
+		v7 := float32(v1 * v2)
+		v8 := float32(v0 * v3)
+		v9 := v7 + v8
+		p[i] = v6
+		q[i] = v9
+	}
+}
+
 // vecChannel is p = s0*x - s1, both rounded.
 func vecChannel(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -4068,6 +4104,8 @@ type vectors struct {
 	opRowsScale         func(*vectorTile) // p = s0*x
 	opRowsDot           func(*vectorTile) // total += x*y, rounded once
 	opRowsSoftmaxBack   func(*vectorTile) // p = y*(x-s0)
+	opRowsCopyScaled    func(*vectorTile) // p = s0*x, with the same s0 for all rows
+	opRowsRotate        func(*vectorTile) // p = x*z - y*u; q = y*z + x*u, all rounded
 	opChannel           func(*vector)     // p = s0*x - s1, both rounded
 	opSquares           func(*vector)     // part 0 += (x - s0)², rounded once
 	opPixelSquares      func(*vector)     // p += (x - z)², rounded once
@@ -4243,6 +4281,28 @@ func vectors_portable() vectors {
 				v.y = moved(t.y, i*t.yStep)
 				v.s0 = bits(*at32(t.ofRow0, 4*i))
 				vecRowsSoftmaxBack(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsCopyScaled: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				vecRowsCopyScaled(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsRotate: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.q = moved(t.q, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				vecRowsRotate(&v)
 				v.n += t.growth
 			}
 		},

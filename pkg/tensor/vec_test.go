@@ -111,6 +111,7 @@ func runTileKernel(t *testing.T, k *kernels, name string, n int, seed uint64) *r
 	out := &run{}
 	tile := vectorTile{rows: 1 + n%3, growth: int(seed % 2)}
 	tile.n, tile.masks, tile.s2, tile.s4 = n, k.masks, bits(value(r)), bits(value(r))
+	tile.s0 = bits(value(r))
 
 	var checks []func(string)
 	place := func(size int) unsafe.Pointer {
@@ -126,6 +127,7 @@ func runTileKernel(t *testing.T, k *kernels, name string, n int, seed uint64) *r
 		step := n + tile.rows + i
 		*p, *steps[i] = place(tile.rows*step), uintptr(4*step)
 	}
+	tile.q = place(tile.rows * int(tile.pStep) / 4)
 	tile.ofRow0, tile.ofRow1, tile.totals = place(tile.rows), place(tile.rows), place(tile.rows)
 
 	opNamed[vectorTile](k, name)(&tile)

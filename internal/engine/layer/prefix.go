@@ -116,7 +116,7 @@ func (h *sdpaHead) storeKeyGradients(from, to int) {
 			h.p.v.Prefix.Sums[2*h.head+i].add(h.eng, lane, from*w, d[from*w:own*w])
 		}
 		if own < to {
-			h.store(d[own*w:], operandK+i, h.head, own-h.shared, to-own)
+			h.store(d[own*w:], 1, operandK+i, h.head, own-h.shared, to-own)
 		}
 	}
 }

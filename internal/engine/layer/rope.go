@@ -55,8 +55,8 @@ func RoPEFrequencies(fields schema.Args, width int) []float32 {
 	return r
 }
 
-// ropeTable holds the precomputed cosines and sines of rotary embeddings, each with the shape (positions, width). A
-// head x is rotated as x*cos + x'*sin, where x' is x with its two halves swapped.
+// ropeTable holds the precomputed cosines and sines of rotary embeddings. Each table has a row for each position, with
+// an element for each frequency. A row of sin then repeats its elements negated, for the backward pass.
 type ropeTable struct {
 	rope
 	cos, sin []float32
@@ -65,9 +65,9 @@ type ropeTable struct {
 // ropeTables caches the rotary embedding tables of an executor. Layers with identical RoPE settings share one table.
 type ropeTables []*ropeTable
 
-// table returns the cached table for r, and extends it to at least n positions. It returns nil if r has no rotary
-// embeddings.
-func (all *ropeTables) table(r rope, n int) *ropeTable {
+// table returns the cached table for r, and extends it to at least the given number of positions. It returns nil if
+// r has no rotary embeddings.
+func (all *ropeTables) table(r rope, positions int) *ropeTable {
 	if r.frequencies == nil {
 		return nil
 	}
@@ -77,17 +77,14 @@ func (all *ropeTables) table(r rope, n int) *ropeTable {
 	if i < 0 {
 		i, *all = len(*all), append(*all, &ropeTable{rope: r})
 	}
-	t, half, w := (*all)[i], len(r.frequencies), r.width
-	for at := len(t.cos); at < n*w; at += w {
-		t.cos, t.sin = slices.Grow(t.cos, w)[:at+w], slices.Grow(t.sin, w)[:at+w]
-		for j := 2 * half; j < w; j++ {
-			t.cos[at+j], t.sin[at+j] = 1, 0
+	t, n := (*all)[i], len(r.frequencies)
+	for position := len(t.cos) / n; position < positions; position++ {
+		for _, frequency := range r.frequencies {
+			sin, cos := sinCos(float64(float32(float32(position) * frequency)))
+			t.cos, t.sin = append(t.cos, float32(cos*r.scale)), append(t.sin, float32(sin*r.scale))
 		}
-		for j, frequency := range r.frequencies {
-			sin, cos := sinCos(float64(float32(float32(at/w) * frequency)))
-			sin, cos = sin*r.scale, cos*r.scale
-			t.cos[at+j], t.cos[at+half+j] = float32(cos), float32(cos)
-			t.sin[at+j], t.sin[at+half+j] = -float32(sin), float32(sin)
+		for _, sin := range t.sin[2*position*n:] {
+			t.sin = append(t.sin, -sin)
 		}
 	}
 	return t
@@ -95,22 +92,15 @@ func (all *ropeTables) table(r rope, n int) *ropeTable {
 
 // rotate applies rotary embeddings to x in place. The rows of x are one head's vectors at consecutive sequence
 // positions, and the argument named first is the position of row 0. If back is set, it rotates in the opposite
-// direction, for the backward pass. It overwrites the scratch buffer. If t is nil, it does nothing.
-func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, back bool) {
+// direction, for the backward pass. If t is nil, it does nothing.
+func (t *ropeTable) rotate(eng *tensor.Engine, x []float32, first int, back bool) {
 	if t == nil {
 		return
 	}
-	half, swapped := len(t.frequencies), scratch[:len(x)]
-	for at := 0; at < len(x); at += t.width {
-		copy(swapped[at:][:half], x[at+half:])
-		copy(swapped[at+half:][:half], x[at:])
-		clear(swapped[at+2*half : at+t.width])
-	}
-	eng.Mul(x, x, t.cos[first*t.width:])
-	eng.Mul(swapped, swapped, t.sin[first*t.width:])
+	n := len(t.frequencies)
+	cos, sin := tensor.Strided{X: t.cos[first*n:], Step: n}, tensor.Strided{X: t.sin[2*first*n:], Step: 2 * n}
 	if back {
-		eng.Sub(x, x, swapped)
-	} else {
-		eng.Add(x, x, swapped)
+		sin = sin.From(n)
 	}
+	eng.RotateStrided(tensor.Strided{X: x, Step: t.width}, cos, sin, len(x)/t.width, n)
 }

@@ -234,10 +234,8 @@ func (b *sdpaBatch) headsPerTask() int {
 	if b.masks == 1 && b.dx[b.maskInput()] != nil {
 		return b.kvHeads
 	}
-	if !b.joins {
-		return 1
-	}
 
+	// Consecutive heads in one task can share kernel calls, and each can prefetch the next.
 	const tasksPerThread = 16
 	each := max(min(b.p.Rows()*b.kvHeads/(tasksPerThread*b.p.Engine().Threads()), b.kvHeads), 1)
 	for b.kvHeads%each != 0 {
@@ -271,6 +269,7 @@ func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
 		h := b.headAt(eng, i)
 		h.count = min(h.joinable(), end-i)
 		i += h.count
+		h.followed = i < end
 
 		if h.n > 0 {
 			h.run()

@@ -27,11 +27,11 @@ type sdpaHead struct {
 	// past is the number of positions before the first query. They are either in the KV cache or a shared prefix, and
 	// shared is their number in the second case.
 	past, shared int
+	followed     bool // followed means that this thread computes the next key/value head afterwards.
 
 	// k and v hold the keys and the values, and dk and dv their gradients. Each has the shape (keys, head width). The
 	// keys already have rotary embeddings applied.
 	k, v, dk, dv []float32
-	spare        []float32 // spare is a temporary buffer for applying rotary embeddings. It is as large as the buffer of keys.
 	// kT and vT are the transposed keys and values, with the shape (head width, ld), where ld is the padded number of
 	// keys. They are transposed once and reused for all query blocks. In this layout each score is one sequential sum,
 	// so its rounding does not depend on the number of keys.
@@ -59,16 +59,19 @@ func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
 func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
 	queries, s := min(QueryBlock, n), l.keysFor(n)
 	keys, block, scores = paddedKeys(s)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(min(past+s, l.blockKeys()))
-	return keys, block, scores, 7*keys + 2*block + 3*scores
+	return keys, block, scores, 6*keys + 2*block + 3*scores
 }
 
 // joinedElements limits how many attention heads are computed in the same kernel calls. The keys of all these heads may
 // have at most this many elements in total. The same limit applies to their scores.
 const joinedElements = 6 << 10
 
+// maxJoined is the length of the longest record whose heads may be computed in the same kernel calls.
+const maxJoined = 48
+
 // joinable returns the largest number of heads that can be computed at once for this record.
 func (h *sdpaHead) joinable() int {
-	if !h.joins || h.n > QueryBlock {
+	if !h.joins || h.n > maxJoined {
 		return 1
 	}
 	return max(joinedElements/(paddedKeys(h.keysFor(h.n))*max(h.n, h.width)), 1)
@@ -78,9 +81,26 @@ func (h *sdpaHead) joinable() int {
 func (h *sdpaHead) columns() int { return h.count * h.width }
 
 // gemm computes one matrix product for each of the h.count heads. strides holds the distances between consecutive heads
-// in c, a and b.
-func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int) {
-	h.eng.GemmBatch(c, a, b, g, h.count, strides[0], strides[1], strides[2])
+// in c, a and b. In causal attention, mask locates the scores that need not be computed or read.
+func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int, mask tensor.Causal) {
+	if h.n > maxJoined && h.fitsCache() {
+		h.eng.GemmCausal(c, a, b, g, mask)
+	} else {
+		h.eng.GemmBatch(c, a, b, g, h.count, strides[0], strides[1], strides[2])
+	}
+}
+
+// fitsCache reports whether the record has so few keys that its products should read them in place, and that the L2
+// cache also has space for the next head. With 1,024 keys, the blocked products of GemmBatch are faster.
+func (h *sdpaHead) fitsCache() bool { return h.ld <= 336 }
+
+// causal describes the causal mask of a block's scores, in a product that writes them, or that reads them as its left
+// operand. If attention is not causal, the result masks nothing.
+func (h *sdpaHead) causal(b queryBlock, read bool) tensor.Causal {
+	if !h.Causal {
+		return tensor.Causal{OfA: read, Diagonal: b.seen}
+	}
+	return tensor.Causal{OfA: read, Diagonal: h.past + b.from - h.base - b.key}
 }
 
 // allocate carves the head's buffers out of the engine's scratch memory.
@@ -92,7 +112,7 @@ func (h *sdpaHead) allocate() {
 		part, free = free[:h.count*n], free[h.count*n:]
 		return part
 	}
-	h.k, h.v, h.kT, h.spare, h.q, h.probs = take(keys), take(keys), take(keys), take(keys), take(block), take(scores)
+	h.k, h.v, h.kT, h.q, h.probs = take(keys), take(keys), take(keys), take(block), take(scores)
 	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
 }
 
@@ -105,37 +125,59 @@ func (h *sdpaHead) origin(operand int) int {
 	return h.row * h.keys
 }
 
+// copy copies m rows of one head's queries, keys or values, or of their gradient, and multiplies them by factor. If this
+// thread computes the next head too, copy prefetches that head's columns. Otherwise it prefetches eight rows ahead.
+func (h *sdpaHead) copy(dst, x tensor.Strided, factor float32, operand, head, m int) {
+	ahead := 8 * max(dst.Step, x.Step)
+	if h.fitsCache() && (h.followed || operand == operandQ && (head+1)%h.group() != 0) {
+		ahead = h.columns()
+	}
+	h.eng.CopyScaledStrided(dst, x, factor, m, h.columns(), ahead)
+}
+
 // load copies one head's queries, keys or values at the sequence positions [from, from+m) into dst. It applies RoPE to
-// queries and keys.
-func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
+// queries and keys, and then multiplies by factor.
+func (h *sdpaHead) load(dst []float32, factor float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
-	x, w := h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
-	h.eng.CopyStrided(tensor.Strided{X: dst, Step: w}, tensor.Strided{X: x, Step: stride}, m, w)
-	if operand != operandV {
-		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
+	x, w := tensor.Strided{X: h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], Step: stride}, h.columns()
+	if h.table == nil || operand == operandV {
+		h.copy(tensor.Strided{X: dst, Step: w}, x, factor, operand, head, m)
+		return
+	}
+
+	h.copy(tensor.Strided{X: dst, Step: w}, x, 1, operand, head, m)
+	h.table.rotate(h.eng, dst[:m*w], h.past+from, false)
+	if factor != 1 {
+		h.eng.Scale(dst[:m*w], factor)
 	}
 }
 
 // store is the backward pass of load: it copies the gradient d of one head's queries, keys or values to the gradient of
-// the layer's input. It first backpropagates through RoPE, which overwrites d.
-func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
+// the layer's input. It may overwrite d.
+func (h *sdpaHead) store(d []float32, factor float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	if h.dx[input] == nil {
 		return
 	}
-	dx, w := h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
-	if operand != operandV {
-		h.table.rotate(h.eng, d[:m*w], h.spare, h.past+from, true)
+	dx, w := tensor.Strided{X: h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], Step: stride}, h.columns()
+	if h.table == nil || operand == operandV {
+		h.copy(dx, tensor.Strided{X: d, Step: w}, factor, operand, head, m)
+		return
 	}
-	h.eng.CopyStrided(tensor.Strided{X: dx, Step: stride}, tensor.Strided{X: d, Step: w}, m, w)
+
+	if factor != 1 {
+		h.eng.Scale(d[:m*w], factor)
+	}
+	h.table.rotate(h.eng, d[:m*w], h.past+from, true)
+	h.copy(dx, tensor.Strided{X: d, Step: w}, 1, operand, head, m)
 }
 
 // loadKeys loads the record's keys and values, after those of its shared prefix. If there is a KV cache, it appends
 // them to the cache, so that the queries also attend to the earlier positions.
 func (h *sdpaHead) loadKeys() {
 	h.loadPrefix()
-	h.load(h.k[h.shared*h.width:], operandK, h.head, 0, h.keysFor(h.n))
-	h.load(h.v[h.shared*h.width:], operandV, h.head, 0, h.keysFor(h.n))
+	h.load(h.k[h.shared*h.width:], 1, operandK, h.head, 0, h.keysFor(h.n))
+	h.load(h.v[h.shared*h.width:], 1, operandV, h.head, 0, h.keysFor(h.n))
 	if h.p.v.Cache == nil {
 		h.transpose(h.kT, h.k)
 		return
@@ -155,10 +197,10 @@ func (h *sdpaHead) transpose(dst, x []float32) {
 func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
 	head, from, m, key, seen := b.head, b.from, b.m, b.key, b.seen
 	query, first := h.past+from, h.base+key
-	h.load(h.q, operandQ, head, from, m)
-	h.eng.Scale(h.q[:m*h.columns()], h.scale())
+	h.load(h.q, h.scale(), operandQ, head, from, m)
 	probs = h.probs[:h.count*m*seen]
-	h.gemm(probs, h.q, h.kT[key:], tensor.Gemm{M: m, N: seen, K: h.width, Lda: h.columns(), Ldb: h.ld}, [3]int{m * seen, h.width, h.width * h.ld})
+	g := tensor.Gemm{M: m, N: seen, K: h.width, Lda: h.columns(), Ldb: h.ld}
+	h.gemm(probs, h.q, h.kT[key:], g, [3]int{m * seen, h.width, h.width * h.ld}, h.causal(b, false))
 	// Add the position bias, and hide keys that are padding or lie before the sliding window.
 	if h.biased {
 		h.addBias(probs, head, query, first, m)
@@ -233,7 +275,7 @@ func (h *sdpaHead) forward(b queryBlock) {
 		h.eng.Mul(probs, probs, mask)
 	}
 	g := tensor.Gemm{M: b.m, N: h.width, K: b.seen, Ldb: h.columns(), Ldc: h.dim()}
-	h.gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], g, [3]int{h.width, b.m * b.seen, h.width})
+	h.gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], g, [3]int{h.width, b.m * b.seen, h.width}, h.causal(b, true))
 }
 
 // outputAt returns the offset at which a query block starts in the output y and in its gradient dy.
@@ -247,7 +289,8 @@ func (h *sdpaHead) outputAt(b queryBlock) int { return (h.first+b.from)*h.dim() 
 func (h *sdpaHead) backwardQueries(b queryBlock) {
 	probs, mask := h.weights(b)
 	w, dp := h.width, h.dprobs[:len(probs)]
-	h.gemm(dp, h.dy[h.outputAt(b):], h.vT[b.key:], tensor.Gemm{M: b.m, N: b.seen, K: w, Lda: h.dim(), Ldb: h.ld}, [3]int{b.m * b.seen, w, w * h.ld})
+	g := tensor.Gemm{M: b.m, N: b.seen, K: w, Lda: h.dim(), Ldb: h.ld}
+	h.gemm(dp, h.dy[h.outputAt(b):], h.vT[b.key:], g, [3]int{b.m * b.seen, w, w * h.ld}, h.causal(b, false))
 	if mask != nil {
 		h.eng.Mul(dp, dp, mask)
 		h.eng.Mul(mask, mask, probs)
@@ -259,9 +302,9 @@ func (h *sdpaHead) backwardQueries(b queryBlock) {
 	if h.masks > 0 && h.dx[h.maskInput()] != nil {
 		h.addMaskGradient(dp, b.head, b.from, b.key, b.m)
 	}
-	h.gemm(h.dq, dp, h.k[b.key*w:], tensor.Gemm{M: b.m, N: w, K: b.seen, Ldb: h.columns(), Ldc: h.columns()}, [3]int{w, b.m * b.seen, w})
-	h.eng.Scale(h.dq[:b.m*h.columns()], h.scale())
-	h.store(h.dq, operandQ, b.head, b.from, b.m)
+	g = tensor.Gemm{M: b.m, N: w, K: b.seen, Ldb: h.columns(), Ldc: h.columns()}
+	h.gemm(h.dq, dp, h.k[b.key*w:], g, [3]int{w, b.m * b.seen, w}, h.causal(b, true))
+	h.store(h.dq, h.scale(), operandQ, b.head, b.from, b.m)
 }
 
 // dropped returns the buffer in which backwardQueries leaves the attention probabilities after dropout.
@@ -284,10 +327,11 @@ func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
 		return
 	}
 	g := tensor.Gemm{M: to - from, N: h.width, K: b.m, TransA: true, Accumulate: true, Lda: b.seen, Ldb: h.columns(), Ldc: h.columns()}
-	strides := [3]int{h.width, b.m * b.seen, h.width}
-	h.gemm(h.dk[from*h.width:], h.dprobs[from-b.key:], h.q, g, strides)
+	strides, mask := [3]int{h.width, b.m * b.seen, h.width}, h.causal(b, true)
+	mask.Diagonal -= from - b.key
+	h.gemm(h.dk[from*h.width:], h.dprobs[from-b.key:], h.q, g, strides, mask)
 	g.Ldb = h.dim()
-	h.gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g, strides)
+	h.gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g, strides, mask)
 }
 
 // run computes the forward pass for this head, or the backward pass if the output gradient h.dy is set.

@@ -135,6 +135,21 @@ func softmax(def define) {
 	def("vecRowsScale", "p = s0*x", func(p *prog) { p.out(0, p.mul(p.in(0), p.ofRow(0, float))) })
 	def("vecRowsDot", "total += x*y, rounded once", func(p *prog) { p.sumProduct(p.in(0), p.in(1)) })
 	def("vecRowsSoftmaxBack", "p = y*(x-s0)", func(p *prog) { p.out(0, p.mul(p.in(1), p.sub(p.in(0), p.ofRow(0, float)))) })
+	heads(def)
+}
+
+// heads defines the kernels that load and store the rows of one attention head.
+func heads(def define) {
+	def("vecRowsCopyScaled", "p = s0*x, with the same s0 for all rows", func(p *prog) {
+		p.out(0, p.mul(p.in(0), p.scalar(0)))
+		p.prefetchOnly("x", "p")
+	})
+	def("vecRowsRotate", "p = x*z - y*u; q = y*z + x*u, all rounded", func(p *prog) {
+		x, y, cos, sin := p.in(0), p.in(1), p.in(2), p.in(3)
+		p.out(0, p.sub(p.mul(x, cos), p.mul(y, sin)))
+		p.out(1, p.add(p.mul(y, cos), p.mul(x, sin)))
+		p.prefetchOnly()
+	})
 }
 
 // norms defines the kernels for normalization per channel and per row, such as batch, layer and RMS normalization.

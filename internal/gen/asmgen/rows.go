@@ -44,11 +44,20 @@ func (p *prog) operands() (fields []string) {
 	return slices.Compact(slices.Sorted(slices.Values(fields)))
 }
 
+// stepField returns the name of the argument field that holds the distance between the rows of an operand. The outputs
+// p and q share one distance.
+func stepField(operand string) string {
+	if operand == "q" {
+		return "pStep"
+	}
+	return operand + "Step"
+}
+
 // rowLoop returns the source of a Go function that calls a single-row kernel for each row of a vectorTile.
 func (p *prog) rowLoop(kernel string) string {
 	text := "func(t *vectorTile) {\nv := t.vector\nfor i := range uintptr(t.rows) {\n"
 	for _, field := range p.operands() {
-		text += fmt.Sprintf("v.%s = moved(t.%[1]s, i*t.%[1]sStep)\n", field)
+		text += fmt.Sprintf("v.%s = moved(t.%[1]s, i*t.%s)\n", field, stepField(field))
 	}
 	for _, v := range p.ofRows {
 		text += fmt.Sprintf("v.s%d = bits(*at32(t.ofRow%[1]d, 4*i))\n", p.exprs[v].imm)
@@ -96,7 +105,7 @@ func (l *lowerer) rows() {
 	}
 
 	for _, field := range l.p.operands() {
-		l.ADDQ(l.field(field+"Step"), l.ptr[field])
+		l.ADDQ(l.field(stepField(field)), l.ptr[field])
 	}
 	l.ADDQ(l.field("growth"), length)
 	l.INCQ(row)
