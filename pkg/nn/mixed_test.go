@@ -141,3 +141,36 @@ func mustPredictAlike(t *testing.T, plain, mixed *Plan) {
 		t.Errorf("%v without Mixed, %v with it", outputs[0], outputs[1])
 	}
 }
+
+// TestMixedDenseAddsItsInputGradientExactly gives one value three readers. Behind an identity, a dense layer adds its
+// input gradient directly to those of the other readers. Behind a dropout that drops nothing, the executor adds it.
+func TestMixedDenseAddsItsInputGradientExactly(t *testing.T) {
+	var gradients [2][]float32
+	for i, between := range [][]any{l("identity"), l("dropout", "rate", 0.0)} {
+		spec, in := classSpec(2, layers(l("dense", "units", 128, "name", "x"), between, l("dense", "units", 128, "name", "a"),
+			l("dense", "units", 128, "from", []string{"x"}, "name", "b"), l("add", "from", []string{"x", "a", "b"}),
+			l("flatten"), l("dense", "units", 3))), classInput(3, 4, 128)
+		spec.Mixed, spec.Exact = true, false
+		plan := mustPlan(t, spec, in)
+		if got, want := plan.MixedWeights(), 3*128*128; got != want {
+			t.Fatalf("%d weights train in mixed precision, want %d", got, want)
+		}
+
+		tr := newTrainer(t, plan, 8, 2)
+		for range 2 { // The second pass would reveal state that the first one left behind.
+			if err := tr.Gradient(makeBatch(in, 0, 3, 2), nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, b := range tr.Buckets() {
+			gradients[i] = append(gradients[i], b.Float...)
+		}
+	}
+
+	if len(gradients[0]) == 0 {
+		t.Fatal("there is no gradient")
+	}
+	if !slices.Equal(gradients[0], gradients[1]) {
+		t.Error("the gradient depends on who adds the input gradients")
+	}
+}
