@@ -182,6 +182,9 @@ const finishRows = 48
 func (p *int8Product) part(w *worker, part int) {
 	s := w.int8Scratch()
 	s.sums = grow(s.sums, p.unitRows*Int8Block)
+	if p.M <= warmRows {
+		p.warm(part)
+	}
 	for run := p.panelsOf(part); run.len() > 0; {
 		i, j, rows := p.firstUnit(run)
 		run.from += blocksOf(rows, len(p.form.multiply))
