@@ -31,7 +31,7 @@ func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 		return nil, err
 	}
 	defer eng.Close()
-	return plan.parameters(s, s.Quantize(eng))
+	return plan.parameters(s, s.QuantizeConcurrently(eng))
 }
 
 // InitialParameters returns the parameters that training would start from, for use in inference. It treats the tensors

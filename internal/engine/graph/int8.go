@@ -82,7 +82,7 @@ func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error
 
 	filter, done := make([]float32, cols), 0
 	each := min(max(quantizePiece/cols/tensor.Int8Block, 1)*tensor.Int8Block, eng.Threads()*tensor.Int8Block, rows)
-	return pieces(t, each*cols, func(piece []float32) {
+	return pieces(eng, t, each*cols, func(piece []float32) {
 		for at := 0; at < len(piece) && taps > 1; at += cols {
 			copy(filter, piece[at:])
 			eng.Transpose(piece[at:][:cols], filter, cols/taps, taps)
@@ -106,25 +106,34 @@ func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error
 // Quantize caches the int8 form of the initial weights (Plan.Start), with the first outlier channels that they get.
 // Returning to those weights therefore reads no file, and cannot fail.
 func (s *Store) Quantize(eng *tensor.Engine) error {
-	for j, p := range s.Plan.Params {
-		if !p.Int8 {
-			continue
-		}
-
-		t := s.Tensor("", j)
-		initial := p.Shared && sameNumbers(t, s.Plan.Start[p.FullName])
-		var q quantized
-		if initial {
-			q = s.initial[j]
-		}
-		if err := q.complete(eng, t, s.Outliers[j].Channels); err != nil {
+	for j := range s.Plan.Params {
+		if err := s.quantize(eng, j); err != nil {
 			return err
 		}
+	}
+	return nil
+}
 
-		s.Int8[j], s.Outliers[j] = q.matrix, q.outliers
-		if initial && s.initial[j].outliers.Channels == nil {
-			s.initial[j] = q
-		}
+// quantize does the work of Quantize for parameter j. It may run concurrently for different parameters.
+func (s *Store) quantize(eng *tensor.Engine, j int) error {
+	p := &s.Plan.Params[j]
+	if !p.Int8 {
+		return nil
+	}
+
+	t := s.Tensor("", j)
+	initial := p.Shared && sameNumbers(t, s.Plan.Start[p.FullName])
+	var q quantized
+	if initial {
+		q = s.initial[j]
+	}
+	if err := q.complete(eng, t, s.Outliers[j].Channels); err != nil {
+		return err
+	}
+
+	s.Int8[j], s.Outliers[j] = q.matrix, q.outliers
+	if initial && s.initial[j].outliers.Channels == nil {
+		s.initial[j] = q
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func InitialStore(eng *tensor.Engine, plan *Plan) (*Store, error) {
 	}
 	s.sliceBuffers(mem.Float32(plan.BufferSize))
 	s.initBuffers(eng)
-	return s, s.Quantize(eng)
+	return s, s.QuantizeConcurrently(eng)
 }
 
 func emptyParameters(plan *Plan) *Store {

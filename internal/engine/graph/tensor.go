@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Tensor is a named view of parameters or of other training state. Exactly one of its
@@ -55,11 +56,15 @@ func (t Tensor) Load() (Tensor, error) {
 
 // pieces passes the elements of t to the callback in consecutive pieces of n elements, converted to float32. The last
 // piece may be shorter.
-func pieces(t Tensor, n int, each func([]float32)) error {
+func pieces(eng *tensor.Engine, t Tensor, n int, each func([]float32)) error {
 	wide := make([]float32, n)
 	widen := func(f32 []float32, bf16 []uint16) error {
-		for at := 0; at < len(f32)+len(bf16); at += n {
-			each(wide[:CopyTensor(Tensor{F32: f32, BF16: bf16}, wide, at)])
+		for piece := range slices.Chunk(f32, n) {
+			each(wide[:copy(wide, piece)])
+		}
+		for piece := range slices.Chunk(bf16, n) {
+			eng.GatherBF16(wide, piece, []int32{0}, len(piece)) // Convert the piece as a table of one row.
+			each(wide[:len(piece)])
 		}
 		return nil
 	}
