@@ -3,10 +3,10 @@ package model
 import (
 	"bufio"
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/models/delta"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -49,25 +52,52 @@ func (p Parts) planIn(precision string) (*nn.Plan, error) {
 // ReadFileFor is like [ReadFileBF16], for a model that will be opened with the given Options.Precision. If that model
 // computes in int8, the weight matrices are not loaded. Each has a Stream that reads it on demand instead, and the file
 // stays open until [File.Close].
-func ReadFileFor(path, precision string) (*File, error) {
-	f, err := delta.Open(path)
+func ReadFileFor(path, precision string) (*File, error) { return ReadFileCached(path, precision, "") }
+
+// ReadFileCached is like [ReadFileFor], but remembers the file's SHA-256 in the directory cache. While the file stays
+// unchanged, later calls only verify a CRC of its content, which is about ten times as fast.
+func ReadFileCached(path, precision, cache string) (*File, error) {
+	// Look the file up before opening it. If it is replaced in between, its checksum is then not remembered.
+	index, hash := digest.Index(cache), digest.New()
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		hash = index.Reading(atomicfile.Open, path)
+	}
+	file, err := atomicfile.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("model: %w", err)
 	}
-	return ReadOpenFile(f, precision)
+
+	var anywhere *pathscope.Scope
+	f, err := delta.JoinAt(file, anywhere.WithIndex(index), path)
+	if err != nil {
+		return nil, fmt.Errorf("model: %w", err)
+	}
+	if f.Delta != nil { // The bytes to be read are those of the whole model, not those of this file.
+		hash = digest.New()
+	}
+	return readOpenFile(f, precision, hash)
 }
 
 // ReadOpenFile is like [ReadFileFor], for a file that the caller has already opened. If the file is stored as a delta,
 // the caller has also located its base model. ReadOpenFile takes ownership of f.
 func ReadOpenFile(f *delta.File, precision string) (*File, error) {
-	hash := sha256.New()
+	return readOpenFile(f, precision, digest.New())
+}
+
+// errChecksum means that a model file does not match the checksum that was remembered for it.
+var errChecksum = errors.New("its content has changed since it was last read. Unless it was replaced just now, the disk has damaged it; copy it again")
+
+func readOpenFile(f *delta.File, precision string, hash *digest.Hasher) (*File, error) {
 	r := io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash)
 	read := func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadBF16(r, f.Size()) }
 	if precision == Int8 || precision == "" && declaresInt8(f) {
 		read = func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadStreamed(r, f) }
 	}
 	tensors, metadata, err := read()
-	file := newFile(f.Name(), hex.EncodeToString(hash.Sum(nil)), tensors, metadata)
+	file := newFile(f.Name(), hash.Sum().SHA256, tensors, metadata)
+	if err == nil && file.SHA256 == "" {
+		err = errChecksum
+	}
 	err = cmp.Or(err, f.Verify(file.SHA256), startmodel.CheckReader(metadata))
 	if err != nil || file.source == nil {
 		f.Close() // Ignore the error: the file was only read.
@@ -81,8 +111,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 // declaresInt8 reports whether the job in a model file has the precision int8 or mixed. It returns false if the file
 // does not support random access.
 func declaresInt8(f *delta.File) bool {
-	_, metadata, _ := safetensors.ReadHead(io.NewSectionReader(f, 0, f.Size()))
-	job := metadata[metaJob] // The stored job is in canonical form, so a substring search is enough.
+	job := f.Metadata[metaJob] // The stored job is in canonical form, so a substring search is enough.
 	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")
 }
 

@@ -154,7 +154,7 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	parts := model.Parts{Name: model.NameOf(u.path), ShareWeights: true}
 	var err error
 	if u.path != "" {
-		if o.file, err = model.ReadFileFor(u.path, u.precision); err != nil {
+		if o.file, err = model.ReadFileCached(u.path, u.precision, u.job.Reader.Decoding.Cache); err != nil {
 			return nil, u.unreadable(err)
 		}
 		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256
