@@ -90,7 +90,6 @@ func calls(e *Engine) map[string]call {
 		"RowLogSumExp":                 {args: []any{f32(2), f32(6), 2, 3}},
 		"SoftmaxCrossEntropy":          {args: []any{f32(6), f32(2), f32(6), i32(2), 2, 3}},
 		"RowSums":                      {args: []any{f32(2), f32(6), 2, 3}},
-		"ArgMaxRows":                   {args: []any{i32(2), f32(6), 2, 3}},
 		"Transpose":                    {args: []any{f32(6), f32(6), 2, 3}},
 		"Gather":                       {args: []any{f32(6), f32(9), i32(2), 3}, free: "12"},
 		"LSTMForward":                  {args: []any{2, 3, row(3), row(3), row(3), row(12), row(3)}},

@@ -83,20 +83,3 @@ func (e *Engine) RowSums(dst, x []float32, rows, cols int) {
 		dst[r] = e.pool.workers[0].sum32(x[r*cols:][:cols])
 	}
 }
-
-// ArgMaxRows sets dst[r] to the column index of the largest element in row r of x (rows, cols). If several elements are
-// equal, the first one wins. A NaN is chosen only if the whole row is NaN.
-func (e *Engine) ArgMaxRows(dst []int32, x []float32, rows, cols int) {
-	need("ArgMaxRows", "dst", len(dst), rows)
-	need("ArgMaxRows", "x", len(x), volume("ArgMaxRows", rows, cols))
-	for r := range rows {
-		row := x[r*cols:][:cols]
-		best := 0
-		for j, v := range row {
-			if v > row[best] || row[best] != row[best] && v == v {
-				best = j
-			}
-		}
-		dst[r] = int32(best)
-	}
-}

@@ -20,7 +20,7 @@ func rowSweeps() []sweep {
 		{[]string{"ChannelNormForward", "ChannelMoments", "ChannelNormApply"}, 240, sweepChannelNorm},
 		{[]string{"ChannelNormBackward", "ChannelNormSums", "ChannelNormInput"}, 240, sweepChannelNormBackward},
 		{[]string{"ChannelAffine"}, 120, sweepChannelAffine},
-		{[]string{"RowSums", "ArgMaxRows"}, 120, sweepRowSums},
+		{[]string{"RowSums"}, 120, sweepRowSums},
 		{[]string{"Transpose"}, 120, sweepTranspose},
 		{[]string{"Gather"}, 120, sweepGather},
 	}
@@ -438,23 +438,9 @@ func sweepChannelAffine(c *trial) {
 
 func sweepRowSums(c *trial) {
 	rows, cols := c.matrix()
-	x, sum, best := c.in(rows*cols), c.out(rows), c.outInts(rows)
-	c.batch(rows, func(from, to int) {
-		c.e.RowSums(sum[from:to], x[from*cols:to*cols], to-from, cols)
-		c.e.ArgMaxRows(best[from:to], x[from*cols:to*cols], to-from, cols)
-	})
-	c.check("sum", sum, cols, func(r int) num {
-		x, at := x[r*cols:][:cols], 0
-		for j, v := range x {
-			if v > x[at] || x[at] != x[at] && v == v {
-				at = j
-			}
-		}
-		if int(best[r]) != at {
-			c.t.Fatalf("%s: the greatest of row %d is %d, want %d", c.what, r, best[r], at)
-		}
-		return sumNum(x)
-	})
+	x, sum := c.in(rows*cols), c.out(rows)
+	c.batch(rows, func(from, to int) { c.e.RowSums(sum[from:to], x[from*cols:to*cols], to-from, cols) })
+	c.check("sum", sum, cols, func(r int) num { return sumNum(x[r*cols:][:cols]) })
 }
 
 func sweepTranspose(c *trial) {
