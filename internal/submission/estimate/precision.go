@@ -68,7 +68,8 @@ func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Jo
 		changed.Plan = plan
 		return changed.Cost()
 	}
-	if plan, err := j.Plan.WithInt8(true); err == nil && plan.Int8Weights() > j.Plan.Int8Weights() {
+	// Compare the tensors that are read only in int8, because int8_training keeps the original weights in memory too.
+	if plan, err := j.Plan.WithInt8(true); err == nil && len(plan.Int8Tensors()) > len(j.Plan.Int8Tensors()) {
 		name, c = "int8", with(plan)
 	}
 	plan, err := j.Plan.WithMixed()

@@ -76,13 +76,15 @@ func TestPrecisionOfLoRA(t *testing.T) {
 }
 
 func TestPrecisionMakesAJobFit(t *testing.T) {
-	j := lora(t, 2)
-	between := int64(j.Cost().Memory.Need(j.Spec.Lanes, 1)) - 100e6
-	for memory, want := range map[int64]string{between: "`--set precision=int8` makes the job fit", 1e6: ""} {
-		m := cpu(1, 1, 1)
-		m.Memory = memory
-		if got := advise(m, j, 1); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
-			t.Errorf("%d bytes: %q", memory, got)
+	for _, precision := range []string{"float32", "int8_training"} {
+		j := lora(t, 2, "precision="+precision)
+		between := int64(j.Cost().Memory.Need(j.Spec.Lanes, 1)) - 100e6
+		for memory, want := range map[int64]string{between: "`--set precision=int8` makes the job fit", 1e6: ""} {
+			m := cpu(1, 1, 1)
+			m.Memory = memory
+			if got := advise(m, j, 1); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+				t.Errorf("%s in %d bytes: %q", precision, memory, got)
+			}
 		}
 	}
 }
