@@ -63,10 +63,13 @@ type Fit struct {
 }
 
 // Unseen describes records that a model was not trained on, without identifying any. They are the records whose hash,
-// as a fraction, is less than Below.
+// as a fraction, is less than Below and lies in none of the Gaps.
 type Unseen struct {
 	Below float64 `json:"below"`
-	Seed  uint64  `json:"seed,omitempty"`
+	// Gaps lists the ranges below the bound that do have a training record. Gap i covers the hashes from i/10000 up to
+	// (i+1)/10000.
+	Gaps []int  `json:"gaps,omitempty"`
+	Seed uint64 `json:"seed,omitempty"`
 	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
 	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tables"
@@ -98,7 +99,7 @@ func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 		}
 		return f
 	}
-	sameDraw := s.DrawsByContent() == old.DrawsByContent() && s.Unseen.Below == old.Unseen.Below
+	sameDraw := s.DrawsByContent() == old.DrawsByContent() && s.Unseen.Below == old.Unseen.Below && slices.Equal(s.Unseen.Gaps, old.Unseen.Gaps)
 	test = sameDraw && rule(s, s.Test) == rule(old, old.Test)
 	return test, test && rule(s, s.Validation) == rule(old, old.Validation)
 }

@@ -180,6 +180,9 @@ func (m *Model) IsolatesUnseen(data *dataset.Spec, hashed *shard.Unseen) bool {
 	if old == nil || hashed == nil || data.Unseen.Below == 0 || data.Unseen.Below > old.Below {
 		return false
 	}
+	if slices.ContainsFunc(old.Gaps, func(gap int) bool { return !slices.Contains(data.Unseen.Gaps, gap) }) {
+		return false
+	}
 
 	// Renamed columns give the same hashes, but fewer or more columns do not.
 	sameHashes := hashed.Seed == old.Seed && len(hashed.Columns) == len(old.Columns) && data.Group() == m.Training.Data.Group()

@@ -115,8 +115,9 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 	return all
 }
 
-// shrunkTestSet returns a warning if the restriction to unseen records has left less than half of the test set that the
-// job asks for. Only the user knows whether the restriction is needed.
+// shrunkTestSet returns a warning if the restriction to unseen records has left less than a third of the test set that
+// the job asks for. About half is normal for data with many small classes. Only the user knows whether the restriction
+// is needed.
 func (j *Job) shrunkTestSet() []dataset.Warning {
 	data := &j.Spec.Data
 	if below := data.Unseen.Below; below == 0 || below == 1 || j.Test == nil {
@@ -130,7 +131,7 @@ func (j *Job) shrunkTestSet() []dataset.Warning {
 		}
 	}
 	wanted := int64(data.Test.Fraction * float64(drawnFrom))
-	if 2*j.Test.Manifest.Records >= wanted {
+	if 3*j.Test.Manifest.Records >= wanted {
 		return nil
 	}
 	return []dataset.Warning{{Field: "data.test", Kind: finding.StartModel, Message: fmt.Sprintf(

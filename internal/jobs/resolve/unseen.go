@@ -32,7 +32,7 @@ func (r *resolver) splitByContent(context.Context) (*job.Spec, error) {
 	}
 
 	if bound := r.startBound(&d.Data); bound != nil {
-		bound.Below = old.Training.Data.Unseen.Below
+		bound.Below, bound.Gaps = old.Training.Data.Unseen.Below, old.Training.Data.Unseen.Gaps
 		setUnseen(d, bound, "as in the job that trained the start model")
 	}
 	return d.Apply()
@@ -82,6 +82,9 @@ func setUnseen(d *draft.Draft, u *shard.Unseen, reason string) {
 	unseen := object{"seed": u.Seed}
 	if u.Below > 0 {
 		unseen["below"] = u.Below
+	}
+	if len(u.Gaps) > 0 {
+		unseen["gaps"] = u.Gaps
 	}
 	if len(u.Columns) > 0 {
 		unseen["columns"] = u.Columns

@@ -33,6 +33,8 @@ func UnseenField() nn.Field {
 		Fields: []nn.Field{
 			{Name: "below", Type: nn.TypeNumber, Above: Bound(0), Max: Bound(1),
 				Summary: "holds out only records whose hash, as a fraction, is below this bound. 1 declares that all records are new"},
+			{Name: "gaps", Type: nn.TypeIntegers, Min: Bound(0), Max: Bound(partition.GapCells - 1),
+				Summary: "ranges of that hash which are not held out although they are below the bound. The number 37 stands for 0.0037 up to 0.0038"},
 			{Name: "seed", Type: nn.TypeInteger, Min: Bound(-1 << 63), Max: Bound(1 << 64), Summary: "the seed of that hash"},
 			{Name: "columns", Type: nn.TypeTexts, Summary: "the columns of a table that are hashed, by default its inputs. For conversations, `[answers]` hashes the answers as well as the prompts"},
 		}}
@@ -110,7 +112,8 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 		}
 		h.roles, h.sizes = roles, sizes
 		if c := plan.Content; c != nil {
-			h.Left = &shard.Unseen{Below: c.Bound(), Seed: c.Seed, Columns: h.Hashed}
+			below, gaps := c.Bound()
+			h.Left = &shard.Unseen{Below: below, Gaps: gaps, Seed: c.Seed, Columns: h.Hashed}
 		}
 	}
 	s.Part.Roles, s.Part.Group = h.roles, ""
@@ -125,11 +128,11 @@ func (h *Holdout) IsRestricted() bool { return h.ByContent && h.Unseen.Below > 0
 func (h *Holdout) newContent() *partition.Content {
 	switch {
 	case h.IsRestricted():
-		return partition.NewContent(h.Unseen.Below, h.Unseen.Seed)
+		return partition.NewContent(h.Unseen.Below, h.Unseen.Gaps, h.Unseen.Seed)
 	case Drawn(h.Test):
-		return partition.NewContent(1, h.Test.Seed)
+		return partition.NewContent(1, nil, h.Test.Seed)
 	}
-	return partition.NewContent(1, h.Validation.Seed)
+	return partition.NewContent(1, nil, h.Validation.Seed)
 }
 
 // Whole returns a split with all records of the same file as s, except those that the settings "skip" and "take" leave

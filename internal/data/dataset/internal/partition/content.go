@@ -2,7 +2,6 @@ package partition
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
@@ -16,7 +15,7 @@ import (
 // above some bound, which the model records. A job that continues the model holds out only records below that bound.
 //
 // There is one bound for all classes, because a record may have been given another class since. The bound is thus
-// somewhat lower than the held-out fraction, and much lower if there are many small classes.
+// lower than the held-out fraction. A floor keeps it from falling below half of that fraction (see floor.go).
 type Content struct {
 	// Below is the bound of the earlier models, or 1 if any record may be held out. Seed is the seed of the positions
 	// that it refers to.
@@ -26,14 +25,18 @@ type Content struct {
 	// hashes. Otherwise each copy gets a position of its own.
 	Together func(records, distinct int) bool
 
+	gaps    []int   // the gaps of the earlier models, in ascending order
+	newGaps []int   // the gaps that the training records of this plan make
+	floor   float64 // records below this position are held out if at all possible
+
 	hashes  []uint64   // the hash of each record, indexed by its number
 	earlier [][]placed // the records of each earlier call of Draw, sorted by position
-	lowest  float64    // the lowest position of a training record so far
+	lowest  float64    // the lowest position of a training record so far, apart from those in gaps
 }
 
-// NewContent returns a Content with the given Below and Seed, and the rule MostlyDistinct.
-func NewContent(below float64, seed uint64) *Content {
-	return &Content{Below: below, Seed: seed, Together: MostlyDistinct, lowest: 1}
+// NewContent returns a Content with the bound and the gaps of the earlier models, their seed, and the rule MostlyDistinct.
+func NewContent(below float64, gaps []int, seed uint64) *Content {
+	return &Content{Below: below, Seed: seed, Together: MostlyDistinct, gaps: slices.Sorted(slices.Values(gaps)), lowest: 1}
 }
 
 // Some data have few distinct inputs, so that new records repeat the training records as a matter of course. That is
@@ -54,16 +57,6 @@ func (c *Content) SetHash(number int64, hash uint64) {
 	c.hashes[number] = hash
 }
 
-// Bound returns a position below which neither this plan nor the earlier models have a training record. It is rounded
-// down to two significant digits, because the exact position would identify a record.
-func (c *Content) Bound() float64 {
-	scale := 100.0
-	for c.lowest*scale < 10 && scale < 1e9 {
-		scale *= 10
-	}
-	return min(math.Floor(c.lowest*scale)/scale, c.Below)
-}
-
 // placed is a record with its position, as a fraction of 2⁶⁴.
 type placed struct {
 	position uint64
@@ -80,7 +73,17 @@ func (c *Content) position(r record) float64 {
 }
 
 // mayHold reports whether a record may be held out. A plan without a Content may hold out any record.
-func (c *Content) mayHold(r record) bool { return c == nil || c.Below == 1 || c.position(r) < c.Below }
+func (c *Content) mayHold(r record) bool {
+	if c == nil || c.Below == 1 {
+		return true
+	}
+	position := c.position(r)
+	if position >= c.Below {
+		return false
+	}
+	_, inGap := slices.BinarySearch(c.gaps, cellOf(position))
+	return !inGap
+}
 
 // sort sorts records by their position for a seed, and also returns them with these positions. Copies are sorted by
 // their key, so that the order of the file does not decide which class is held out.
@@ -169,8 +172,12 @@ func (p *Plan) affordable() float64 {
 			allowed++
 		}
 	}
-	wanted := p.Test.Fraction + float64((1-p.Test.Fraction)*p.Validation.Fraction)
-	return min(float64(allowed)/float64(len(p.records))/wanted, 1)
+	return min(float64(allowed)/float64(len(p.records))/p.heldFraction(), 1)
+}
+
+// heldFraction returns the fraction of the records that the test set and the validation set ask for together.
+func (p *Plan) heldFraction() float64 {
+	return p.Test.Fraction + float64((1-p.Test.Fraction)*p.Validation.Fraction)
 }
 
 // lowestGroups holds out whole groups in the order of their positions. It passes over a group that would not bring the

@@ -15,6 +15,7 @@ type draw struct {
 	keys    int      // number of distinct classes, bins, groups or times; every record's key is less than this
 	random  philox.Stream
 	content *Content // nil if the records are drawn by their numbers
+	maxSize int      // the most records that the floor of content may add to the set
 	hold    func(record)
 }
 
@@ -73,8 +74,14 @@ func (d *draw) atRandom(classes bool) {
 	if d.Stratify {
 		quotas = d.apportion(wanted, counts, quotas)
 	}
+
+	reserved, wanted := d.reserve(wanted, counts, quotas)
 	for _, r := range d.records {
-		if wanted > 0 && quotas[r.key] > 0 && d.content.mayHold(r) {
+		switch {
+		case reserved[r.key] > 0 && d.content.isBelowFloor(r):
+			d.hold(r)
+			reserved[r.key]--
+		case wanted > 0 && quotas[r.key] > 0 && d.content.mayHold(r):
 			d.hold(r)
 			wanted--
 			quotas[r.key]--
@@ -105,7 +112,7 @@ func (d *draw) randomFold() {
 // apportion divides the wanted number of held-out records among the classes or bins, in proportion to their sizes. It
 // uses the largest remainder method, and gives no class or bin more than its limit.
 func (d *draw) apportion(wanted int, counts, limits []int) []int {
-	n, left := len(d.records), wanted
+	n, left := sum(counts), wanted
 	quotas, order := make([]int, d.keys), make([]int, d.keys)
 	for key, count := range counts {
 		quotas[key], order[key] = min(count*wanted/n, limits[key]), key

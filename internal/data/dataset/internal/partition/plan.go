@@ -161,6 +161,9 @@ func (p *Plan) Draw() {
 	if p.Content != nil && p.Key != ByGroup {
 		p.settleCopies()
 	}
+	if p.Content != nil {
+		p.Content.floor = 0 // An earlier call has left the floor of its last set.
+	}
 	d.records = p.records
 	affordable := p.affordable()
 
@@ -169,7 +172,16 @@ func (p *Plan) Draw() {
 			continue
 		}
 		role := []Role{InTest, InValidation}[i]
+		asked := h
 		h.Fraction *= affordable
+		if role == InTest && !p.Validation.IsZero() {
+			p.Content.raiseFloor(asked.Fraction, h.Seed)
+			d.maxSize = h.size(len(d.records)) // Leave the validation set its part of the records that may be held out.
+		} else {
+			p.Content.raiseFloor(p.heldFraction(), h.Seed)
+			d.maxSize = asked.size(len(d.records))
+		}
+
 		d.Holdout, d.random = h, philox.New(h.Seed, splitPurpose+philox.Purpose(i), 3, 0, 0)
 		d.hold = func(r record) { roles[r.number] = role }
 		switch p.Key {
@@ -190,10 +202,8 @@ func (p *Plan) Draw() {
 		})
 	}
 	sizes[InTraining] += len(d.records)
-	if c := p.Content; c != nil {
-		for _, r := range d.records {
-			c.lowest = min(c.lowest, c.position(r))
-		}
+	if p.Content != nil {
+		p.Content.noteTraining(d.records)
 	}
 	p.records, p.names, p.values = p.records[:0], nil, nil
 }
