@@ -35,6 +35,7 @@ func TestWarnings(t *testing.T) {
 			"data.columns.x: t.csv: counts the rows"},
 		{"id", "shop_id,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", 9000+square(i), 'a'+i%3, square(i+5)) }, nil,
 			"data.columns.shop_id: t.csv: looks like an id"},
+		{"a scale is no id", "PID,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", square(i)%7, 'a'+i%3, square(i+5)) }, nil, ""},
 		{"names", "x,town,y", func(i int) string { return fmt.Sprintf("%d,town %d,%d", square(i), i, square(i+5)) }, nil,
 			"data.columns.town: t.csv: has 60 categories in 60 rows"},
 		{"copy of the target", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%[1]d", square(i), 'a'+i%3) }, nil,

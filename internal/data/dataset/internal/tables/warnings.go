@@ -223,6 +223,10 @@ func (w *warner) warnUnlisted() {
 	}
 }
 
+// minIDRange is the least range of integers that may be ids. A column with a smaller range is more likely a scale, such
+// as a party identification "PID" from 0 to 6.
+const minIDRange = 20
+
 // idName matches the names of identifier columns, such as "id", "user_id" and "orderID".
 var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
 
@@ -253,7 +257,7 @@ func (w *warner) warnInput(col *csvColumn) {
 	case len(w.targets) == 0:
 	case number && !col.Uneven && col.Present >= core.MinRows:
 		w.warnOf(finding.Useless, field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
-	case number && !col.Fraction && idName.MatchString(col.Name):
+	case number && !col.Fraction && col.Max-col.Min >= minIDRange && idName.MatchString(col.Name):
 		w.warnOf(finding.Useless, field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
 	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
 		w.warnOf(finding.Useless, field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
