@@ -170,6 +170,43 @@ func TestChangedTableIsTestedOnUnseenGroups(t *testing.T) {
 	}
 }
 
+func TestManySmallClassesCanBeContinued(t *testing.T) {
+	// A third of the rows have a class of their own, so some rows with low hashes must be trained on.
+	table := func(seed uint64) (rows []string) {
+		for i, row := range measurements(seed, 600) {
+			class := i % 40
+			if i%3 == 0 {
+				class = 40 + i
+			}
+			rows = append(rows, fmt.Sprintf("%s,c%d", row[:strings.LastIndex(row, ",")], class))
+		}
+		return rows
+	}
+	root := t.TempDir()
+	first, err := resolveTable(t, root, automaticTable, "a,b,y", table(1), "data.columns.y=category")
+	noError(t, err)
+	if len(first.Train.Manifest.Fit.Unseen.Gaps) == 0 {
+		t.Fatal("the first model has no gaps, so the test does not check them")
+	}
+	trainTo(t, first, 1, "first.safetensors")
+	trained := valuesBySplit(t, first, "a")[shard.Train]
+
+	// The old rows come back with other labels, between new rows.
+	rows := slices.Concat(table(2), table(1))
+	for i := range rows {
+		rows[i] = fmt.Sprintf("%s,c%d", rows[i][:strings.LastIndex(rows[i], ",")], i%40)
+	}
+	second, err := resolveTable(t, root, continuedTable, "a,b,y", rows)
+	noError(t, err)
+	wantUntrained(t, second, trained)
+	wantStable(t, second)
+	for _, text := range []string{"may have been trained on", "the test set has only"} {
+		if warned := warningsOf(second, text); warned != nil {
+			t.Errorf("warnings about %v: %s", warned, text)
+		}
+	}
+}
+
 func TestTableWithoutUnseenRowsIsRefused(t *testing.T) {
 	root, rows := t.TempDir(), measurements(1, 200)
 	first, err := resolveTable(t, root, automaticTable, "a,b,y", rows)
