@@ -192,7 +192,7 @@ type Result struct {
 }
 
 // Job resolves a job: it fills in every setting that the job does not specify.
-func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, error) {
+func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (_ *Result, err error) {
 	if err := RefuseAllMachines(spec); err != nil {
 		return nil, err
 	}
@@ -207,6 +207,7 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, er
 		return nil, err
 	}
 	r.given = r.spec
+	defer func() { err = r.explainMissingInputs(err) }()
 
 	if spec.Auto != nil {
 		progress.Report(ctx, "choosing a model for the training data", 0, 0)

@@ -2,9 +2,11 @@ package resolve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
@@ -12,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -38,6 +41,25 @@ func (r *resolver) checkTypedColumns(train *dataset.Part) error {
 		}
 	}
 	return nil
+}
+
+// explainMissingInputs adds a remedy to errors about columns that the start model reads, but the data lack. The user did
+// not name these columns, so the error alone would not show why they are needed.
+func (r *resolver) explainMissingInputs(err error) error {
+	problems, ok := errors.AsType[job.Problems](err)
+	if !ok || r.start == nil || r.start.Data == nil {
+		return err
+	}
+
+	for i, p := range problems {
+		isColumn := func(c shard.Column) bool { return c.Name == p.Finding.Column }
+		isRead := strings.HasPrefix(p.Finding.Field, "data.inputs") && !r.given.Has("data.inputs") ||
+			slices.ContainsFunc(r.start.Data.Fit.Columns, isColumn)
+		if p.Finding.Kind == finding.NoColumn && isRead {
+			problems[i].Message += fmt.Sprintf("; %s reads this column, so add it to the data, or train a new model without it", r.spec.Start.Weights)
+		}
+	}
+	return err
 }
 
 // splitColumns returns the columns by which the job orders, groups or splits its rows.
@@ -69,7 +91,13 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 		return nil
 	}
 
-	table, err := dataset.Profile(ctx, withoutTypes(Data(r.spec, r.root), ignored), r.root)
+	data := withoutTypes(Data(r.spec, r.root), ignored)
+	table, err := dataset.Profile(ctx, data, r.root)
+	if o, isTable := data.Options.(*dataset.CSV); isTable && err == nil {
+		// A new model would choose its own inputs, and would also ignore the columns that fail this review.
+		o.Inputs = nil
+		err = dataset.ReviewPhrases(ctx, data, r.root, table)
+	}
 	if err != nil { // The job's data are readable, so do not fail the job for the sake of a warning.
 		return nil
 	}

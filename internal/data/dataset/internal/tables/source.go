@@ -74,10 +74,13 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	o := s.opts
 	var errs core.Errors
 	index := rows.Index()
+	reported := map[string]bool{} // Several fields of a job may mention the same column.
 	unknown := func(path, name string) {
-		if _, found := index[name]; found {
+		if _, found := index[name]; found || reported[name] {
 			return
 		}
+		reported[name] = true
+
 		e := &core.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s", cmp.Or(rows.FileName(), s.Files.Path), name, suggest.DidYouMean(name, rows.Names))}
 		if len(errs) == 0 {
 			e.Msg += "; its columns are " + wording.ClipList(rows.Names) + headerRemedy(rows, name)
