@@ -117,6 +117,9 @@ type mapped struct {
 
 func (m *mapped) Checksum() uint32 { return m.from.Stream.Checksum() }
 
+// LoadsWhole marks a stream whose Pieces needs memory for the whole tensor, so that callers avoid reading many at once.
+func (*mapped) LoadsWhole() {}
+
 func (m *mapped) Pieces(n int, each func([]float32, []uint16) error) error {
 	t, err := m.from.Load()
 	if err != nil {
