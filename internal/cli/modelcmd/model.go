@@ -91,7 +91,7 @@ func (s *split) Set(name string) error {
 // addCompute adds the flags for the number of threads and the numeric precision of inference.
 func (u *modelUse) addCompute(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&u.threads, "threads", 0, "compute threads (default: all cores)")
-	cmd.Flags().Var((*precision)(&u.precision), "precision", "float32, or int8 for less memory; by default as the model was trained")
+	cmd.Flags().Var((*precision)(&u.precision), "precision", "float32, or int8 for less memory; by default as the model was evaluated in training")
 }
 
 func (u *modelUse) options() model.Options {
