@@ -120,7 +120,7 @@ def prepare(lockstep: str) -> None:
 def seconds(action: Callable[..., object], *arguments: Any) -> float:
     """Return the median duration of an action. It runs for at least half a second, and three times unless it is slow."""
     times: list[float] = []
-    while sum(times) < 0.5 or len(times) < 3 and min(times) < 2.5:
+    while sum(times) < 0.5 or len(times) < 3 and sum(times) < 2.5:
         began = time.perf_counter()
         action(*arguments)
         times.append(time.perf_counter() - began)
