@@ -41,14 +41,22 @@ func TestWhichClassifiersAreCalibrated(t *testing.T) {
 }
 
 func TestCalibrationCountsItsCopyOfTheWeights(t *testing.T) {
-	j, err := prepareFineTuning(t, textsAndModel(t), fineTuning, "model.mode=frozen")
-	if err != nil {
-		t.Fatal(err)
-	}
-	with, advice := j.Memory(1), j.MemoryAdvice()
-	j.Spec.Calibrate = false
-	if more := with - j.Memory(1); more < float64(4*(j.Plan.Parameters()-j.Plan.Trained())) || !strings.Contains(advice, "calibrate=false") {
-		t.Errorf("calibration adds %v bytes, and the advice is %q", more, advice)
+	// A job that trains only its head calibrates from the features that it already has, and so needs no copy.
+	for mode, needsCopy := range map[string]bool{"lora": true, "frozen": false} {
+		j, err := prepareFineTuning(t, textsAndModel(t), fineTuning, "model.mode="+mode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		with, advice := j.Memory(1), j.MemoryAdvice()
+		j.Spec.Calibrate = false
+
+		more := with - j.Memory(1)
+		if counted := more >= float64(4*(j.Plan.Parameters()-j.Plan.Trained())); counted != needsCopy {
+			t.Errorf("%s: calibration adds %v bytes", mode, more)
+		}
+		if strings.Contains(advice, "calibrate=false") != needsCopy {
+			t.Errorf("%s: the advice is %q", mode, advice)
+		}
 	}
 }
 
