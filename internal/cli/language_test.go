@@ -24,8 +24,8 @@ import (
 func tinyLanguageModel(t *testing.T, family string) {
 	t.Helper()
 	dir := t.TempDir()
-	for _, from := range []string{"pretrained/testdata/" + family, "dataset/testdata/letters"} {
-		if err := os.CopyFS(filepath.Join(dir, "base"), os.DirFS("../../pkg/"+from)); err != nil {
+	for _, from := range []string{"models/pretrained/testdata/" + family, "data/dataset/testdata/letters"} {
+		if err := os.CopyFS(filepath.Join(dir, "base"), os.DirFS("../"+from)); err != nil {
 			t.Fatal(err)
 		}
 	}

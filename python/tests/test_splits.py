@@ -38,8 +38,8 @@ CASES = list(itertools.product(TABLE["forms"], TABLE["kinds"]) if os.environ.get
 
 @pytest.mark.parametrize(("form", "kind"), CASES, ids=lambda x: x["name"])
 def test_splits(form: dict[str, Any], kind: dict[str, Any]) -> None:
-    for part in ("pretrained/testdata/qwen2", "dataset/testdata/letters"):
-        shutil.copytree(ROOT / "pkg" / part, "base", dirs_exist_ok=True)
+    for part in ("models/pretrained/testdata/qwen2", "data/dataset/testdata/letters"):
+        shutil.copytree(ROOT / "internal" / part, "base", dirs_exist_ok=True)
     for names in (*form["splits"].values(), form.get("others", [])):
         for name in names:
             write(Path("d", name + kind["extension"]), kind.get("text"))

@@ -105,7 +105,7 @@ func TestNewTablesAsSaved(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer set.Close()
-			if diff := cmp.Diff(want, all(t, set), cmpopts.IgnoreFields(nn.Batch{}, "Y", "Targets")); diff != "" {
+			if diff := cmp.Diff(want, all(t, set), cmpopts.IgnoreFields(nn.Batch{}, "Targets")); diff != "" {
 				t.Errorf("records (-plain +saved):\n%s", diff)
 			}
 		})

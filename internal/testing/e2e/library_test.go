@@ -51,8 +51,8 @@ func TestLibraryTakesLocalSteps(t *testing.T) {
 func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
 	tier.From(t, tier.All)
 	llama := t.TempDir()
-	for _, from := range []string{"pretrained/testdata/llama", "dataset/testdata/letters"} {
-		noError(t, os.CopyFS(llama, os.DirFS("../../../pkg/"+from)))
+	for _, from := range []string{"models/pretrained/testdata/llama", "data/dataset/testdata/letters"} {
+		noError(t, os.CopyFS(llama, os.DirFS("../../"+from)))
 	}
 	hubtest.Serve(t, map[string]string{
 		"sentence-transformers/all-MiniLM-L6-v2": hubtest.Folder(t, "bert"),

@@ -48,8 +48,8 @@ func TestQuickstart(t *testing.T) {
 // quickstartStandIns makes the folders of the machines, and replaces all that they would download.
 func quickstartStandIns(t *testing.T, dir string) {
 	model := t.TempDir()
-	for _, from := range []string{"pretrained/testdata/llama", "dataset/testdata/letters"} {
-		noError(t, os.CopyFS(model, os.DirFS(filepath.Join("..", "..", "..", "pkg", from))))
+	for _, from := range []string{"models/pretrained/testdata/llama", "data/dataset/testdata/letters"} {
+		noError(t, os.CopyFS(model, os.DirFS(filepath.Join("..", "..", from))))
 	}
 	hubtest.Edit(t, model, "config.json", map[string]any{"max_position_embeddings": 512})
 	hubtest.Serve(t, map[string]string{"HuggingFaceTB/SmolLM2-135M-Instruct": model})

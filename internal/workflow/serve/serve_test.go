@@ -33,8 +33,8 @@ const (
 // chatModel returns the folder of a random language model with a token per letter.
 func chatModel(t *testing.T) string {
 	dir := t.TempDir()
-	for _, from := range []string{"pretrained/testdata/qwen2", "dataset/testdata/letters"} {
-		must(t, os.CopyFS(dir, os.DirFS("../../../pkg/"+from)))
+	for _, from := range []string{"models/pretrained/testdata/qwen2", "data/dataset/testdata/letters"} {
+		must(t, os.CopyFS(dir, os.DirFS("../../"+from)))
 	}
 	return dir
 }

@@ -16,7 +16,7 @@ from huggingface_hub import hf_hub_download
 from PIL import Image
 
 TEXT_MODELS = ["FacebookAI/roberta-base", "FacebookAI/xlm-roberta-base", "sentence-transformers/all-mpnet-base-v2", "answerdotai/ModernBERT-base"]
-IMAGE_MODEL, PHOTO = "facebook/dinov2-small", Path(__file__).parents[2] / "pretrained/testdata/photo.png"
+IMAGE_MODEL, PHOTO = "facebook/dinov2-small", Path(__file__).parents[3] / "internal/models/pretrained/testdata/photo.png"
 TEXTS = ["Où est le café, 東京?", "A <pad> or [PAD] within<pad><pad> a text", "One two three four five six. " * 11 + "Beyond a local window."]
 
 

@@ -29,7 +29,7 @@ from sentence_transformers.sentence_transformer.modules import (
 )
 from transformers import BertForSequenceClassification, BertTokenizer
 
-BERT = Path(__file__).parents[2] / "pretrained/testdata/bert"
+BERT = Path(__file__).parents[3] / "internal/models/pretrained/testdata/bert"
 PROMPTS = {"query": "w4 w5 ", "document": "w6 "}
 TEXT = "w7 w8 w9"
 Row = dict[str, Any]

@@ -20,9 +20,9 @@ import tritonclient.http as triton
 from tritonclient.utils import InferenceServerException, np_to_triton_dtype
 
 LOCKSTEP = os.environ["LOCKSTEP"]
-PKG = Path(__file__).resolve().parents[5] / "pkg"
-MODELS = PKG / "model/testdata"
-PRETRAINED = PKG / "pretrained/testdata"
+ROOT = Path(__file__).resolve().parents[5]
+MODELS = ROOT / "pkg/model/testdata"
+PRETRAINED = ROOT / "internal/models/pretrained/testdata"
 TOKEN = "0123456789abcdef"
 
 
@@ -47,7 +47,7 @@ def run(*args: object, stdin: str = "") -> list[dict[str, Any]]:
 
 def with_tokenizer(family: str, folder: Path) -> Path:
     shutil.copytree(PRETRAINED / family, folder)
-    shutil.copytree(PKG / "dataset/testdata/letters", folder, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "internal/data/dataset/testdata/letters", folder, dirs_exist_ok=True)
     return folder
 
 
