@@ -32,6 +32,7 @@ func (j *Job) Cost() cost.Job {
 		work := float64(records*(net.Forward+net.Backward)) + cached
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)
+		c.FloatEvaluation = j.Spec.Net.Int8OnlyInTraining
 		if c.Prefix != (cost.Prefix{}) { // A shared prefix reduces all kinds of work alike.
 			left := (forward + backward) / work
 			c.Int8, c.Mixed, c.Int8Mixed = c.Int8*left, c.Mixed*left, c.Int8Mixed*left

@@ -156,6 +156,15 @@ func TestFrozenProductsInMixedPrecision(t *testing.T) {
 	}
 }
 
+func TestEvaluationInFloat32GetsNoSpeedup(t *testing.T) {
+	j := Job{Lanes: 1, Steps: 1, Forward: 4e9, Backward: 4e9, Evaluation: 8e9, Int8: 0.5, FloatEvaluation: true}
+	workers := []Worker{{Speed: 1e9, Int8Speedup: 2}}
+	step := j.Step(workers, Link{}).Seconds()
+	if evaluation := j.Seconds(workers, Link{}) - step; math.Abs(step-6) > 1e-6 || math.Abs(evaluation-8) > 1e-6 {
+		t.Errorf("the step takes %g s and the evaluation %g s, want 6 and 8", step, evaluation)
+	}
+}
+
 func TestBucketSize(t *testing.T) {
 	for elements, want := range map[int]int{0: 1 << 15, 270_000: 1 << 15, 1 << 20: 1 << 17, 1<<20 - 8: 1 << 16, 11_000_000: 1 << 18, 4_000_000_000: 1 << 18} {
 		if got := BucketSize(elements); got != want {

@@ -57,6 +57,8 @@ type Job struct {
 	Int8      float64 `json:"int8,omitempty"`
 	Int8Mixed float64 `json:"int8_mixed,omitempty"`
 	Mixed     float64 `json:"mixed,omitempty"`
+	// FloatEvaluation means that the Int8 and Int8Mixed work also runs in float32 during evaluation.
+	FloatEvaluation bool `json:"float_evaluation,omitzero" log:"8"`
 	// LongestLane is the ratio of the work in a step's longest lane (batch slice) to the work in an average lane. It
 	// exceeds 1 if records differ in length. 0 means 1.
 	LongestLane float64 `json:"longest_lane,omitempty"`

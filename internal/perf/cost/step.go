@@ -145,7 +145,12 @@ func (j Job) Seconds(workers []Worker, link Link) float64 {
 	if s.Compute == 0 {
 		return 0
 	}
-	evaluation := j.Evaluation * workers[0].relativeTime(j.Int8+j.Int8Mixed, 0, 0) / workers[0].relativeTime(j.Int8, j.Int8Mixed, j.Mixed)
+
+	quantized := j.Int8 + j.Int8Mixed
+	if j.FloatEvaluation {
+		quantized = 0
+	}
+	evaluation := j.Evaluation * workers[0].relativeTime(quantized, 0, 0) / workers[0].relativeTime(j.Int8, j.Int8Mixed, j.Mixed)
 	return float64(float64(j.Steps)*s.Seconds()) + evaluation*s.Compute/(j.Forward+j.Backward)
 }
 
