@@ -16,9 +16,9 @@ const (
 	maxTexts = 64
 	// maxPositions is the largest number of tokens that DecodeAll processes in one forward pass.
 	maxPositions = 128
-	// spareTokens is the number of extra tokens for which a KV cache gets capacity each time it grows. Caches grow
-	// gradually because most answers end long before their limit.
-	spareTokens = 32
+	// spareTokens is the largest number of extra tokens for which a KV cache gets capacity each time it grows. Caches
+	// grow gradually because most answers end long before their limit.
+	spareTokens = 64
 )
 
 // Prompt is a text for DecodeAll to continue. It must have at least one token. Limit is the largest number of tokens to
@@ -129,7 +129,7 @@ func (b *batchDecoder) pass(ends []int32) error {
 	for i, room := 0, b.exec.Mem.Chunk; i < len(b.texts) && room > 0; i++ {
 		t := &b.texts[i]
 		if needed := t.cache.Length + len(t.unread); needed > t.capacity {
-			t.capacity = needed + spareTokens
+			t.capacity = needed + min(spareTokens, t.limit-len(b.results[t.number])-1)
 			t.cache = t.cache.Resized(t.capacity)
 		}
 		n := min(len(t.unread), room, exec.PrefillChunk)

@@ -1,10 +1,12 @@
 package nn
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // With a cache, in buffers that other layers have used, every token has the output of a pass over the
@@ -51,5 +53,72 @@ func TestKVCacheChangesNoBit(t *testing.T) {
 		if _, err := d.exec.Extend(d.cache, text[:1]); err == nil {
 			t.Errorf("prompt of %d: a full cache took another token", prompt)
 		}
+	}
+}
+
+// Texts of different lengths share each pass, in which some read a prompt and others a single token. Their outputs are
+// those of a pass over each whole text, with and without the adapters.
+func TestJoinedTextsChangeNoBit(t *testing.T) {
+	const length, tokens = 48, 11
+	spec := classSpec(1, layers(l("embedding", "dim", 8, "lr_factor", 0.0), l("dense", "units", 80, "lora_rank", 2),
+		l("dot_product_attention", "heads", 6, "kv_heads", 2, "causal", true, "rope_theta", 50), l("dense", "units", 40, "lora_rank", 2),
+		l("dot_product_attention", "heads", 3, "kv_heads", 1, "causal", true, "window", 9), l("dense", "units", tokens, "lora_rank", 2)))
+	tuned := initialParameters(t, mustPlan(t, spec, languageInput(length, tokens, true)))
+	for _, w := range tuned.Tensors() {
+		for i := range w.F32 {
+			w.F32[i] += float32(i%5-2) / 16
+		}
+	}
+	start := tuned.WithoutLoRA()
+	if start == nil {
+		t.Fatal("the model trains more than its adapters")
+	}
+
+	for _, isa := range tensor.ISAs() {
+		eng := newEngineOf(t, tensor.Config{ISA: isa, Threads: 3})
+		for name, params := range map[string]*Parameters{"tuned": tuned, "start": start} {
+			t.Run(fmt.Sprint(isa, " ", name), func(t *testing.T) { checkJoinedTexts(t, eng, params, length, tokens) })
+		}
+	}
+}
+
+// checkJoinedTexts extends three texts together, by one, two and three tokens per pass.
+func checkJoinedTexts(t *testing.T, eng *tensor.Engine, params *Parameters, length, tokens int) {
+	e, err := NewExecutor(eng, params, 1, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := newBatchDecoder(eng, params, []Prompt{{Tokens: []int32{0}, Limit: length}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var texts [3][]int32
+	var wants [3][]float32
+	parts := make([]exec.Part, len(texts))
+	for i := range texts {
+		for j := range length {
+			texts[i] = append(texts[i], int32((i+j*j/3)%tokens))
+		}
+		whole, err := e.Predict(&Batch{Inputs: []Column{{I32: texts[i], Offsets: []int{0, length}}}}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wants[i] = slices.Clone(whole)
+		parts[i] = exec.Part{Cache: b.prefix.Resized(length), Last: true}
+	}
+
+	// A text leaves the batch when it is complete, which happens to the last one first.
+	for len(parts) > 0 {
+		for i, part := range parts {
+			parts[i].Tokens = texts[i][part.Cache.Length:][:i+1]
+		}
+		b.exec.ExtendAll(parts)
+		for i, part := range parts {
+			if want := wants[i][(part.Cache.Length-1)*tokens:][:tokens]; !slices.Equal(part.Output, want) {
+				t.Fatalf("text %d, token %d: output %v, want %v", i, part.Cache.Length, part.Output, want)
+			}
+		}
+		parts = slices.DeleteFunc(parts, func(p exec.Part) bool { return p.Cache.Length == length })
 	}
 }

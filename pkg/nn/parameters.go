@@ -82,6 +82,7 @@ func (s *Parameters) WithoutLoRA() *Parameters {
 	if !found {
 		return nil
 	}
+	store.ZeroAdapters = true
 	return &Parameters{&store, s.of}
 }
 

@@ -53,6 +53,7 @@ func calls(e *Engine) map[string]call {
 		"GemmBatch":                    {args: []any{f32(12), f32(16), f32(24), product, 2, 6, 8, 12}},
 		"GemmCausal":                   {args: []any{f32(6), f32(8), f32(12), Gemm{M: 2, N: 3, K: 4}, Causal{}}},
 		"CopyScaledStrided":            {args: []any{row(3), row(3), float32(2), 2, 3, 0}},
+		"PrefetchStrided":              {args: []any{row(3), 2, 3}},
 		"RotateStrided":                {args: []any{row(6), row(3), row(3), 2, 3}},
 		"Pack":                         {args: []any{&Packed{}, f32(12), Gemm{N: 3, K: 4}}},
 		"GemmPacked":                   {args: []any{f32(6), f32(8), packed, product}},

@@ -19,6 +19,14 @@ func (e *Engine) CopyScaledStrided(dst, x Strided, alpha float32, rows, n, ahead
 	e.k.opRowsCopyScaled(t)
 }
 
+// PrefetchStrided starts to load the first n elements of each row of x into the L2 cache of the calling thread.
+func (e *Engine) PrefetchStrided(x Strided, rows, n int) {
+	checkRows("PrefetchStrided", rows, n, x)
+	if n > 0 {
+		e.pool.workers[0].prefetchRows(x, interval{0, rows}, n)
+	}
+}
+
 // RotateStrided rotates points of the plane in place, as rotary position embeddings do. Each row of xy holds n
 // coordinates x, followed by n coordinates y. They become x*cos - y*sin and y*cos + x*sin, with rounded products.
 func (e *Engine) RotateStrided(xy, cos, sin Strided, rows, n int) {

@@ -17,7 +17,7 @@ func productSweeps() []sweep {
 			sweepGemmBatch(c, g, 2+c.r.IntN(6), 15+c.r.IntN(3))
 		}},
 		{[]string{"GemmCausal"}, 200, sweepGemmCausal},
-		{[]string{"CopyScaledStrided", "RotateStrided"}, 120, sweepHeadRows},
+		{[]string{"CopyScaledStrided", "RotateStrided", "PrefetchStrided"}, 120, sweepHeadRows},
 		{[]string{"GemmLanes"}, 400, func(c *trial) { sweepGemmLanes(c, c.lanesProduct()) }},
 		{[]string{"ColSumLanes"}, 120, func(c *trial) { sweepColumns(c, false) }},
 		{[]string{"ColDotLanes"}, 120, func(c *trial) { sweepColumns(c, true) }},

@@ -43,6 +43,7 @@ func sweepHeadRows(c *trial) {
 	s.checkCells("copy", dst.X, dst, 1, 1, func(row, _, i int) num { return exact(x.X[row*x.Step+i]).mul(exact(-1.5)) })
 
 	xy, cos, sin := s.matrix(2, c.out), s.before(), s.before()
+	c.e.PrefetchStrided(xy.of(0), s.rows, s.n) // Prefetching must not change anything.
 	c.batch(s.rows, func(a, b int) { c.e.RotateStrided(xy.of(a), cos.of(a), sin.of(a), b-a, s.n) })
 	was := c.was(xy.X)
 	s.checkCells("rotated", xy.X, xy, 2, 3, func(row, half, i int) num {

@@ -69,9 +69,10 @@ type Part struct {
 type joined struct {
 	parts   []Part
 	tokens  []int32
-	wanted  []float32   // per position: 1 if its output is needed, and otherwise 0
-	x       [][]float32 // the inputs of the current layer, for all texts together
-	offsets [2]int
+	wanted  []float32     // per position: 1 if its output is needed, and otherwise 0
+	x       [][]float32   // the inputs of the current layer, for all texts together
+	caches  []layer.Cache // the current layer's part of each text's cache
+	offsets []int
 }
 
 // ExtendAll appends tokens to several texts in one forward pass, so that the weights are read only once. The output for
@@ -103,12 +104,24 @@ func (e *Executor) ExtendAll(parts []Part) {
 	}
 }
 
-// forward runs a layer that mixes positions, such as attention, separately for each text, using that text's KV cache.
+// forward runs a layer that mixes positions, using each text's KV cache. Attention gets all texts as the records of one
+// call, so that the threads can divide them. Other layers run separately for each text.
 func (j *joined) forward(p *Pass) {
 	v := p.view()
+	j.caches, j.offsets = j.caches[:0], append(j.offsets[:0], 0)
+	for i, part := range j.parts {
+		j.caches = append(j.caches, layer.Cache{Past: part.Cache.Length, Data: part.Cache.layers[p.index]})
+		j.offsets = append(j.offsets, j.offsets[i]+len(part.Tokens))
+	}
+	if _, ok := p.N.Layer.(layer.SDPA); ok {
+		v.Rows, v.Offsets, v.Caches = len(j.parts), j.offsets, j.caches
+		p.N.Layer.Forward(&p.Pass)
+		return
+	}
+
 	y, from := v.Y, 0
 	j.x = append(j.x[:0], v.Node.X...)
-	for _, part := range j.parts {
+	for text, part := range j.parts {
 		n := len(part.Tokens)
 		own := func(all []float32) []float32 {
 			width := len(all) / len(j.tokens)
@@ -118,7 +131,7 @@ func (j *joined) forward(p *Pass) {
 			v.Node.X[i] = own(x)
 		}
 		j.offsets[1] = n
-		v.Y, v.Offsets, v.Past, v.Cache = own(y), j.offsets[:], part.Cache.Length, part.Cache.layers[p.index]
+		v.Y, v.Offsets, v.Caches = own(y), j.offsets[:2], j.caches[text:text+1]
 		p.N.Layer.Forward(&p.Pass)
 		from += n
 	}

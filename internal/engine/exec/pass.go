@@ -98,6 +98,8 @@ func (p *Pass) setRows(of *graph.Value) {
 	if e.Plan.Spec.Int8OnlyInTraining && !e.Cache.readsTraining(p) && v.Room.WatchInput == nil {
 		v.Int8 = e.noInt8
 	}
+	// Adding a zero update can change the sign of a zero, which does not affect the choice of a token.
+	v.SkipAdapters = p.Params.ZeroAdapters && p.texts != nil
 	v.Packed, v.Outliers = p.Params.Packed, p.Params.Outliers
 	v.Engine, v.Share = e.Eng, nil
 	if e.Back != nil {

@@ -100,11 +100,13 @@ func (s *Sampler) penalize(y []float32) []float32 {
 func (s *Sampler) choose(y []float32) (int32, error) {
 	likeliest, top := s.First, y[s.First]
 	for i, v := range y[s.First:] {
-		if v > top {
-			likeliest, top = s.First+int32(i), v
-		} else if math.IsNaN(float64(v)) {
+		if v <= top { // Nearly all tokens need only this comparison, which is false for NaN.
+			continue
+		}
+		if math.IsNaN(float64(v)) {
 			return 0, errors.New("the model's output is NaN for a token")
 		}
+		likeliest, top = s.First+int32(i), v
 	}
 	s.y, s.best = y, s.log(top)
 	if math.IsInf(s.best, 0) {

@@ -30,6 +30,9 @@ type Store struct {
 	// other entries are nil.
 	Packed []*tensor.Packed
 
+	// ZeroAdapters means that the matrix B of every LoRA adapter is known to be zero.
+	ZeroAdapters bool
+
 	// Flat and FlatBuffers are the arrays behind Values and Buffers, if a trainer has allocated the store. In Flat, the
 	// trained parameters come first. Frozen parameters that are shared with the plan are not part of it.
 	Flat, FlatBuffers []float32
@@ -72,6 +75,7 @@ func (s *Store) For(plan *Plan) (*Store, error) {
 		copy(other.Int8, s.Int8)
 		copy(other.Outliers, s.Outliers)
 		copy(other.Packed, s.Packed)
+		other.ZeroAdapters = s.ZeroAdapters
 	}
 	return other, err
 }

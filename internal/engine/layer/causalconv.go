@@ -95,7 +95,7 @@ func (b *causalConvBatch) Run(eng *tensor.Engine, i int) {
 		if b.back {
 			f.backward(from(b.p.DX(0)), from(b.p.DY()), from(b.p.X(0)), length, b.dw != nil)
 		} else {
-			f.forward(from(b.p.Y()), from(b.p.X(0)), from(b.p.v.Cache), length, b.p.past())
+			f.forward(from(b.p.Y()), from(b.p.X(0)), from(b.p.cache(r).Data), length, b.p.cache(r).Past)
 		}
 	}
 	if b.dw != nil {

@@ -88,10 +88,10 @@ func (h *deltaHead) allocate() {
 	const c = deltaChunk
 	scratch, size := h.eng.Scratch(h.Scratch(h.n, h.back)), h.memorySize()
 	h.free = scratch
-	if h.p.v.Cache != nil {
-		h.free = h.p.v.Cache[h.head*size:]
+	if cache := h.p.cache(0).Data; cache != nil {
+		h.free = cache[h.head*size:]
 	}
-	if h.p.past() == 0 {
+	if h.p.cache(0).Past == 0 {
 		clear(h.free[:size])
 	}
 	h.take(h.keyWidth*h.valueWidth, &h.s)
@@ -144,7 +144,7 @@ func (h *deltaHead) norm() tensor.RootNorm {
 // seek selects the rows to compute next. They run from position i of the record to the end of its chunk, or to the end
 // of the record.
 func (h *deltaHead) seek(i int) {
-	h.at, h.lo = h.first+i, (h.p.past()+i)%deltaChunk
+	h.at, h.lo = h.first+i, (h.p.cache(0).Past+i)%deltaChunk
 	h.hi = min(deltaChunk, h.lo+h.n-i)
 }
 

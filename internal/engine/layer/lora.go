@@ -85,6 +85,11 @@ func (l LoRA) input(p *Pass) (x, mask []float32) {
 
 // Forward implements Layer.
 func (l LoRA) Forward(p *Pass) {
+	if p.v.SkipAdapters {
+		l.base.Project(p, p.Y(), p.X(0), p.Rows()*l.base.Each)
+		return
+	}
+
 	x, mask := l.input(p)
 	if mask == nil {
 		l.forward(p, p.Param(l.a))

@@ -230,8 +230,13 @@ func (p *Pass) Stream(i int) philox.Stream {
 	return philox.New(p.v.Room.Seed, purpose, b.Epoch+b.EpochOffset, b.Step+b.StepOffset, b.Lanes[i])
 }
 
-// past returns the number of earlier positions that are held in the KV cache and precede the positions of this pass.
-func (p *Pass) past() int { return p.v.Past }
+// cache returns the layer's part of the KV cache of record r. It is the zero value if the pass has no caches.
+func (p *Pass) cache(r int) Cache {
+	if p.v.Caches == nil {
+		return Cache{}
+	}
+	return p.v.Caches[r]
+}
 
 // postpone reports whether the layer may leave its weight gradient for later, because the trainer will call its
 // BackwardWeights method (see Postponer). If postpone returns false, the layer must call BackwardWeights itself. For

@@ -129,7 +129,7 @@ func (l positions) Forward(p *Pass) {
 	if table == nil {
 		table = p.Param(0)
 	}
-	x, y, table := p.X(0), p.Y(), table[(l.offset+p.past())*l.dim:]
+	x, y, table := p.X(0), p.Y(), table[(l.offset+p.cache(0).Past)*l.dim:]
 	for r := range p.Rows() {
 		start, n := p.span(r)
 		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[p.removed(r)*l.dim:][:n*l.dim])

@@ -196,7 +196,6 @@ type sdpaBatch struct {
 	sdpaTensors
 	p       *Pass
 	offsets []int      // offsets holds the record boundaries. It is nil if all records have a fixed length.
-	cached  int        // cached is the number of earlier positions in the KV cache.
 	table   *ropeTable // table holds the cosines and sines of the rotary embeddings. It is nil if the layer has none.
 	tables  ropeTables
 	each    int  // each is the number of key/value heads per task.
@@ -207,18 +206,20 @@ type sdpaBatch struct {
 // run computes the output t.y. If t.dy is set, it computes the input gradients t.dx instead.
 func (l SDPA) run(p *Pass, t sdpaTensors) {
 	b := &p.v.Room.attention
-	b.SDPA, b.sdpaTensors, b.p, b.offsets, b.cached = l, t, p, p.Offsets(), p.past()
+	b.SDPA, b.sdpaTensors, b.p, b.offsets = l, t, p, p.Offsets()
 	// Find the longest record, and estimate the cost of the pass for the thread pool.
-	longest, longestWhole, scores := 0, 0, 0
+	longest, longestWhole, positions, scores := 0, 0, 0, 0
 	for r := range p.Rows() {
 		n := b.start(r+1) - b.start(r)
 		whole := p.removed(r) + n // the length of the record with its shared prefix
 		longest, longestWhole = max(longest, n), max(longestWhole, whole)
+		past := p.cache(r).Past
+		positions = max(positions, past+whole)
 		// Count at least 8 queries, because a record with fewer is memory-bound.
-		scores += max(n, 8) * min(b.cached+l.keysFor(whole), l.blockKeys())
+		scores += max(n, 8) * min(past+l.keysFor(whole), l.blockKeys())
 	}
-	b.table = b.tables.table(l.rope, b.cached+longestWhole)
-	b.joins = l.group() == 1 && !l.biased && l.masks == 0 && l.window == 0 && b.table == nil && len(t.flags) == 0 && p.v.Cache == nil && p.v.Prefix.KV == nil
+	b.table = b.tables.table(l.rope, positions)
+	b.joins = l.group() == 1 && !l.biased && l.masks == 0 && l.window == 0 && b.table == nil && len(t.flags) == 0 && p.v.Caches == nil && p.v.Prefix.KV == nil
 	b.each = b.headsPerTask()
 	work := 2*scores*l.dim() + blockWork*p.Rows()*l.heads
 	if b.split.choose(b, longest, longestWhole) {
@@ -252,7 +253,7 @@ func (b *sdpaBatch) headAt(eng *tensor.Engine, i int) sdpaHead {
 	row := i / b.kvHeads
 	shared := b.p.removed(row)
 	return sdpaHead{sdpaBatch: b, eng: eng, row: row, head: i % b.kvHeads, count: 1, first: b.start(row), n: b.start(row+1) - b.start(row),
-		shared: shared, past: b.cached + shared}
+		shared: shared, past: b.p.cache(row).Past + shared}
 }
 
 // start returns the first position of a record in the batch.

@@ -83,7 +83,7 @@ func (h *sdpaHead) columns() int { return h.count * h.width }
 // gemm computes one matrix product for each of the h.count heads. strides holds the distances between consecutive heads
 // in c, a and b. In causal attention, mask locates the scores that need not be computed or read.
 func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int, mask tensor.Causal) {
-	if h.n > maxJoined && h.fitsCache() {
+	if (h.n > maxJoined || h.p.v.Caches != nil) && h.fitsCache() {
 		h.eng.GemmCausal(c, a, b, g, mask)
 	} else {
 		h.eng.GemmBatch(c, a, b, g, h.count, strides[0], strides[1], strides[2])
@@ -106,7 +106,11 @@ func (h *sdpaHead) causal(b queryBlock, read bool) tensor.Causal {
 // allocate carves the head's buffers out of the engine's scratch memory.
 func (h *sdpaHead) allocate() {
 	h.ld = paddedKeys(h.keyCount())
-	keys, block, scores, all := h.Scratch(h.shared+h.n, h.cached)
+	queries := h.shared + h.n
+	if h.decodes() {
+		queries = h.group()
+	}
+	keys, block, scores, all := h.Scratch(queries, h.past-h.shared)
 	free := h.eng.Scratch(h.count * all)
 	take := func(n int) (part []float32) {
 		part, free = free[:h.count*n], free[h.count*n:]
@@ -178,7 +182,7 @@ func (h *sdpaHead) loadKeys() {
 	h.loadPrefix()
 	h.load(h.k[h.shared*h.width:], 1, operandK, h.head, 0, h.keysFor(h.n))
 	h.load(h.v[h.shared*h.width:], 1, operandV, h.head, 0, h.keysFor(h.n))
-	if h.p.v.Cache == nil {
+	if h.p.v.Caches == nil {
 		h.transpose(h.kT, h.k)
 		return
 	}
@@ -339,6 +343,11 @@ func (h *sdpaHead) run() {
 	h.allocate()
 	h.loadKeys()
 	h.savePrefix()
+	if h.decodes() {
+		h.forwardToken()
+		h.evict()
+		return
+	}
 	// The query blocks accumulate into the gradients of the keys, the values, the bias and the mask, so initialize
 	// those first.
 	if h.dy != nil {
@@ -364,7 +373,7 @@ func (h *sdpaHead) run() {
 	if h.dy != nil {
 		h.storeKeyGradients(0, h.keyCount())
 	}
-	if h.p.v.Cache != nil {
+	if h.p.v.Caches != nil {
 		h.evict()
 	}
 }

@@ -46,7 +46,7 @@ func (s *sdpaSplit) choose(b *sdpaBatch, longest, whole int) bool {
 	s.b, s.cuts = b, threads/heads
 	s.longest, s.whole = longest, whole
 	switch {
-	case b.p.v.Cache != nil, b.biased && b.dx[biasInput] != nil, b.masks > 0 && b.dx[b.maskInput()] != nil:
+	case b.p.v.Caches != nil, b.biased && b.dx[biasInput] != nil, b.masks > 0 && b.dx[b.maskInput()] != nil:
 		return false // Different query blocks would write to the same memory, so they cannot run in parallel.
 	// In this forward pass, the heads do not divide evenly among the threads, so some threads would be idle at the end.
 	// Split the heads into smaller tasks.

@@ -1,6 +1,10 @@
 package layer
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // keyAlignment is the alignment of the first key that a query block attends to. With aligned starts, a key always lands
 // in the same partial sum of the softmax, whichever block reads it. Results with and without a KV cache are therefore
@@ -69,8 +73,9 @@ func (l SDPA) Resized(cache []float32, positions int) []float32 {
 
 // cache returns this head's transposed keys and its values in the KV cache.
 func (h *sdpaHead) cache() (kT, v []float32) {
-	size := len(h.p.v.Cache) / h.kvHeads
-	both := h.p.v.Cache[h.head*size:][:size]
+	all := h.p.cache(h.row).Data
+	size := len(all) / h.kvHeads
+	both := all[h.head*size:][:size]
 	return both[:size/2], both[size/2:]
 }
 
@@ -80,6 +85,12 @@ func (h *sdpaHead) appendToCache() {
 	kT, v := h.cache()
 	h.ld, h.base = len(kT)/h.width, h.firstKey(h.past)
 	w, at := h.width, h.past-h.base
+	// The KV caches of a model come from memory for every token, and the kernels would wait for each row in turn.
+	if h.fitsCache() {
+		h.eng.PrefetchStrided(tensor.Strided{X: kT, Step: h.ld}, w, at+h.n)
+		h.eng.PrefetchStrided(tensor.Strided{X: v, Step: len(v)}, 1, (at+h.n)*w)
+	}
+
 	for t := range h.n {
 		for c, k := range h.k[t*w:][:w] {
 			kT[c*h.ld+at+t] = k
@@ -87,6 +98,30 @@ func (h *sdpaHead) appendToCache() {
 	}
 	copy(v[at*w:], h.v[:h.n*w])
 	h.kT, h.v = kT, v
+}
+
+// decodes reports whether the record is a single token that continues a KV cache. forwardToken then replaces forward.
+func (h *sdpaHead) decodes() bool {
+	return h.n == 1 && h.p.v.Caches != nil && h.group() <= QueryBlock
+}
+
+// forwardToken computes the attention output of a single token. All query heads of the group attend to the same keys,
+// so they form the rows of one block, and the cache is read once. Each sum has the same order as in forward.
+//
+//	q, y  (group, W)      probs  (group, keys)
+func (h *sdpaHead) forwardToken() {
+	b, rows, w := h.block(0), h.group(), h.width
+	for i := range rows {
+		h.load(h.q[i*w:], h.scale(), operandQ, b.head+i, 0, 1)
+	}
+
+	probs := h.probs[:rows*b.seen]
+	h.gemm(probs, h.q, h.kT[b.key:], tensor.Gemm{M: rows, N: b.seen, K: w, Ldb: h.ld}, [3]int{}, h.causal(b, false))
+	for i := range rows {
+		h.hide(probs[i*b.seen:][:b.seen], h.base+b.key, h.past)
+	}
+	h.eng.RowSoftmax(probs, probs, rows, b.seen)
+	h.gemm(h.y[h.outputAt(b):], probs, h.v[b.key*w:], tensor.Gemm{M: rows, N: w, K: b.seen}, [3]int{}, h.causal(b, true))
 }
 
 // evict drops the positions from the KV cache that have left the sliding window, since no later query attends to them.

@@ -23,6 +23,8 @@ type View struct {
 	MixedLanes bool
 	MixedInt8  bool // MixedInt8 means that products with int8 weights use mixed precision.
 	FirstOnly  bool // FirstOnly means that a dense layer computes only the first position of each record.
+	// SkipAdapters means that LoRA layers leave out their update, because it is zero.
+	SkipAdapters bool
 	// MayPostpone allows the layer to compute its weight gradient later than the rest of its backward pass (see
 	// Postponer). Postponed records that the layer has chosen to.
 	MayPostpone, Postponed bool
@@ -51,8 +53,9 @@ type View struct {
 	// statistics. It is set only in training.
 	Pooled []float64
 
-	Past  int       // Past is the number of earlier positions in the KV cache.
-	Cache []float32 // Cache is the layer's part of the KV cache, or nil if there is no cache.
+	// Caches holds the layer's part of each record's KV cache. It is nil unless text is being generated. Only SDPA gets
+	// more than one record at a time.
+	Caches []Cache
 
 	Prefix Prefix // Prefix describes the leading tokens that the records share, if the step computes them only once.
 
@@ -62,6 +65,12 @@ type View struct {
 	// Share is an all-reduce that sums its argument over all workers, in place. It is nil if there is only one worker.
 	Share func(words []int32) error
 	Err   *error // Err points to the first error of the step.
+}
+
+// Cache is what one layer keeps about the earlier positions of one text.
+type Cache struct {
+	Past int // Past is the number of earlier positions.
+	Data []float32
 }
 
 // ViewOf returns the View behind p, so that other internal packages can access its fields.
