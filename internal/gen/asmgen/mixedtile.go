@@ -20,7 +20,7 @@ type mixedTile struct {
 	line, lines reg.GPVirtual
 	// finish writes the code that consumes the sums of a panel in the VNNI kernel. If it is nil, they are just stored.
 	finish func(*mixedTile)
-	panel       reg.GPVirtual // panel is the size of a panel of B in bytes. It is set only when two panels are computed at once.
+	panel  reg.GPVirtual // panel is the size of a panel of B in bytes. It is set only when two panels are computed at once.
 }
 
 // panelVecs is the width of a panel of B in vectors.
