@@ -1,6 +1,6 @@
 version: "0.12"
 name: early-stop-validated
-data: {format: table, train: numbers.npy, validation: {fraction: 0.1}, test: {fraction: 0.25}, target: c1}
+data: {format: table, train: numbers.npy, validation: {fraction: 0.1}, test: {fraction: 0.25}, target: c1, splitter: 3}
 model:
   - {dense: 24}
   - relu

@@ -11,4 +11,4 @@ optimizer: adam
 epochs: 2
 global_batch: 12
 lanes: 3
-# lockstep: resolved with defaults 3
+# lockstep: resolved with defaults 2
