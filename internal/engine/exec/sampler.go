@@ -12,6 +12,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
+// errNotFinite means that no token can be chosen, because the output has a NaN or its largest value is infinite.
+var errNotFinite = errors.New("the model's output is NaN or infinite, so its weights are probably damaged or its training diverged. " +
+	"Copy or download the model again, or train it with a lower learning rate")
+
 // Choice holds the sampling settings that determine how the next token of a text is chosen from the model's output.
 type Choice struct {
 	// Temperature divides the log-probabilities. Values below 1 favor likely tokens, and 0 always takes the likeliest
@@ -104,13 +108,13 @@ func (s *Sampler) choose(y []float32) (int32, error) {
 			continue
 		}
 		if math.IsNaN(float64(v)) {
-			return 0, errors.New("the model's output is NaN for a token")
+			return 0, errNotFinite
 		}
 		likeliest, top = s.First+int32(i), v
 	}
 	s.y, s.best = y, s.log(top)
 	if math.IsInf(s.best, 0) {
-		return 0, fmt.Errorf("the model's output is %v for the likeliest token", s.best)
+		return 0, errNotFinite
 	}
 	draw := s.draw()
 	if s.Temperature == 0 {

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -78,6 +79,25 @@ func TestSamplingEqualsItsPlainDefinition(t *testing.T) {
 			if got := s.sample(draw); got != order[want] {
 				t.Fatalf("trial %d with %+v and the random number %v: got token %d, want %d", trial, s.Choice, draw, got, order[want])
 			}
+		}
+	}
+}
+
+func TestSamplerRefusesAnOutputThatIsNotFinite(t *testing.T) {
+	nan, inf := float32(math.NaN()), float32(math.Inf(1))
+	for _, test := range []struct {
+		y    []float32
+		want error
+	}{
+		{[]float32{nan, 1, 2}, errNotFinite},
+		{[]float32{1, 2, nan}, errNotFinite},
+		{[]float32{1, inf, 2}, errNotFinite},
+		{[]float32{-inf, -inf, -inf}, errNotFinite},
+		{[]float32{-inf, 1, 2}, nil}, // A logit of -Inf only rules out its own token.
+	} {
+		s := Sampler{Choice: Choice{Temperature: 1}}
+		if _, err := s.Choose(test.y); !errors.Is(err, test.want) {
+			t.Errorf("output %v: got the error %v; want %v", test.y, err, test.want)
 		}
 	}
 }
