@@ -1,6 +1,9 @@
 package job
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 )
@@ -26,6 +29,7 @@ func features() []feature {
 		{14, stratifiesGroups},
 		{14, func(s *Spec) bool { return s.Net.Int8OnlyInTraining }},
 		{14, func(s *Spec) bool { return s.Data.Rules() >= int(rules.CleanedChats) }},
+		{14, hasFamily("mobilenetv3_", "efficientnet_", "convnext_")},
 	}
 }
 
@@ -44,6 +48,14 @@ func (s *Spec) FeatureLevel() int {
 
 func hasField(path string) func(*Spec) bool {
 	return func(s *Spec) bool { return s.Has(path) }
+}
+
+// hasFamily matches the jobs with a pretrained model whose architecture's name begins with one of the prefixes.
+func hasFamily(prefixes ...string) func(*Spec) bool {
+	matches := func(p Pretrained) bool {
+		return p.Network != nil && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(p.Network.Family, prefix) })
+	}
+	return func(s *Spec) bool { return slices.ContainsFunc(s.Pretrained, matches) }
 }
 
 // hasSplitField matches the jobs whose test set or validation set has the given setting.

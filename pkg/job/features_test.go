@@ -37,3 +37,17 @@ func TestNewFieldsRaiseTheFeatureLevelAndNotTheEdition(t *testing.T) {
 		}
 	}
 }
+
+func TestNewPretrainedFamiliesRaiseTheFeatureLevel(t *testing.T) {
+	for architecture, want := range map[string]int{"resnet18": 9, "mobilenetv3_small_100": 14, "efficientnet_b0": 14, "convnext_atto": 14} {
+		text := "name: j\ndata: {format: images, train: photos, size: 32}\nloss: cross_entropy\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n" +
+			`model: [{pretrained: {model: m, output: head, mode: frozen, config: '{"architecture": "` + architecture + `"}'}}]`
+		spec, err := Decode("job.yaml", []byte(text), nil)
+		if err != nil {
+			t.Fatalf("%s: %v", architecture, err)
+		}
+		if got := spec.FeatureLevel(); got != want {
+			t.Errorf("%s: level %d, want %d", architecture, got, want)
+		}
+	}
+}

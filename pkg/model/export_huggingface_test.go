@@ -263,6 +263,8 @@ func exportCases() []exportCase {
 		{"timm-resnet", "embedded images", "model.pooling=mean", ""},
 		{"timm-resnet", "images", "mode: full", ""},
 		{"timm-resnext", "own images", "mode: frozen", ""},
+		{"timm-convnext", "images", "mode: full", ""},
+		{"timm-convnext", "embedded images", "model.pooling=mean", ""},
 	}
 }
 

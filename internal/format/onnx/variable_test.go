@@ -172,13 +172,13 @@ func namedNetworks(t *testing.T) []namedNetwork {
 	add("operations", slices.Concat([]nn.Node{l("reshape", "shape", []any{0, 2, 2})}, operations(1), []nn.Node{l("reshape", "shape", []any{0, -1}), l("sequence_pool")})...)
 	add("recurrent", l("lstm", "units", 3, "bidirectional", true, "output", "all"), l("gru", "units", 3, "bidirectional", true, "output", "last"))
 	for _, name := range []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "dinov2", "gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "smollm3", "gemma3",
-		"gemma4", "gemma4-e", "phi4-mini", "embeddinggemma", "vit", "resnet", "timm-resnext"} {
+		"gemma4", "gemma4-e", "phi4-mini", "embeddinggemma", "vit", "resnet", "timm-resnext", "timm-mobilenetv3", "timm-convnext"} {
 		folder, err := pretrained.Open(os.DirFS("../../models/pretrained/testdata/" + name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		mode := pretrained.LoRA
-		if strings.Contains(name, "resne") {
+		if name == "resnet" || strings.HasPrefix(name, "timm-") {
 			mode = pretrained.Full
 		}
 		net, err := pretrained.Build(folder.Config, pretrained.Options{Output: pretrained.Head, Mode: mode, Rank: 2, Alpha: 4, Dropout: true})
@@ -189,7 +189,11 @@ func namedNetworks(t *testing.T) []namedNetwork {
 		if name == "bert" {
 			x.Shape = []int{16, 2}
 		} else if net.Kind == pretrained.ImageModel {
-			x = nn.Feature{Name: "image", Value: nn.Value{Shape: []int{3, 24, 24}}}
+			side := 24
+			if name == "timm-convnext" { // ConvNeXt does not pad when it downsamples, so it needs at least 32 pixels.
+				side = 32
+			}
+			x = nn.Feature{Name: "image", Value: nn.Value{Shape: []int{3, side, side}}}
 		}
 		list = append(list, namedNetwork{name: name, features: []nn.Feature{x}, model: net.Layers})
 	}

@@ -19,6 +19,8 @@ type builder struct {
 	*Network
 	options       Options
 	convolutional bool // true if the hidden states are a feature map
+	// neck is the neck of the model's family, or nil.
+	neck func(b *builder)
 
 	input      string  // the name of the layer that outputs the tokens or pixels
 	tokenTable string  // the name of the token embedding layer
@@ -93,6 +95,12 @@ func (b *builder) dense(name string, units int, bias bool, from ...string) strin
 	return b.weighted("dense", name, fields{"units": units, "bias": bias}, from...)
 }
 
+// pointwise appends a dense layer that the model's files store as a 1 × 1 convolution.
+func (b *builder) pointwise(name string, units int) {
+	b.dense(name, units, true)
+	b.source(func(s *Source) { s.weightAxes = 4 })
+}
+
 func (b *builder) layerNorm(name string, epsilon float64, from ...string) string {
 	return b.weighted("layer_norm", name, fields{"epsilon": epsilon}, from...)
 }
@@ -136,15 +144,23 @@ func (b *builder) dropout(rate float64) {
 // most recent layer.
 func (b *builder) residual(skip string) string { return b.layer("add", "", nil, b.last, skip) }
 
-// pool appends a layer that pools the hidden states into one vector. An empty kind selects the architecture's default
-// pooling.
+// pool appends a layer that pools the hidden states into one vector, followed by the architecture's neck if it has one.
+// An empty kind selects the architecture's default pooling.
 func (b *builder) pool(kind string) {
 	kind = cmp.Or(kind, b.Pooling)
 	if b.convolutional {
 		b.layer(map[string]string{"mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
-		return
+	} else {
+		b.layer("sequence_pool", "pooling", fields{"kind": kind})
 	}
-	b.layer("sequence_pool", "pooling", fields{"kind": kind})
+
+	if b.neck != nil {
+		// The neck belongs to the backbone, even if it is the head that asks for the pooling.
+		inHead := b.inHead
+		b.inHead = false
+		b.neck(b)
+		b.inHead = inHead
+	}
 }
 
 // hiddenHead appends a hidden dense layer to the classification head, with as many outputs as inputs. The layer is

@@ -4,6 +4,7 @@
 //
 //	family    a model architecture, identified by model_type or by timm's architecture; each has one file here
 //	backbone  the layers that turn tokens or pixels into hidden states
+//	neck      the pretrained layers that some image models have between their pooling and their classifier
 //	head      the layers that turn hidden states into scores for classes or tokens
 //	adapter   a LoRA adapter saved by PEFT; its files are overlaid on the files of its base model
 //	folder    the files of a model, from the Hugging Face Hub or on disk
@@ -22,6 +23,6 @@
 // Read every configuration value that affects the result, and reject the values that are not implemented. Pass all
 // other known keys to harmless, because Folder.Unapplied reports any key that was never read.
 //
-// Finally, add the family to testdata/golden.py or golden_images.py. These scripts record the reference outputs of
-// transformers and timm.
+// Finally, add the family to testdata/golden.py, golden_images.py or golden_timm.py. These scripts record the reference
+// outputs of transformers and timm.
 package pretrained

@@ -42,6 +42,9 @@ type family struct {
 	prefix string
 	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.
 	backbone func(b *builder)
+	// neck appends the pretrained layers between the pooling and the classifier, if the architecture has any. They are
+	// part of the embedding, and are frozen together with the backbone.
+	neck func(b *builder)
 	// head appends the same classification head that transformers uses for this architecture.
 	head func(b *builder)
 	// tokenHead appends the head for token classification. If it is nil, BERT's head is used.
@@ -85,7 +88,7 @@ func findFamily(c Config) (family, error) {
 	for _, f := range all {
 		names = append(names, f.name)
 	}
-	return family{}, fmt.Errorf("config.json: timm's architecture %q is not supported; of timm, lockstep implements %s", name, strings.Join(names, ", "))
+	return family{}, fmt.Errorf("config.json: timm's architecture %q is not supported; choose a model with one of these architectures: %s", name, strings.Join(names, ", "))
 }
 
 // KindOf returns the kind of the model that c describes, or an error if its architecture is not supported.

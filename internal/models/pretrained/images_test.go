@@ -21,7 +21,7 @@ import (
 )
 
 func imageModels() []string {
-	return []string{"resnet", "resnet-basic", "vit", "dinov2", "timm-resnet", "timm-resnext"}
+	return []string{"resnet", "resnet-basic", "vit", "dinov2", "timm-resnet", "timm-resnext", "timm-convnext"}
 }
 
 // imageGolden holds what testdata/golden_images.py recorded of a model.
@@ -101,8 +101,8 @@ func agree(t *testing.T, what string, got, want []float32) {
 	}
 }
 
-// checkPhoto compares the logits of photo.png, after the model's own preprocessing.
-func (g *imageGolden) checkPhoto(t *testing.T) {
+// photos returns a batch of the named files of testdata after the model's own preprocessing, and sets g.Side.
+func (g *imageGolden) photos(t *testing.T, names ...string) *nn.Batch {
 	t.Helper()
 	root := t.TempDir()
 	if err := os.CopyFS(root, fstest.MapFS{"shirt/photo.png": {Data: must(os.ReadFile("testdata/photo.png"))}}); err != nil {
@@ -112,14 +112,37 @@ func (g *imageGolden) checkPhoto(t *testing.T) {
 	section["format"], section["train"] = "images", "."
 	spec := must(dataset.Decode(section))
 	m := must(dataset.BuildAll(t.Context(), spec, root)).Train
-	stream := must(dataset.StreamRecords(spec, "testdata/photo.png", m))
-	b := stream.NewBatch(1)
-	if err := stream.Each(t.Context(), func(r *dataset.Record) error { stream.Put(b, 0, r); return nil }); err != nil {
-		t.Fatal(err)
-	}
 	g.Side = m.Input.Shape[1]
+
+	var b *nn.Batch
+	for row, name := range names {
+		stream := must(dataset.StreamRecords(spec, filepath.Join("testdata", name), m))
+		if b == nil {
+			b = stream.NewBatch(len(names))
+		}
+		if err := stream.Each(t.Context(), func(r *dataset.Record) error { stream.Put(b, row, r); return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return b
+}
+
+// checkPhoto compares the logits of photo.png, after the model's own preprocessing.
+func (g *imageGolden) checkPhoto(t *testing.T) {
+	t.Helper()
+	b := g.photos(t, "photo.png")
 	_, tr := g.trainer(t, "", Options{Output: Labels, Mode: Frozen})
 	agree(t, "photo", must(tr.Predict(b, 1)), g.Photo)
+}
+
+// download returns the folder of a published model.
+func download(t *testing.T, model string) string {
+	t.Helper()
+	snapshot := must(must(hub.New(hub.ConfigFromEnv(os.Getenv))).Resolve(t.Context(), must(hub.ParseRef(model))))
+	for _, name := range []string{"config.json", "model.safetensors"} {
+		must(snapshot.Fetch(t.Context(), name))
+	}
+	return snapshot.Dir
 }
 
 func TestImageModelsAgreeWithTheirLibraries(t *testing.T) {
@@ -137,11 +160,7 @@ func TestImageModelsAgreeWithTheirLibraries(t *testing.T) {
 
 func TestHubResNet18AgreesWithTimm(t *testing.T) {
 	tier.From(t, tier.All) // downloads from the Hugging Face Hub
-	snapshot := must(must(hub.New(hub.ConfigFromEnv(os.Getenv))).Resolve(t.Context(), must(hub.ParseRef("hf://timm/resnet18.a1_in1k"))))
-	for _, name := range []string{"config.json", "model.safetensors"} {
-		must(snapshot.Fetch(t.Context(), name))
-	}
-	readImageGolden(t, snapshot.Dir, "testdata/resnet18.json").checkPhoto(t)
+	readImageGolden(t, download(t, "hf://timm/resnet18.a1_in1k"), "testdata/resnet18.json").checkPhoto(t)
 }
 
 // One lane has a single image, so statistics per lane would give other losses.
@@ -162,7 +181,7 @@ func TestImageTrainingFollowsPyTorch(t *testing.T) {
 }
 
 func TestImageModelsAreBitIdenticalOnAllInstructionSets(t *testing.T) {
-	for _, name := range []string{"vit", "dinov2", "timm-resnext"} {
+	for _, name := range []string{"vit", "dinov2", "timm-resnext", "timm-convnext"} {
 		g := tinyImageModel(t, name)
 		var first []nn.Tensor
 		for _, isa := range tensor.ISAs() {
@@ -225,6 +244,14 @@ func TestImageRefusalsNameTheirCause(t *testing.T) {
 		{"timm-resnet", "config.json", `"global_pool": "catavgmax"`, "global_pool: catavgmax"},
 		{"timm-resnet", "config.json", `"pretrained_cfg": {"crop_mode": "border"}`, "crop_mode: border"},
 		{"timm-resnet", "config.json", `"pretrained_cfg": {"input_size": [3]}`, "input_size"},
+		{"timm-convnext", "config.json", `"architecture": "convnextv2_tiny"`, `"convnextv2_tiny" is not supported`},
+		{"timm-convnext", "config.json", `"architecture": "convnext_xxlarge"`, `"convnext_xxlarge" is not supported`},
+		{"timm-convnext", "config.json", `"model_args": {"norm_eps": 1e-5}`, "model_args.norm_eps"},
+		{"timm-convnext", "config.json", `"model_args": {"dims": [4, 8]}`, "dims has 2"},
+		{"timm-efficientnet", "config.json", `"architecture": "tf_efficientnet_b0"`, `"tf_efficientnet_b0" is not supported`},
+		{"timm-efficientnet", "config.json", `"model_args": {"pad_type": "same"}`, "model_args.pad_type"},
+		{"timm-mobilenetv3", "config.json", `"architecture": "tf_mobilenetv3_small_100"`, `"tf_mobilenetv3_small_100" is not supported`},
+		{"timm-mobilenetv3", "config.json", `"model_args": {"bn_eps": 0.001}`, "model_args.bn_eps"},
 		{"resnet", "config.json", `"depths": [1, 1e9]`, "depths is"},
 		{"resnet", "config.json", `"downsample_in_bottleneck": true`, "downsample_in_bottleneck"},
 		{"dinov2", "config.json", `"use_swiglu_ffn": true`, "use_swiglu_ffn: true"},

@@ -14,7 +14,7 @@ type Output string
 
 // These are the possible outputs.
 const (
-	Hidden    Output = "hidden"    // the hidden state of every position, or a ResNet's feature map
+	Hidden    Output = "hidden"    // the hidden state of every position, or the feature map of a convolutional network
 	Embedding Output = "embedding" // one vector per record
 	Head      Output = "head"      // a new classification or regression head, sized for the target
 	Labels    Output = "labels"    // the classifier that the model was published with
@@ -78,8 +78,8 @@ type Network struct {
 	Pooler bool
 	// Pooling is the architecture's default way to pool the hidden states into one vector.
 	Pooling string
-	// Width is the size of a hidden state. For text models, Vocabulary is the number of token embeddings, and MaxLength
-	// is the maximum number of input tokens.
+	// Width is the size of a hidden state, or of the neck's output if the network includes a neck. For text models,
+	// Vocabulary is the number of token embeddings, and MaxLength is the maximum number of input tokens.
 	Width, Vocabulary, MaxLength int
 	// EmbeddingSize is the length of the embedding vector when Options.Output is Embedding, after any truncation that
 	// the model applies.
@@ -123,6 +123,9 @@ type Source struct {
 	// sole is true if the tensor is stored under the name of its layer, without a suffix such as ".weight". Unlike with
 	// Bare, it has no extra leading axis.
 	sole bool
+	// weightAxes is set where the network has a dense layer and the files have a 1 × 1 convolution, or the other way
+	// around. It is 4 if the files store the weight as (outputs, inputs, 1, 1), and 2 for (outputs, inputs).
+	weightAxes int
 }
 
 // Shape converts the shape that the tensor has in the network to the shape that it has in the weight files.
@@ -130,6 +133,9 @@ func (s Source) Shape(shape []int) []int {
 	shape = slices.Clone(shape)
 	if s.Transposed {
 		slices.Reverse(shape)
+	}
+	if s.weightAxes > 0 {
+		return append(shape, 1, 1)[:s.weightAxes]
 	}
 	if s.Bare {
 		return slices.Insert(shape, 0, 1)
@@ -154,6 +160,9 @@ func (n *Network) Source(tensor string) (s Source, ok bool) {
 	}
 	s.New = s.New || strings.HasPrefix(own, "lora_")
 	s.Transposed = s.Transposed && own == "weight"
+	if own != "weight" {
+		s.weightAxes = 0
+	}
 	return s, true
 }
 
@@ -176,7 +185,7 @@ func Build(c Config, o Options) (*Network, error) {
 }
 
 func (f family) build(config values, o Options) *Network {
-	b := &builder{values: config, options: o, convolutional: f.convolutional,
+	b := &builder{values: config, options: o, convolutional: f.convolutional, neck: f.neck,
 		Network: &Network{Family: f.name, Kind: f.kind, Class: f.class, Pooler: f.pooler, Pooling: f.pooling(), prefix: f.prefix, sources: map[string]Source{}}}
 	b.adapted, b.rank, b.alpha = map[string]bool{}, o.Rank, o.Alpha
 	b.only("quantization_config")

@@ -16,7 +16,7 @@ func unsupported(name string, c Config) error {
 	refuse := func(what, instead string) error {
 		return fmt.Errorf("config.json: %q is %s, which lockstep does not support; %s", name, what, instead)
 	}
-	language, encoders, images := familyNames(LanguageModel), familyNames(TextEncoder), familyNames(ImageModel)+", and the ResNets of timm"
+	language, encoders, images := familyNames(LanguageModel), familyNames(TextEncoder), familyNames(ImageModel)+", and timm's ResNet, MobileNetV3, EfficientNet and ConvNeXt"
 	switch {
 	case named(`whisper wav2vec2 wav2vec2-bert wav2vec2-conformer hubert wavlm data2vec-audio audio-spectrogram-transformer speech_to_text
 		speech-encoder-decoder speecht5 moonshine clap encodec musicgen vits bark qwen2_audio`) || has("num_mel_bins"):

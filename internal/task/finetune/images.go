@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
@@ -73,7 +74,7 @@ func imageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft
 	case p.Mode == pretrained.Frozen: // The frozen layers' outputs are cached, so epochs after the first cost little.
 		t.LR, t.Epochs, t.MaxEpochs, t.MinSteps = t.HeadLR, 20, 100, 1000
 		t.EnoughSteps = frozenSteps
-	case p.Mode == pretrained.Full && p.Network.Family == "vit":
+	case p.Mode == pretrained.Full && (p.Network.Family == "vit" || strings.HasPrefix(p.Network.Family, "convnext_")):
 		t.LR = 5e-5
 	case p.Mode == pretrained.Full && p.Network.Family == "dinov2":
 		t.LR = 1e-5

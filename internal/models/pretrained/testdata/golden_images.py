@@ -36,6 +36,7 @@ TRANSFORMERS: dict[str, tuple[str, dict[str, Any]]] = {
 TIMM: dict[str, tuple[str, dict[str, Any]]] = {
     "timm-resnet": ("resnet18", {"layers": [1, 2, 1, 1], "channels": [4, 6, 6, 8]}),
     "timm-resnext": ("resnext50_32x4d", {"layers": [1, 1, 1, 2], "channels": [2, 2, 4, 4], "cardinality": 2, "base_width": 64}),
+    "timm-convnext": ("convnext_tiny", {"depths": [1, 1, 2, 1], "dims": [4, 6, 6, 8]}),
 }
 
 
@@ -69,7 +70,7 @@ def stored_name(name: str) -> str:
 
 def train(model: Any, x: torch.Tensor, mode: str) -> dict[str, Any]:
     """Returns the losses, the initial adapters, and the logits after training, which show the running statistics."""
-    head = ("classifier.", "fc.")
+    head = ("classifier.", "fc.", "head.fc.")
     if mode == "lora":
         targets = [n for n, m in model.named_modules() if isinstance(m, torch.nn.Linear) and n != "classifier"]
         model = peft.inject_adapter_in_model(peft.LoraConfig(r=RANK, lora_alpha=ALPHA, target_modules=targets), model)

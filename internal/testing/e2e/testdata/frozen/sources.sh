@@ -265,3 +265,8 @@ short whole-images 'version: "0.12"' 'data: {format: images, train: photos, size
 # Version 0.12 trains more transformers with int8 products.
 gpt mixed-by-default 384 32 "${lanes[@]}" 'version: "0.12"' 'optimizer: adamw' 'steps: 2'
 short int8-training "data: {$words, $held}" 'model: {pretrained: wider-llama, mode: frozen}' 'precision: int8_training'
+
+# Release 0.12: more families of timm.
+short timm-mobilenetv3 "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-mobilenetv3, mode: full}'
+short timm-efficientnet "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-efficientnet}'
+short timm-convnext "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-convnext, mode: full}'
