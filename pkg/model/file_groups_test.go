@@ -28,7 +28,7 @@ model: [{dense: {units: 1, tensors: {weight: "`+c[1]+`"}}}], loss: mse, optimize
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := oldestReader(spec, &shard.Fit{}, nil); got != c[2] {
+		if got := oldestReader(spec, &shard.Fit{}, &Provenance{}); got != c[2] {
 			t.Errorf("%q: got %q", c, got)
 		}
 	}
