@@ -143,6 +143,9 @@ type Table struct {
 	MixesOwnLayers bool
 	// QuantizesFrozen allows the precision int8_training for a job that trains new layers on a frozen transformer.
 	QuantizesFrozen bool
+	// GroupsOnlyVectors keeps matrices out of the default parameter groups of biases and norms. Without it, a
+	// convolution whose name differs from a norm's only in a number is frozen with that norm, or gets no weight decay.
+	GroupsOnlyVectors bool
 	// SkipsUnreadPositions lets every mixed-precision job with sequence pooling skip the positions that the pooling
 	// never reads. It does so by giving the job version 10 of the numerics (see edition.UnreadPositions). Otherwise
 	// only jobs with outlier channels get that version.
@@ -290,6 +293,7 @@ func (v Version) Table() Table {
 		t.KnowsPrompts = true
 		t.MixesOwnLayers = true
 		t.QuantizesFrozen = true
+		t.GroupsOnlyVectors = true
 	}
 	return t
 }

@@ -88,6 +88,26 @@ func TestSmallBatchesFreezeBatchNorm(t *testing.T) {
 	}
 }
 
+// In timm's ResNets, the names of a shortcut's convolution and of its norm differ only in a number.
+func TestSmallBatchesStillTrainShortcuts(t *testing.T) {
+	for version, trainsThem := range map[string]bool{"0.12": true, "0.11": false} {
+		j, err := imageJob(t, "timm-resnet", "model.mode=full", "global_batch=8", "version="+version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		norms := 0
+		for _, tensor := range j.Plan.Tensors() {
+			if strings.HasSuffix(tensor.Name, ".running_mean") {
+				norms += 2 * tensor.Shape[0] // A norm has a weight and a bias for each channel.
+			}
+		}
+
+		if frozen := j.Plan.Parameters() - j.Plan.Trained(); (frozen == norms) != trainsThem {
+			t.Errorf("version %s: %d parameters are frozen, and the norms have %d", version, frozen, norms)
+		}
+	}
+}
+
 func TestImageClassesTakeThePublishedOrder(t *testing.T) {
 	j, err := imageJob(t, "timm-resnext", "model.output=labels")
 	if err != nil {

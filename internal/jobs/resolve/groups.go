@@ -28,7 +28,7 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 	}
 
 	d := r.draft()
-	d.Set("groups", groups(r.spec, r.ungrouped.Plan, r.headFactor()))
+	d.Set("groups", r.defaultGroups())
 	d.Because("groups", "new layers have %g times the learning rate, and vectors no weight decay", r.headFactor())
 	if d.Has("groups") && r.headFactor() > 1 && !raisesSomeRate(r.spec) && r.hasNewLayers() && !defaults.Of(r.spec).Resolved {
 		d.Note(fmt.Sprintf("groups is named, so new layers do not get the default lr_factor of %g; "+
@@ -69,12 +69,13 @@ func (r *resolver) headFactor() float64 {
 	return max(math.Round(head/lr), 1)
 }
 
-// groups returns the optimizer's default parameter groups for fine-tuning. The last argument is the factor by which new
-// layers get a higher learning rate. Vectors (biases and the scales of norms) get no weight decay. Pretrained batch
-// normalization is frozen if the batch is too small for reliable statistics.
-func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
+// defaultGroups returns the optimizer's default parameter groups for fine-tuning. New layers get a higher learning
+// rate. Vectors (biases and the scales of norms) get no weight decay. Pretrained batch normalization is frozen if the
+// batch is too small for reliable statistics.
+func (r *resolver) defaultGroups() []any {
+	spec, plan, headFactor := r.spec, r.ungrouped.Plan, r.headFactor()
 	var newVectors, newMatrices, vectors, frozen []string
-	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)
+	norms, inEveryBlock := frozenNorms(spec, plan), r.vectorPatterns()
 	var buffers []string
 	_, layers := plan.Graph()
 	for _, l := range layers {
@@ -89,11 +90,11 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 		case isNew:
 			newMatrices = append(newMatrices, pattern)
 		case mode == pretrained.Full && slices.Contains(norms, t.Name):
-			frozen = append(frozen, numbers.ReplaceAllLiteralString(pattern, `\d+`))
+			frozen = append(frozen, inEveryBlock(pattern))
 		case vector && mode == pretrained.Full && strings.HasSuffix(t.Name, ".bias"):
 			vectors = append(vectors, `.*\.bias`)
 		case vector && mode == pretrained.Full:
-			vectors = append(vectors, numbers.ReplaceAllLiteralString(pattern, `\d+`))
+			vectors = append(vectors, inEveryBlock(pattern))
 		}
 	}
 	all := []any{}
@@ -107,6 +108,30 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	add(newVectors, headFactor, 0)
 	add(vectors, 1, 0)
 	return all
+}
+
+// vectorPatterns returns a function that widens the pattern of one vector's name to all numbered blocks of the network,
+// which keeps the groups short. It leaves a pattern as it is if the wider one would also match a matrix: in timm's
+// ResNets, downsample.0.weight belongs to a convolution, and downsample.1.weight to its norm.
+func (r *resolver) vectorPatterns() func(pattern string) string {
+	numbers := regexp.MustCompile(`\b\d+\b`)
+	widen := func(pattern string) string { return numbers.ReplaceAllLiteralString(pattern, `\d+`) }
+	if !r.defaults().GroupsOnlyVectors {
+		return widen
+	}
+
+	ofMatrices := map[string]bool{}
+	for _, t := range r.ungrouped.Plan.Tensors() {
+		if len(t.Shape) > 1 {
+			ofMatrices[widen(regexp.QuoteMeta(t.Name))] = true
+		}
+	}
+	return func(pattern string) string {
+		if wider := widen(pattern); !ofMatrices[wider] {
+			return wider
+		}
+		return pattern
+	}
 }
 
 // origin returns the fine-tuning mode of the pretrained model that a tensor belongs to. It also reports whether the
