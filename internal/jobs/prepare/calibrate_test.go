@@ -43,7 +43,11 @@ func TestWhichClassifiersAreCalibrated(t *testing.T) {
 func TestCalibrationCountsItsCopyOfTheWeights(t *testing.T) {
 	// A job that trains only its head calibrates from the features that it already has, and so needs no copy.
 	for mode, needsCopy := range map[string]bool{"lora": true, "frozen": false} {
-		j, err := prepareFineTuning(t, textsAndModel(t), fineTuning, "model.mode="+mode)
+		sets := []string{"model.mode=" + mode}
+		if mode == "lora" {
+			sets = append(sets, "model.rank=1") // Otherwise the adapters are as large as this tiny model.
+		}
+		j, err := prepareFineTuning(t, textsAndModel(t), fineTuning, sets...)
 		if err != nil {
 			t.Fatal(err)
 		}
