@@ -16,14 +16,22 @@ import (
 func TestRollingUpgradeServesBothClients(t *testing.T) {
 	tier.From(t, tier.All)
 	previous, current := previousProgram(t), program("lockstep")
-	oldClient, newClient := newTableClient(t, previous), newTableClient(t, current)
+	oldClient, newClient := newTableClient(t, previous, oneLineJob), newTableClient(t, current, oneLineJob)
+	// The new default split needs upgraded machines, so until then the upgrade guide has users name the old version.
+	earlyClient := newTableClient(t, current, oneLineJob+" --set version=0.11")
 	u := newUpgrade(t, previous)
 	at := "--coordinators=" + strings.Join(u.addresses, ",")
 
-	t.Run("new client, old cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
+	t.Run("new client, old cluster", func(t *testing.T) {
+		out, err := newClient.command(t, "submit "+oneLineJob, at).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "version=0.11") {
+			t.Errorf("a job with the new defaults is not refused with the remedy: %v\n%s", err, out)
+		}
+		earlyClient.submitJobs(t, at)
+	})
 
 	u.restart(current, "c1", "c2", "c3")
-	t.Run("new client, old workers", func(t *testing.T) { newClient.submitJobs(t, at) })
+	t.Run("new client, old workers", func(t *testing.T) { earlyClient.submitJobs(t, at) })
 	t.Run("old client, old workers", func(t *testing.T) { oldClient.submitJobs(t, at) })
 
 	u.restart(current, "w1", "w2", "w3")
@@ -42,24 +50,25 @@ const oneLineJob = "t.csv --target y"
 // tableClient runs a program in a folder with the table of oneLineJob, and with that job resolved.
 type tableClient struct {
 	program, dir string
+	job          string // the arguments that describe the job
 	hash         string // of its local training
 }
 
-func newTableClient(t *testing.T, program string) *tableClient {
-	c := &tableClient{program: program, dir: t.TempDir()}
+func newTableClient(t *testing.T, program, job string) *tableClient {
+	c := &tableClient{program: program, dir: t.TempDir(), job: job}
 	table := "x,shop,y\n"
 	for i := range 60 {
 		table += fmt.Sprintf("%d,%c,%d\n", i*7%23, 'a'+i%3, i*7%23*2+i%3*10+i%5)
 	}
 	noError(t, os.WriteFile(filepath.Join(c.dir, "t.csv"), []byte(table), 0o644))
-	noError(t, os.WriteFile(filepath.Join(c.dir, "resolved.yaml"), c.run(t, "validate "+oneLineJob, "--resolved"), 0o644))
+	noError(t, os.WriteFile(filepath.Join(c.dir, "resolved.yaml"), c.run(t, "validate "+job, "--resolved"), 0o644))
 
-	c.hash = c.modelHash(t, "train "+oneLineJob, "--workers=1", "--threads=1")
+	c.hash = c.modelHash(t, "train "+job, "--workers=1", "--threads=1")
 	return c
 }
 
 func (c *tableClient) submitJobs(t *testing.T, at string) {
-	for _, job := range []string{oneLineJob, "resolved.yaml"} {
+	for _, job := range []string{c.job, "resolved.yaml"} {
 		if got := c.modelHash(t, "submit "+job, at); got != c.hash {
 			t.Errorf("submit %s gives %s, but train gives %s", job, got, c.hash)
 		}
@@ -73,11 +82,17 @@ func (c *tableClient) modelHash(t *testing.T, command string, args ...string) st
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model))))
 }
 
+func (c *tableClient) command(t *testing.T, command string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext((&cluster{t: t}).context(), c.program, append(strings.Fields(command), args...)...)
+	cmd.Dir = c.dir
+	return cmd
+}
+
 func (c *tableClient) run(t *testing.T, command string, args ...string) []byte {
 	t.Helper()
-	cmd := exec.CommandContext((&cluster{t: t}).context(), c.program, append(strings.Fields(command), args...)...)
+	cmd := c.command(t, command, args...)
 	var stderr strings.Builder
-	cmd.Dir, cmd.Stderr = c.dir, &stderr
+	cmd.Stderr = &stderr
 
 	out, err := cmd.Output()
 	if err != nil {
