@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -72,7 +73,8 @@ func TestEveryTransformerCanBeProbed(t *testing.T) {
 	}
 	for _, file := range files {
 		dir := filepath.Dir(file)
-		convolutional, _ := filepath.Match("*resne*", filepath.Base(dir))
+		name := filepath.Base(dir)
+		convolutional := strings.HasPrefix(name, "resnet") || strings.HasPrefix(name, "timm-")
 		if got, err := Measure(t.Context(), open(t, dir), 1); (err != nil) != convolutional || got.Error > 0.1 {
 			t.Errorf("%s: got %v, %v", dir, got.Error, err)
 		}
