@@ -37,14 +37,15 @@ func (c *Content) raiseFloor(held float64, seed uint64) {
 
 // reserve counts the records below the floor that each class or bin must hold out, and takes them out of quotas. If a
 // class or bin exceeds its quota, the others give up as many records, in proportion to what is left of their quotas.
-// reserve also returns how many of the wanted records remain to be drawn.
+// If the quotas cover every class, no class gives up its last record, even if the set then grows a little. reserve also
+// returns how many records remain to be drawn.
 func (d *draw) reserve(wanted int, counts, quotas []int) (reserved []int, left int) {
 	reserved = make([]int, d.keys)
 	if d.content == nil {
 		return reserved, wanted
 	}
 
-	// The floor never takes more than half of a class, and never makes the set larger than the job asks for.
+	// The floor never takes more than half of a class, nor more records than the job asks for.
 	allowed, total := make([]int, d.keys), 0
 	for _, r := range d.records {
 		if d.content.mayHold(r) {
@@ -56,16 +57,30 @@ func (d *draw) reserve(wanted int, counts, quotas []int) (reserved []int, left i
 		}
 	}
 
+	coversAll := true
 	for key := range quotas {
-		quotas[key] = max(min(quotas[key], allowed[key])-reserved[key], 0)
+		quota := min(quotas[key], allowed[key])
+		coversAll = coversAll && (quota > 0 || counts[key] == 0)
+		quotas[key] = max(quota-reserved[key], 0)
 	}
 	left = max(wanted-total, 0)
-	if excess := sum(quotas) - left; d.Stratify && excess > 0 {
-		for key, n := range d.apportion(excess, quotas, quotas) {
+	excess := sum(quotas) - left
+	if !d.Stratify || excess <= 0 {
+		return reserved, left
+	}
+
+	spare := slices.Clone(quotas)
+	for key := range spare {
+		if coversAll && reserved[key] == 0 {
+			spare[key] = max(spare[key]-1, 0)
+		}
+	}
+	if givenUp := min(excess, sum(spare)); givenUp > 0 {
+		for key, n := range d.apportion(givenUp, spare, spare) {
 			quotas[key] -= n
 		}
 	}
-	return reserved, left
+	return reserved, sum(quotas)
 }
 
 // noteTraining lowers the bound or adds gaps, so that later jobs do not hold out the given training records.

@@ -77,6 +77,25 @@ func TestSmallClassesLeaveRecordsForLaterGenerations(t *testing.T) {
 	}
 }
 
+func TestEverySmallClassIsTested(t *testing.T) {
+	// Each class has a quota of one test record, and some have two records below the floor.
+	const classes = 77
+	keys := make([]int, 5*classes)
+	for i := range keys {
+		keys[i] = i % classes
+	}
+	for first := range 5 {
+		roles, sizes := drawByContent(NewContent(1, nil, 0), ByClass, 1000*first, keys)
+		tested := keysOf(keys, roles, InTest)
+		if slices.ContainsFunc(keys, func(k int) bool { return !slices.Contains(tested, k) }) {
+			t.Errorf("draw %d: a class has no test record", first)
+		}
+		if sizes[InTest] > classes*5/4 {
+			t.Errorf("draw %d: the test set has %d records, want about %d", first, sizes[InTest], classes)
+		}
+	}
+}
+
 func TestLargeClassesHoldOutTheirLowestPositions(t *testing.T) {
 	keys := make([]int, 1500)
 	for i := range keys {
