@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
-// metricCase holds records and their metrics by scikit-learn: see testdata/metrics.py.
+// metricCase holds records and their metrics by scikit-learn and SciPy: see testdata/metrics.py.
 type metricCase struct {
 	Cols, Classes int
 	X, Y, Weights []float32
@@ -49,9 +49,9 @@ func (c metricCase) job(batch int) (Spec, Input) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Want)) {
 		n := makeNode(name)
-		kind, suffix, _ := strings.Cut(name, "_")
-		if class, err := strconv.Atoi(suffix); err == nil {
-			n = makeNode(kind, "class", class)
+		last := strings.LastIndex(name, "_")
+		if class, err := strconv.Atoi(name[last+1:]); err == nil {
+			n = makeNode(name[:last], "class", class)
 		} else if name == "top_k" {
 			n = makeNode(name, "k", 2)
 		}

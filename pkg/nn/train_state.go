@@ -219,7 +219,7 @@ func (t *Trainer) setState(from []Tensor) error {
 func (t *Trainer) EpochResult() Outcome {
 	e := t.epoch
 	metrics := make([]float64, len(t.stats.Metrics))
-	loss := t.plan.g.Results(metrics, e.Total, func(i int) float64 { return e.Histograms[i].AUC() })
+	loss := t.plan.g.Results(metrics, e.Total, func(i int) float64 { return e.Summaries[i].Value() })
 	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.Total[0])}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/metric"
-	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/engine/record"
 )
 
@@ -23,7 +22,7 @@ type Accumulator struct {
 	// LaneTotals has one row of Layout.Totals sums for each lane (a slice of the batch). The rows of lanes that other
 	// ranks compute are zero.
 	LaneTotals []float64
-	Rankings   []ranking // the samples of each roc_auc metric, in the order of Layout.Ranking
+	Rankings   []ranking // the samples of each ranked metric, in the order of Layout.Ranking
 	Confusion  *Confusion
 	// Total holds the sums of the losses and metrics over the whole batch. Combine computes it from the sums of each
 	// lane.
@@ -63,7 +62,7 @@ func (a *Accumulator) Count(b *record.Batch) {
 }
 
 // AddMetrics adds the rows [from, to) of b to the metric statistics of a lane. head is the index of the model output
-// that b comes from. In training, only a limited number of rows is kept for roc_auc.
+// that b comes from. In training, only a limited number of rows is kept for a ranked metric.
 func (a *Accumulator) AddMetrics(lane, head int, b *metric.Batch, from, to int, train bool) {
 	p := a.Plan
 	for j, m := range p.Metrics {
@@ -79,7 +78,7 @@ func (a *Accumulator) AddMetrics(lane, head int, b *metric.Batch, from, to int, 
 		if train {
 			limit = r.samples
 		}
-		a.Rankings[i].Lanes[lane].Add(b, from, to, limit)
+		a.Rankings[i].Lanes[lane].Add(r.Ranker, b, from, to, limit)
 	}
 	if a.Confusion != nil && head == 0 {
 		addConfusion(a.Confusion, b, from, to)
@@ -110,7 +109,7 @@ func (a *Accumulator) Combine(words []int32, stride int) {
 	}
 }
 
-// TakeRanked collects the scores and labels for roc_auc from all lanes (slices of the batch). The callback returns the
+// TakeRanked collects the samples of the ranked metrics from all lanes (slices of the batch). The callback returns the
 // encoded samples of one lane, for one or more consecutive steps. The samples of each step are laid out like the part
 // of a lane's statistics that begins at Layout.Ranked.
 func (a *Accumulator) TakeRanked(words func(lane int) []int32) {
@@ -145,13 +144,16 @@ func (a *Accumulator) Empty() bool {
 // Results turns the combined totals into the mean loss and the metrics. The slice belongs
 // to the accumulator.
 func (a *Accumulator) Results() (loss float64, metrics []float64) {
-	return a.Plan.Results(a.Metrics, a.Total, func(i int) float64 { return a.Rankings[i].All.AUC() }), a.Metrics
+	ranked := func(i int) float64 {
+		return a.Plan.Layout.Ranking[i].Ranker.Of(a.Rankings[i].All, &a.Rankings[i].scratch)
+	}
+	return a.Plan.Results(a.Metrics, a.Total, ranked), a.Metrics
 }
 
-// Results computes the metrics from the accumulated totals, stores them in metrics, and returns the mean loss. ROC AUC
-// cannot be computed from the totals, so the callback auc must supply it. The callback's argument is the metric's index
-// in Layout.Ranking.
-func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
+// Results computes the metrics from the accumulated totals, stores them in metrics, and returns the mean loss. A
+// ranked metric, such as roc_auc, cannot be computed from the totals, so the callback must supply it. The callback's
+// argument is the metric's index in Layout.Ranking.
+func (p *Plan) Results(metrics, totals []float64, ranked func(i int) float64) (loss float64) {
 	meanLoss := func(n int) float64 {
 		// A custom loss is normalized by a sum of divisors, which may be 0. In that case, leave the loss unnormalized,
 		// as its gradient is.
@@ -169,8 +171,8 @@ func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss
 	}
 	for j, m := range p.Metrics {
 		switch m.Metric.(type) {
-		case objective.ROCAUC:
-			metrics[j] = auc(slices.IndexFunc(p.Layout.Ranking, func(r rankingSlot) bool { return r.Metric == j }))
+		case metric.Ranked:
+			metrics[j] = ranked(slices.IndexFunc(p.Layout.Ranking, func(r rankingSlot) bool { return r.Metric == j }))
 		case outputLoss:
 			metrics[j] = meanLoss(m.head)
 		default:

@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/engine/metric"
-	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
 
 // layout describes where each statistic of a step lies among the int32 words that one lane (a slice of the batch)
@@ -15,7 +14,7 @@ import (
 //   - the totals of an Accumulator, as float64s of two words each
 //   - the largest absolute gradient of every parameter
 //   - the batch statistics of layers
-//   - the samples for roc_auc
+//   - the samples of ranked metrics, such as roc_auc
 type layout struct {
 	// Totals is the number of float64 accumulators, for losses and metrics, that each lane has.
 	Totals int
@@ -26,7 +25,7 @@ type layout struct {
 	Metric  []int // Metric holds, for each metric, the index of its first accumulator.
 	Ranking []rankingSlot
 	Layer   []int // Layer holds, for each node, the offset at which its batch statistics begin among the int32s of a lane.
-	Ranked  int   // Ranked is the offset at which the scores and labels for roc_auc begin among the int32s of a lane.
+	Ranked  int   // Ranked is the offset at which the samples of ranked metrics begin among the int32s of a lane.
 	Words   int
 
 	// Pooled statistics are those that layers compute over the whole batch. They belong to no lane, and are stored in a
@@ -35,9 +34,10 @@ type layout struct {
 	PooledSize int
 }
 
-// rankingSlot locates the scores and labels for one roc_auc metric among the int32s that each lane (a slice of the
+// rankingSlot locates the scores and labels for one ranked metric among the int32s that each lane (a slice of the
 // batch) sends to the other ranks.
 type rankingSlot struct {
+	Ranker metric.Ranker
 	Metric int // an index into Plan.Metrics
 	Offset int // Offset is where the metric's samples begin, counted in int32s from Layout.Ranked.
 	// samples is the largest number of scores that one lane contributes to the metric. Each takes two int32s, together
@@ -70,8 +70,8 @@ func (p compiler) newLayout() layout {
 	}
 	l.Ranked = l.Words
 	for j, m := range p.Metrics {
-		if _, ok := m.Metric.(objective.ROCAUC); ok {
-			slot := rankingSlot{Metric: j, Offset: l.Words - l.Ranked, samples: p.laneSamples(&p.Heads[m.head])}
+		if ranked, ok := m.Metric.(metric.Ranked); ok {
+			slot := rankingSlot{Ranker: ranked.Ranker, Metric: j, Offset: l.Words - l.Ranked, samples: p.laneSamples(&p.Heads[m.head])}
 			l.Ranking = append(l.Ranking, slot)
 			l.Words += 2 * slot.samples
 		}
@@ -132,7 +132,8 @@ func GetFloat(words []int32, i int) float64 {
 	return math.Float64frombits(uint64(uint32(words[2*i])) | uint64(uint32(words[2*i+1]))<<32)
 }
 
-// laneSamples returns the largest number of roc_auc samples that one lane contributes for output h in a training step.
+// laneSamples returns the largest number of samples that one lane contributes to a ranked metric of output h in a
+// training step.
 func (p compiler) laneSamples(h *Head) int {
 	return min(min(p.LaneRecords(), maxLaneSamples)*h.Truth.Size(), maxLaneSamples)
 }

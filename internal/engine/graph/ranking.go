@@ -7,19 +7,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 )
 
-// These constants limit the number of samples that each lane contributes to roc_auc in a training step.
+// These constants limit the number of samples that each lane contributes to a ranked metric in a training step.
 const (
 	defaultLaneRecords = 64 // the assumed number of records per lane if Spec.GlobalBatch is 0
 	maxLaneSamples     = 1 << 16
 )
 
-// ranking holds the scores and labels from which one roc_auc metric is computed.
+// ranking holds the scores and labels from which one ranked metric, such as roc_auc, is computed.
 type ranking struct {
 	// Lanes holds, for each lane (a slice of the batch), the scores and labels that this rank has collected since the
 	// last reset.
 	Lanes []metric.Ranking
 	All   metric.Ranking // All holds the scores and labels of all lanes together.
 	words []int32        // the buffer for the exchange between ranks
+
+	scratch metric.Ranking // temporary memory for computing the metric
 }
 
 func (r *ranking) clear() {
@@ -49,7 +51,7 @@ func (r *ranking) Exchange(count func(lane int) int, sum func(words []int32) err
 			return err
 		}
 	} else if local < total {
-		return errors.New("nn: roc_auc compares the records of all ranks, which exchange them as ShareWith says; call that first")
+		return errors.New("nn: a ranked metric such as roc_auc compares the records of all ranks, which exchange them as ShareWith says; call that first")
 	}
 	r.All = r.All[:0]
 	r.All.Take(r.words)

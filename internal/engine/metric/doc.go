@@ -7,7 +7,7 @@
 // A [Metric] accumulates the rows of a [Batch] into a few float64 statistics, and computes its value from those. The
 // statistics of two sets of rows are combined by adding them. The exception is [R2], which has a Merge method.
 //
-// ROC AUC cannot be computed exactly from statistics of fixed size, so there are two implementations. A [Ranking] is
-// exact, but keeps 8 bytes for every row. A [Histogram] has a bounded size, and is exact for up to MaxBins distinct
-// scores.
+// ROC AUC, average precision and Spearman's correlation cannot be computed exactly from statistics of fixed size. Each
+// is a [Ranker] with two implementations. A [Ranking] is exact, but keeps 8 bytes for every row. A [Summary] has a
+// bounded size, and is exact for up to MaxBins distinct scores or, for Spearman's correlation, MaxPairs rows.
 package metric

@@ -10,12 +10,12 @@ import (
 // MaxBins is the largest number of distinct scores that a [Histogram] can distinguish.
 const MaxBins = 1 << 14
 
-// Histogram computes the ROC AUC of any number of samples in bounded memory. It has one bin for every distinct score.
+// Histogram holds the scores of any number of classified rows in bounded memory. It has one bin for every distinct score.
 // When there are more than MaxBins bins, it repeatedly drops the lowest bit of all scores until the bins fit. The
 // resolution therefore adapts to the range of the scores.
 //
-// Samples in the same bin count as ties. The error is at most half the fraction of positive-negative pairs that share a
-// bin.
+// Samples in the same bin count as ties. The error of the ROC AUC is at most half the fraction of positive-negative
+// pairs that share a bin.
 type Histogram struct {
 	dropped int   // dropped is the number of low bits that have been removed from the scores.
 	bins    []bin // bins has fewer than 2*MaxBins entries. Each entry added since the last compaction is a single sample.
@@ -68,14 +68,19 @@ func (h *Histogram) merge(bits int) {
 	h.dropped, h.bins = h.dropped+bits, merged
 }
 
-// AUC returns the area under the ROC curve, or NaN unless both classes occur. It does not change h.
-func (h *Histogram) AUC() float64 {
+// sortedBins calls f with each bin in ascending order of score. It does not change h.
+func (h *Histogram) sortedBins(f func(bin)) {
 	sorted := Histogram{bins: slices.Clone(h.bins)}
 	sorted.compact()
-	var c curve
 	for _, b := range sorted.bins {
-		c.add(b)
+		f(b)
 	}
+}
+
+// AUC returns the area under the ROC curve, or NaN unless both classes occur. It does not change h.
+func (h *Histogram) AUC() float64 {
+	var c curve
+	h.sortedBins(c.add)
 	return c.area()
 }
 

@@ -3,28 +3,59 @@ package metric
 import (
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// Sample packs the score, the class and the weight of one binary classification into an integer that sorts by score.
-// The high 32 bits encode the score. The low 32 bits hold the float32 weight, with the class in its sign bit. A valid
-// Sample is never 0.
+// Sample packs one row of a ranked metric into an integer that sorts by score. A valid Sample is never 0.
+//
+// The high 32 bits encode the score. For a classification, the low 32 bits hold the float32 weight, whose sign bit is
+// set if the row is positive.
 type Sample uint64
 
-// sample encodes a row as a Sample. A NaN score ranks lowest.
-func (b *Batch) sample(row int) Sample {
+// sample encodes a row for the task of telling the given class from all others. The score is that class's log-odds.
+func (b *Batch) sample(row, class int) Sample {
 	x := b.logits(row)
-	score := x[len(x)-1]
-	if len(x) == 2 {
-		score -= x[0]
+	var score float32
+	switch {
+	case len(x) > 2:
+		score = logOdds(x, class)
+	case len(x) == 2:
+		score = x[class] - x[1-class]
+	case class == 1:
+		score = x[0]
+	default:
+		score = -x[0]
 	}
-	var order uint32
-	// Map the score to an unsigned integer with the same sort order. Adding 0 turns -0 into +0.
-	if bits := math.Float32bits(score + 0); score < 0 {
-		order = ^bits
-	} else if score >= 0 {
-		order = bits | 1<<31
+
+	s := ordered(score)<<32 | Sample(math.Float32bits(b.Weight[row]))
+	if int(b.Classes[row]) == class {
+		s |= 1 << 31
 	}
-	return Sample(order)<<32 | Sample(b.Classes[row])<<31 | Sample(math.Float32bits(b.Weight[row]))
+	return s
+}
+
+// logOdds returns log(p/(1-p)), where p is the softmax of the logits x for the given class.
+func logOdds(x []float32, class int) float32 {
+	top, sum := float64(slices.Max(x)), 0.0
+	for i, v := range x {
+		if i != class {
+			sum += detmath.Exp(float64(v) - top)
+		}
+	}
+	return float32(float64(x[class]) - top - detmath.Log(sum))
+}
+
+// ordered maps a number to an unsigned 32-bit integer with the same sort order. NaN becomes 0, and so ranks lowest.
+func ordered(v float32) Sample {
+	bits := math.Float32bits(v + 0) // Adding 0 turns -0 into +0.
+	switch {
+	case v < 0:
+		return Sample(^bits)
+	case v >= 0:
+		return Sample(bits | 1<<31)
+	}
+	return 0
 }
 
 func (s Sample) bin() bin {
@@ -33,15 +64,17 @@ func (s Sample) bin() bin {
 	return b
 }
 
-// Ranking is a list of samples from which the exact ROC AUC can be computed.
+// Ranking is a list of samples from which a ranked metric can be computed exactly.
 type Ranking []Sample
 
-// Add appends a sample for each row in [from, to) of b that has a positive weight. It stops when the number of samples
-// in r reaches the limit.
-func (r *Ranking) Add(b *Batch, from, to, limit int) {
+// Add appends the samples of the metric m for the rows in [from, to) of b that have a positive weight. It stops when
+// the number of samples in r reaches the limit.
+func (r *Ranking) Add(m Ranker, b *Batch, from, to, limit int) {
 	for row := from; row < to && len(*r) < limit; row++ {
 		if b.Weight[row] > 0 {
-			*r = append(*r, b.sample(row))
+			if s := m.Sample(b, row); s != 0 {
+				*r = append(*r, s)
+			}
 		}
 	}
 }
@@ -67,16 +100,21 @@ func join(words []int32) uint64 { return uint64(uint32(words[0])) | uint64(uint3
 
 // AUC sorts r and returns the area under its ROC curve, or NaN unless both classes occur.
 func (r Ranking) AUC() float64 {
-	slices.Sort(r)
 	var c curve
+	r.bins(c.add)
+	return c.area()
+}
+
+// bins sorts r, and calls f with the bin of each distinct score in ascending order.
+func (r Ranking) bins(f func(bin)) {
+	slices.Sort(r)
 	for i := 0; i < len(r); {
 		tied := r[i].bin()
 		for i++; i < len(r) && uint32(r[i]>>32) == tied.score; i++ {
 			tied.add(r[i].bin())
 		}
-		c.add(tied)
+		f(tied)
 	}
-	return c.area()
 }
 
 // bin holds the total weight of the negative samples (index 0) and of the positive samples (index 1) that have a given

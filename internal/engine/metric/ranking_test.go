@@ -11,7 +11,7 @@ import (
 )
 
 func rank(b *Batch) (r Ranking) {
-	r.Add(b, 0, len(b.Weight), math.MaxInt)
+	r.Add(ROCAUC{}, b, 0, len(b.Weight), math.MaxInt)
 	return r
 }
 

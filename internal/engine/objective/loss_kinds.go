@@ -8,6 +8,6 @@ func Losses() []lossKind {
 
 // Metrics lists the metrics.
 func Metrics() []metricKind {
-	return append([]metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), microF1Kind(), rocAUCKind(), perplexityKind(),
-		maeKind(), rmseKind(), r2Kind(), coverageKind(), retrievalKind()}, append(topListKinds(), entityKinds()...)...)
+	return append([]metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), microF1Kind(), rocAUCKind(), averagePrecisionKind(),
+		perplexityKind(), maeKind(), rmseKind(), r2Kind(), spearmanKind(), coverageKind(), retrievalKind()}, append(topListKinds(), entityKinds()...)...)
 }

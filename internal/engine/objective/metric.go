@@ -2,7 +2,6 @@ package objective
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -121,13 +120,18 @@ func classScoreKind(name, summary string, of func(metric.Counts) float64) metric
 		Entry:  metricEntry(name, summary, schema.Integer("class", -1, "the index of the class to measure, or -1 for the macro average over all classes").AtLeast(-1).Nameless()),
 		Fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses(name)
-			class := s.Int("class")
-			if class >= s.Target.Classes {
-				s.Fail("class is %d, but there are classes 0 to %d", class, s.Target.Classes-1)
-			}
-			return metric.ClassScore{Classes: s.Target.Classes, Class: class, Of: of}
+			return metric.ClassScore{Classes: s.Target.Classes, Class: s.class(), Of: of}
 		},
 	}
+}
+
+// class returns the field "class" of a metric, and checks that the target has such a class.
+func (s *LossSite) class() int {
+	class := s.Int("class")
+	if class >= s.Target.Classes {
+		s.Fail("class is %d, but there are classes 0 to %d", class, s.Target.Classes-1)
+	}
+	return class
 }
 
 func precisionKind() metricKind {
@@ -151,7 +155,7 @@ func rocAUCKind() metricKind {
 			if s.Target.Kind == record.TargetClass && s.Target.Classes != 2 {
 				s.Fail("roc_auc needs two classes, but the dataset has %d", s.Target.Classes)
 			}
-			return ROCAUC{}
+			return metric.Ranked{Ranker: metric.ROCAUC{}}
 		},
 	}
 }
@@ -197,22 +201,3 @@ func r2Kind() metricKind {
 		},
 	}
 }
-
-// ROCAUC is a placeholder for the ROC AUC metric, whose value is computed separately from a metric.Ranking. Its only
-// statistic is the number of samples in that ranking.
-type ROCAUC struct{}
-
-// Size implements metric.Metric.
-func (ROCAUC) Size() int { return 1 }
-
-// Add implements metric.Metric.
-func (ROCAUC) Add(stats []float64, b *metric.Batch, from, to int) {
-	for _, w := range b.Weight[from:to] {
-		if w > 0 {
-			stats[0]++
-		}
-	}
-}
-
-// Value implements metric.Metric.
-func (ROCAUC) Value([]float64) float64 { return math.NaN() }

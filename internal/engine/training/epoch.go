@@ -10,8 +10,8 @@ import (
 
 // EpochStats accumulates the losses and metrics of all steps of an epoch. It is identical on all ranks.
 type EpochStats struct {
-	Total      []float64           // Total holds the epoch's sums of losses and metrics, in the same layout as Accumulator.Total.
-	Histograms []*metric.Histogram // one for each roc_auc metric, in the order of Layout.Ranking
+	Total     []float64        // Total holds the epoch's sums of losses and metrics, in the same layout as Accumulator.Total.
+	Summaries []metric.Summary // one for each ranked metric, in the order of Layout.Ranking
 }
 
 // EpochName is the name under which checkpoints store the EpochStats. A checkpoint from the start of an epoch does not
@@ -21,8 +21,8 @@ const EpochName = "epoch.statistics"
 // NewEpochStats returns empty statistics for the metrics of a plan.
 func NewEpochStats(p *graph.Plan) *EpochStats {
 	e := &EpochStats{Total: make([]float64, p.Layout.Totals)}
-	for range p.Layout.Ranking {
-		e.Histograms = append(e.Histograms, metric.NewHistogram())
+	for _, slot := range p.Layout.Ranking {
+		e.Summaries = append(e.Summaries, slot.Ranker.NewSummary())
 	}
 	return e
 }
@@ -30,16 +30,16 @@ func NewEpochStats(p *graph.Plan) *EpochStats {
 // Reset clears the statistics for a new epoch.
 func (e *EpochStats) Reset() {
 	clear(e.Total)
-	for _, h := range e.Histograms {
-		h.Reset()
+	for _, s := range e.Summaries {
+		s.Reset()
 	}
 }
 
 // Add adds the statistics of a step, which must already be combined over all lanes.
 func (e *EpochStats) Add(step *graph.Accumulator) {
 	step.Plan.Merge(e.Total, step.Total)
-	for i, h := range e.Histograms {
-		h.Add(step.Rankings[i].All)
+	for i, s := range e.Summaries {
+		s.Add(step.Rankings[i].All)
 	}
 }
 
@@ -50,8 +50,8 @@ func (e *EpochStats) Tensors() []graph.Tensor {
 	}
 	words := make([]int32, 2*len(e.Total))
 	graph.PutFloats(words, e.Total)
-	for _, h := range e.Histograms {
-		words = h.Encode(words)
+	for _, s := range e.Summaries {
+		words = s.Encode(words)
 	}
 	return []graph.Tensor{{Name: EpochName, Shape: []int{len(words)}, I32: words}}
 }
@@ -64,8 +64,8 @@ func (e *EpochStats) Decode(words []int32) (err error) {
 	}
 	graph.GetFloats(e.Total, words)
 	words = words[2*len(e.Total):]
-	for _, h := range e.Histograms {
-		if words, err = h.Decode(words); err != nil {
+	for _, s := range e.Summaries {
+		if words, err = s.Decode(words); err != nil {
 			return fmt.Errorf("nn: tensor %s: %w", EpochName, err)
 		}
 	}

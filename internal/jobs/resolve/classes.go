@@ -78,14 +78,14 @@ func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Set
 			settings = append(settings, job.Setting{Path: path, Value: metrics})
 		}
 	}
-	if metric, _ := spec.Value("early_stop.metric").(string); len(settings) > 0 && strings.HasSuffix(metric, "roc_auc") {
+	if metric, _ := spec.Value("early_stop.metric").(string); len(settings) > 0 && (strings.HasSuffix(metric, "roc_auc") || strings.HasSuffix(metric, "average_precision")) {
 		settings = append(settings, job.Setting{Path: "early_stop.metric", Value: "loss"})
 	}
 	return settings
 }
 
-// withoutAUC replaces roc_auc with f1 in a list of metrics, because roc_auc requires exactly two classes. It reports
-// whether the list contained roc_auc.
+// withoutAUC replaces roc_auc and average_precision with f1 in a list of metrics, because they depend on there being two
+// classes. It reports whether the list contained one of them.
 func withoutAUC(value any) (metrics []any, found bool) {
 	is := func(kind string) func(any) bool {
 		return func(metric any) bool {
@@ -95,11 +95,12 @@ func withoutAUC(value any) (metrics []any, found bool) {
 		}
 	}
 	metrics, _ = value.([]any)
-	found = slices.ContainsFunc(metrics, is("roc_auc"))
+	ofTwoClasses := func(metric any) bool { return is("roc_auc")(metric) || is("average_precision")(metric) }
+	found = slices.ContainsFunc(metrics, ofTwoClasses)
 	if found && !slices.ContainsFunc(metrics, is("f1")) {
 		metrics = append(metrics, "f1")
 	}
-	return slices.DeleteFunc(metrics, is("roc_auc")), found
+	return slices.DeleteFunc(metrics, ofTwoClasses), found
 }
 
 // openLastLayers returns the changes that remove the fixed size from each of a model's output layers that has one unit

@@ -1,4 +1,4 @@
-"""Writes metrics.json: weighted records, and their metrics by scikit-learn.
+"""Writes metrics.json: weighted records, and their metrics by scikit-learn and SciPy.
 
 Run: python3 testdata/metrics.py
 train_epoch_test.go trains a network that copies x to its output on these records.
@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
+from scipy import stats
 from sklearn import metrics
 
 Array = NDArray[Any]
@@ -39,6 +40,10 @@ def classification(logits: Array, y: Array) -> dict[str, float]:
         want[name] = score(y, predicted, sample_weight=w, average="macro", zero_division=0)
         each = score(y, predicted, sample_weight=w, labels=labels, average=None, zero_division=np.nan)
         want |= {f"{name}_{c}": each[c] for c in labels}
+    for c in labels:
+        want[f"average_precision_{c}"] = metrics.average_precision_score(y == c, p[:, c], sample_weight=w) if c in y else math.nan
+    if len(labels) == 2:
+        want["average_precision"] = want[f"average_precision_{int(w[y == 1].sum() <= w[y == 0].sum())}"]
     if len(labels) > 2:
         want["top_k"] = metrics.top_k_accuracy_score(y, p, k=2, sample_weight=w, labels=labels)
     elif len(set(y)) == 1:
@@ -50,7 +55,8 @@ def classification(logits: Array, y: Array) -> dict[str, float]:
 
 def regression(x: Array, y: Array) -> dict[str, float]:
     varying = y.std(axis=0) > 0
-    return {
+    ranks = {"spearman": stats.spearmanr(x[KEPT, 0], y[KEPT, 0]).statistic if varying[0] else math.nan} if y.shape[1] == 1 else {}
+    return ranks | {
         "mae": metrics.mean_absolute_error(y, x, sample_weight=WEIGHTS),
         "rmse": math.sqrt(metrics.mean_squared_error(y, x, sample_weight=WEIGHTS)),
         "r2": metrics.r2_score(y[:, varying], x[:, varying], sample_weight=WEIGHTS) if varying.any() else math.nan,
@@ -88,6 +94,15 @@ def main() -> None:
     ):
         x = (y + coarse(rng.normal(size=y.shape) / 2)).astype(np.float32).astype(float)
         cases[name] = case(x, y, 0, regression(x, y))
+
+    y = (rng.random(ROWS) < 0.85).astype(int)
+    x = coarse(rng.normal(size=ROWS) + 2 * y - 1)[:, None]
+    cases["rare first class"] = case(x, y, 2, classification(np.hstack([0 * x, x]), y))
+
+    # Ratings from 1 to 5, so that most targets tie.
+    y = rng.integers(1, 6, size=(ROWS, 1)).astype(float)
+    x = coarse(y + rng.normal(size=y.shape))
+    cases["ratings"] = case(x, y, 0, regression(x, y))
 
     lines = [f"{json.dumps(name)}:{json.dumps(c, separators=(',', ':'))}" for name, c in cases.items()]
     Path(__file__).with_suffix(".json").write_text("{\n" + ",\n".join(lines) + "\n}\n")
