@@ -118,6 +118,9 @@ func (g *schemaGenerator) value(f nn.Field) jsonSchema {
 		return oneOrList(scalarSchema("string", f))
 	case nn.TypeWeights:
 		weight := scalarSchema("number", f)
+		if f.Keyword != "" {
+			return anyOf(weight, listOf(weight), mapOf(weight), jsonSchema{"enum": []string{f.Keyword}})
+		}
 		return anyOf(weight, listOf(weight), mapOf(weight))
 	case nn.TypeMap:
 		return mapOf(scalarSchema("string", f))

@@ -20,14 +20,19 @@ type CrossEntropy struct {
 	ignore        int       // ignore is a class whose rows are left out of the loss, or -1 if there is none.
 }
 
+// Balanced is the value of class_weights that asks for weights from the training data. Resolving a job replaces it by
+// numbers, so the loss never trains with it.
+const Balanced = "balanced"
+
 func crossEntropyKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "cross_entropy", Class: schema.ClassLoss,
 			Summary: "softmax cross-entropy, for a target that is a class",
 			Fields: []schema.Field{
 				schema.Number("label_smoothing", 0, "fraction of the target to spread evenly over all classes").AtLeast(0).Under(1),
-				schema.Field{Name: "class_weights", Type: schema.TypeWeights, Summary: "the weight of each class in the loss, for example to give rare " +
-					"classes more weight. Give weights by name, as in `{spam: 5}`, where all other classes get 1, or as a list in the order of the classes. " +
+				schema.Field{Name: "class_weights", Type: schema.TypeWeights, Keyword: Balanced, Summary: "the weight of each class in the loss, for example to give rare " +
+					"classes more weight. `balanced` weighs each class by the inverse of its frequency in the training set, as scikit-learn does. " +
+					"You can also give weights by name, as in `{spam: 5}`, where all other classes get 1, or as a list in the order of the classes. " +
 					"Metrics ignore the weights"}.AtLeast(0),
 				schema.Integer("ignore", -1, "the index of a class to ignore, such as padding. -1 ignores no class").AtLeast(-1),
 			}},

@@ -117,6 +117,12 @@ func (c *checker) absent(path string, f Field, args Args) {
 // and returns nil.
 func (c *checker) value(path string, v any, f Field) any {
 	v, path = located(v, path)
+	if word, ok := v.(string); ok && f.Keyword != "" {
+		if word != f.Keyword {
+			c.errs.Addf(path, "expected %s, or %s, got %s", f.Keyword, f.expected(), describe(v))
+		}
+		return word
+	}
 	switch f.Type {
 	case typeStages: // checker.repeat consumes valid stages, so any value that arrives here is invalid.
 		return c.mismatch(path, v, f, Field.expected)

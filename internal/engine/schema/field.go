@@ -55,6 +55,8 @@ type Field struct {
 	// Values lists the allowed strings for a text field, or for each value of a map field. If it is nil, any string is
 	// allowed.
 	Values []string `json:"values,omitempty"`
+	// Keyword, if not empty, is a word that the field accepts in place of a value of its type.
+	Keyword string `json:"keyword,omitempty"`
 	// Summary describes the field in a few words, without a full stop.
 	Summary string `json:"summary"`
 	// Short marks the field whose name may be omitted, as "units" is in "dense: 128".

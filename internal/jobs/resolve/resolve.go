@@ -68,6 +68,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).draws, defaults.StartModel, "it has the same training records"},
 		{(*resolver).preshuffle, defaults.Default, "the training records exceed a shuffle window"},
 		{(*resolver).objective, defaults.Default, "suits the kind of target"},
+		{(*resolver).balance, defaults.Default, "balanced: the inverse of each class's frequency in the training set"},
 		{(*resolver).size, defaults.Default, "suits the number of training records"},
 		{(*resolver).optimizer, defaults.Default, "usual for this kind of model"},
 		{(*resolver).length, defaults.Default, "suits the number of training records"},
@@ -97,6 +98,7 @@ type resolver struct {
 	table     *profile.Table    // inferred column types; set by the complete stage
 	start     *startmodel.Model // the model to continue from; set by the inherit stage
 	data      dataset.Manifests // the manifest of each dataset split; set by finish
+	classes   []dataset.Count   // the number of training records in each class; set by finish
 	prefix    finding.Prefix    // the tokens with which the training records begin; set by finish
 	unshared  string            // the warning that the job has no shared prefix; set by the sharedPrefix and plan stages
 	usual     draft.Training    // training defaults; set by the objective stage
@@ -255,7 +257,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 		return nil, err
 	}
 
-	r.data = read.manifests
+	r.data, r.classes = read.manifests, read.summary.Train.Classes
 	r.prefix = *finding.PrefixOf(read.summary.Train)
 	r.spec = recognizeByGroups(r.spec)
 
@@ -295,7 +297,8 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 // NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be
 // chosen by reading its data.
 func NeedsData(spec *job.Spec) bool {
-	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec) || leavesPrecisionOpen(spec)
+	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec) || leavesPrecisionOpen(spec) ||
+		len(BalancedWeights(spec)) > 0
 }
 
 // object and list are the mappings and lists of a job file.
