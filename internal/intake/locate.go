@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
@@ -29,9 +28,6 @@ type Examined struct {
 	Threads int
 }
 
-// maxField is the number of bytes after which a displayed field value is truncated.
-const maxField = 2000
-
 // Locate completes a model's error analysis from the original data files. For each of the worst predictions it adds the
 // file, the line and the row's field values. The worker that computed the analysis saw only encoded records, which lack
 // this information.
@@ -47,11 +43,12 @@ func locateTask(reader job.Reader) child.Task[Examined, []byte] {
 		}
 		records, err := e.stream(reader)
 		if err == nil {
-			err = locate(ctx, records, found.Worst)
+			err = locate(ctx, records, &found)
 		}
 		if err != nil {
 			return nil, err
 		}
+		found.Shorten()
 		return json.Marshal(found)
 	}}
 }
@@ -83,12 +80,12 @@ func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	return records, err
 }
 
-// locate reads the records, and fills in the file, line and field values for each of the given predictions. It stops
+// locate reads the records, and fills in the file, line and field values for each case of an examination. It stops
 // reading once it has found them all.
-func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) error {
-	wanted := map[int64]*model.Case{}
-	for i := range cases {
-		wanted[cases[i].Record] = &cases[i]
+func locate(ctx context.Context, records *dataset.Stream, found *model.Examination) error {
+	wanted := map[int64][]*model.Case{}
+	for c := range found.Cases() {
+		wanted[c.Record] = append(wanted[c.Record], c)
 	}
 	number := int64(-1)
 	err := records.Each(ctx, func(r *dataset.Record) error {
@@ -97,10 +94,10 @@ func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) er
 			return nil
 		}
 		number++
-		if wanted[number] != nil {
-			describe(wanted[number], r, records.Keep)
-			delete(wanted, number)
+		for _, c := range wanted[number] {
+			describe(c, r, records.Keep)
 		}
+		delete(wanted, number)
 		if len(wanted) == 0 {
 			return io.EOF
 		}
@@ -118,9 +115,6 @@ func locate(ctx context.Context, records *dataset.Stream, cases []model.Case) er
 func describe(c *model.Case, r *dataset.Record, columns []string) {
 	c.Record, c.Line, c.File = r.Number, r.Line, r.File
 	for i, value := range r.Kept {
-		if len(value) > maxField {
-			value = strings.ToValidUTF8(value[:maxField], "") + "…"
-		}
 		c.Fields = append(c.Fields, model.Field{Name: columns[i], Value: value})
 	}
 }

@@ -2,13 +2,11 @@ package model
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
@@ -25,6 +23,13 @@ const (
 	maxPoints = 1000
 	// maxMatrix is the maximum number of classes for which Examine returns a confusion matrix.
 	maxMatrix = 100
+	// maxExamples is the number of examples that Examine spreads over the cells of a confusion matrix. Each cell gets
+	// from 1 to maxCases of them.
+	maxExamples = 240
+	// maxField is the maximum length, in bytes, of a field value that Examine returns.
+	maxField = 2000
+	// maxContent is the number of bytes of field values and images that an Examination holds at most.
+	maxContent = 8 << 20
 )
 
 // Examination helps a person to judge a trained model. It shows which classes the model confuses, its worst predictions
@@ -32,9 +37,10 @@ const (
 type Examination struct {
 	// Data is the split that was examined: "test", "validation" or "training".
 	Data string `json:"data,omitempty"`
-	// Output is the name of the examined output, which is always the first. It is empty unless the job defines named
-	// outputs.
-	Output string `json:"output,omitempty"`
+	// Output is the name of the examined output or, if that output predicts several columns, of the examined column. It
+	// is empty if the model has one unnamed target. Others holds the examinations of all targets after the first.
+	Output string        `json:"output,omitempty"`
+	Others []Examination `json:"others,omitempty"`
 	// Records is the number of records that were examined. The field Of is the total number of records in the dataset
 	// split.
 	Records int64 `json:"records"`
@@ -43,9 +49,15 @@ type Examination struct {
 	// number of records of class i that were predicted as class j.
 	Classes   []string  `json:"classes,omitempty"`
 	Confusion [][]int64 `json:"confusion,omitempty"`
-	// Points holds up to 1000 (target, prediction) pairs, if the model predicts a single number.
+	// Examples holds records from every cell of the confusion matrix that is not empty, the worst first.
+	Examples []Case `json:"examples,omitempty"`
+	// Points holds up to 1000 (target, prediction) pairs, if the target is a single number. They are a deterministic
+	// sample of all examined records, and include the worst predictions.
 	Points [][2]float64 `json:"points,omitempty"`
-	// Worst holds the worst predictions, the worst first.
+	// Wrong is the number of examined records whose class, set of labels or number differs from the prediction.
+	Wrong int64 `json:"wrong,omitempty"`
+	// Worst holds the worst predictions, the worst first. These are the most confident mistakes of a classifier, and the
+	// largest errors of a regression.
 	Worst []Case `json:"worst,omitempty"`
 	// Texts and Pictures are samples of what the model generates. Each entry of Pictures is an image in PNG format.
 	Texts    []string `json:"texts,omitempty"`
@@ -67,17 +79,24 @@ type Case struct {
 	Record int64  `json:"record"`         // Record is the record's index in the data, starting at 0.
 	Line   int    `json:"line,omitempty"` // Line is the record's line in a table, starting at 1.
 	File   string `json:"file,omitempty"` // File is the image's file name, if each image has its own file.
-	// Target is the true class or number, and Predicted is the model's prediction.
+	// Target is the true class, list of labels or number, and Predicted is the model's prediction.
 	Target    string `json:"target"`
 	Predicted string `json:"predicted"`
 	// Probability is the probability that the model assigns to the true class. It is nil for numeric targets.
 	Probability *float64 `json:"probability,omitempty"`
+	// Confidence is the probability that the model assigns to the predicted class. For a multi-label target, it is the
+	// model's confidence in its worst wrong decision on a label. It is nil for numeric targets.
+	Confidence *float64 `json:"confidence,omitempty"`
+	// Difference is the prediction minus the target, if the target is a single number.
+	Difference *float64 `json:"difference,omitempty"`
 	// Fields holds the record's values in the table columns that the model reads.
 	Fields []Field `json:"fields,omitempty"`
 	// Picture is the record's image in PNG format.
 	Picture []byte `json:"picture,omitempty"`
 
+	// badness orders the cases. It is positive for a mistake.
 	badness float64
+	ordinal int64 // ordinal is the number of examined records before this one.
 }
 
 // Field is the name of a column and a record's value in it.
@@ -92,63 +111,133 @@ type Field struct {
 func (m *Model) Examine(ctx context.Context, s *Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
-	// Skip the records if the model has no per-record prediction to examine. That applies to language models, GANs,
-	// embedding models, token classifiers and recommenders.
-	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 || m.heads[0].Positions != nil {
+	if text, err := x.generate(ctx); text || err != nil {
 		return &x.found, err
 	}
-	if m.parts.Plan.OwnTarget() {
+	if m.parts.Plan.OwnTarget() && !m.parts.Plan.Drawn() && !m.Embeds() {
 		return &x.found, x.remake(ctx)
 	}
-	x.prepare()
-	if err := s.Each(ctx, func(r *dataset.Record) error { return x.add(ctx, r) }); err != nil && !errors.Is(err, errEnough) {
-		return nil, err
+	if x.reviews = m.newReviews(maxCases); len(x.reviews) == 0 {
+		return &x.found, nil
 	}
-	return &x.found, x.flush(ctx)
-}
 
-// examiner builds an [Examination]: it predicts labeled records in batches, and collects the confusion matrix and the
-// worst predictions.
-type examiner struct {
-	m         *Model
-	s         *Stream
-	until     time.Time
-	stride    int64 // only every stride-th record is examined
-	seen      int64
-	batchSize int // batchSize is the number of records that are predicted at once.
-	batch     *nn.Batch
-	waiting   []task.Pending
-	index     map[string]int // index maps a class name to its row in the confusion matrix. It is nil if there is no matrix.
-	size      *Picture       // size is the size of the input images, or nil if the records are not images.
-	found     Examination
-}
-
-func (x *examiner) prepare() {
-	m := x.m
-	x.batchSize = max(min(m.parts.Job.GlobalBatch, maxRows), 1)
-	x.batch = x.s.NewBatch(x.batchSize)
 	if size, err := m.Picture(); err == nil {
 		x.size = &size
 	}
-	if f := m.parts.Job.Data.Format; f == "csv" || f == "series" {
+	for _, r := range x.reviews {
+		r.prepareCharts()
+	}
+	if err := x.run(ctx); err != nil {
+		return nil, err
+	}
+
+	found := x.result()
+	found.Of, found.Pictures = records, x.found.Pictures
+	found.Shorten()
+	return found, nil
+}
+
+// Mistakes applies the model to all labeled records of a stream, and finds the n worst mistakes for each target. The
+// result's field Worst holds those of the first target, and Others holds the remaining targets.
+//
+// Unlike [Model.Examine], Mistakes lists no correct predictions and shortens no text. It returns no images or charts.
+func (m *Model) Mistakes(ctx context.Context, s *Stream, n int) (*Examination, error) {
+	x := &examiner{m: m, s: s, stride: 1, reviews: m.newReviews(max(n, 1)), listsMistakes: true}
+	if len(x.reviews) == 0 {
+		return nil, fmt.Errorf("%s %w", m.Name(), ErrNoMistakes)
+	}
+	if err := x.run(ctx); err != nil {
+		return nil, err
+	}
+	return x.result(), nil
+}
+
+// ErrNoMistakes means that a model makes no predictions whose mistakes [Model.Mistakes] could list.
+var ErrNoMistakes = errors.New("does not predict a class, labels or numbers for each record, so it has no mistakes to list")
+
+// Cases yields the worst predictions of all targets, and then their examples. A record may occur more than once.
+func (e *Examination) Cases() iter.Seq[*Case] {
+	worst, examples := [][]Case{e.Worst}, [][]Case{e.Examples}
+	for _, other := range e.Others {
+		worst, examples = append(worst, other.Worst), append(examples, other.Examples)
+	}
+	return func(yield func(*Case) bool) {
+		for _, cases := range slices.Concat(worst, examples) {
+			for i := range cases {
+				if !yield(&cases[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Shorten makes the examination small enough to store and to display. It truncates long field values. Once the cases
+// hold 8 MiB of values and images, the remaining cases keep only their location, target and prediction.
+func (e *Examination) Shorten() {
+	size := 0
+	for c := range e.Cases() {
+		if size > maxContent {
+			c.Fields, c.Picture = nil, nil
+		}
+		size += len(c.Picture)
+		for i, f := range c.Fields {
+			if len(f.Value) > maxField {
+				c.Fields[i].Value = string(bytes.ToValidUTF8([]byte(f.Value[:maxField-len("…")]), nil)) + "…"
+			}
+			size += len(f.Name) + len(c.Fields[i].Value)
+		}
+	}
+}
+
+// examiner builds an [Examination]: it predicts labeled records in batches, and passes each prediction to the review of
+// each target.
+type examiner struct {
+	m             *Model
+	s             *Stream
+	reviews       []*review
+	listsMistakes bool // listsMistakes is true for [Model.Mistakes], which has no deadline.
+	until         time.Time
+	stride        int64 // only every stride-th record is examined
+	seen          int64
+	batchSize     int // batchSize is the number of records that are predicted at once.
+	batch         *nn.Batch
+	waiting       []task.Pending
+	inputs        int      // inputs is the number of input columns. In Stream.Keep, the target columns follow them.
+	size          *Picture // size is the size of the input images, or nil if no images are returned.
+	found         Examination
+}
+
+// run reads and reviews the records.
+func (x *examiner) run(ctx context.Context) error {
+	m := x.m
+	x.batchSize = max(min(m.parts.Job.GlobalBatch, m.rows, maxRows), 1)
+	x.batch = x.s.NewBatch(x.batchSize)
+
+	format := m.parts.Job.Data.Format
+	if format == "csv" || format == "series" {
 		for _, c := range m.parts.Data.Fit.Columns {
 			x.s.Keep = append(x.s.Keep, c.Name)
 		}
 	}
-	if names := m.Classes(); m.Classifies() && len(names) <= maxMatrix {
-		x.index, x.found.Classes = map[string]int{}, names
-		for i, name := range names {
-			x.index[name] = i
-			x.found.Confusion = append(x.found.Confusion, make([]int64, len(names)))
+	x.inputs = len(x.s.Keep)
+	for _, r := range x.reviews {
+		if format == "csv" && r.column != "" {
+			x.s.Keep = append(x.s.Keep, r.column)
 		}
 	}
+
+	if err := x.s.Each(ctx, func(r *dataset.Record) error { return x.add(ctx, r) }); err != nil && !errors.Is(err, errEnough) {
+		return err
+	}
+	return x.flush(ctx)
 }
 
 // add adds every stride-th record to the current batch, and examines the batch once it is full. It returns errEnough
 // after the deadline.
 func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	x.seen++
-	if x.seen > maxCases && time.Now().After(x.until) {
+	if !x.listsMistakes && x.seen > maxCases && time.Now().After(x.until) {
 		return errEnough
 	}
 	if r.Err != nil || (x.seen-1)%x.stride != 0 {
@@ -163,116 +252,49 @@ func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	return x.flush(ctx)
 }
 
-// flush predicts the records in the current batch, and adds the results to the examination.
+// flush predicts the records in the current batch, and adds the results to the reviews.
 func (x *examiner) flush(ctx context.Context) error {
 	if err := x.m.fill(ctx, &task.Batch{Data: x.batch, Rows: len(x.waiting), Limit: x.batchSize, Answers: x.waiting}); err != nil {
 		return err
 	}
 	for i := range x.waiting {
-		x.judge(&x.waiting[i])
+		a := &x.waiting[i]
+		for _, r := range x.reviews {
+			c, lists := r.add(&a.Prediction)
+			if len(lists) == 0 || x.listsMistakes && c.badness <= 0 {
+				continue
+			}
+			x.show(&c, a, r.column)
+			for _, list := range lists {
+				list.add(c)
+			}
+		}
 	}
 	x.waiting = x.waiting[:0]
 	return nil
 }
 
-// judge adds one prediction to the confusion matrix or the plotted points, and keeps it if it is among the worst.
-func (x *examiner) judge(a *task.Pending) {
-	if a.TargetClass == "" && (a.TargetValues == nil || x.m.heads[0].loss == "raw" && len(a.TargetValues) != len(a.Values)) {
-		return // The target is masked, or cannot be compared with the output.
-	}
-	x.found.Records++
-	c := Case{Record: a.Record, Line: a.Line, File: a.File}
-	if a.TargetClass != "" {
-		c.Target, c.Predicted = a.TargetClass, a.Class
-		p := 0.0
-		if i := slices.IndexFunc(a.Classes, func(c Class) bool { return c.Name == a.TargetClass }); i >= 0 && a.Classes[i].Probability > 0 {
-			// The probability cannot be NaN here, because the condition above requires it to be greater than 0.
-			p = a.Classes[i].Probability
-		}
-		c.Probability, c.badness = &p, 1-p
-		if x.index != nil {
-			x.found.Confusion[x.index[a.TargetClass]][x.index[a.Class]]++
-		}
-	} else {
-		c.badness = x.distance(a)
-		c.Target, c.Predicted = numbers(a.TargetValues), numbers(a.Values)
-		if labels := x.m.heads[0].Labels; labels != nil {
-			c.Target, c.Predicted = likelyLabels(labels, a.TargetValues), likelyLabels(labels, a.Values)
-		} else if len(a.Values) == 1 && len(x.found.Points) < maxPoints && c.badness <= math.MaxFloat64 {
-			x.found.Points = append(x.found.Points, [2]float64{a.TargetValues[0], a.Values[0]})
-		}
-	}
-	worst := x.found.Worst
-	at, _ := slices.BinarySearchFunc(worst, c, func(a, b Case) int { return cmp.Compare(b.badness, a.badness) })
-	if at == maxCases {
-		return
-	}
-	x.show(&c, a)
-	worst = slices.Insert(worst, at, c)
-	x.found.Worst = worst[:min(len(worst), maxCases)]
-}
-
-// distance returns the squared distance between a numeric prediction and its target, in units of the training data's
-// standard deviations. It returns +Inf if the prediction is not finite.
-func (x *examiner) distance(a *task.Pending) float64 {
-	sum := 0.0
-	fit := x.m.parts.Data.Fit.Target[x.m.heads[0].target:]
-	for i, t := range a.TargetValues {
-		if math.IsNaN(t) { // Skip a missing target.
-			continue
-		}
-		d := a.Values[i] - t
-		if i < len(fit) && fit[0].Type != "list" && fit[i].Scale != 0 {
-			d /= fit[i].Scale
-		}
-		sum += float64(d * d)
-	}
-	if sum-sum != 0 {
-		return math.Inf(1)
-	}
-	return sum
-}
-
-// likelyLabels lists the labels with a probability above one half.
-func likelyLabels(labels []string, probabilities []float64) string {
-	var likely []string
-	for i, p := range probabilities[:min(len(probabilities), len(labels))] {
-		if p > 0.5 {
-			likely = append(likely, labels[i])
-		}
-	}
-	return strings.Join(likely, ", ")
-}
-
-// numbers formats up to eight numbers for display.
-func numbers(v []float64) string {
-	var b bytes.Buffer
-	for i, n := range v[:min(len(v), 8)] {
-		if i > 0 {
-			b.WriteString(", ")
-		}
-		fmt.Fprintf(&b, "%.6g", n)
-	}
-	if len(v) > 8 {
-		b.WriteString(", …")
-	}
-	return b.String()
-}
-
-// maxField is the maximum length, in bytes, of a field value that is shown.
-const maxField = 2000
-
-// show copies a record's column values or its image into the Case that describes its prediction, so that they can be
-// displayed.
-func (x *examiner) show(c *Case, a *task.Pending) {
+// show copies a record's column values or its image into the Case that describes its prediction. If the target is the
+// number in the given column, the case gets that number as the file has it, because encoding has rounded it.
+func (x *examiner) show(c *Case, a *task.Pending, column string) {
 	for i, value := range a.Kept {
-		if len(value) > maxField {
-			value = string(bytes.ToValidUTF8([]byte(value[:maxField]), nil)) + "…"
+		if i < x.inputs {
+			c.Fields = append(c.Fields, Field{x.s.Keep[i], value})
+		} else if x.s.Keep[i] == column && value != "" {
+			c.Target = value
 		}
-		c.Fields = append(c.Fields, Field{x.s.Keep[i], value})
 	}
 	if x.size != nil {
 		n := x.size.Channels * x.size.Height * x.size.Width
 		c.Picture = encoded(x.size.draw(x.batch.Inputs[0].F32[a.Row*n:][:n], x.m.channels()))
 	}
+}
+
+// result returns the examination of the first target, which includes those of the others.
+func (x *examiner) result() *Examination {
+	first := x.reviews[0].result()
+	for _, r := range x.reviews[1:] {
+		first.Others = append(first.Others, r.result())
+	}
+	return &first
 }

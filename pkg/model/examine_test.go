@@ -2,10 +2,13 @@ package model
 
 import (
 	"bytes"
+	"fmt"
 	"image/png"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +79,66 @@ func TestExamineNumbers(t *testing.T) {
 	}
 	if w := e.Worst[0]; w.Record != 1 || w.Target != "8000" || e.Confusion != nil {
 		t.Errorf("the worst is %+v", w)
+	}
+}
+
+// The plotted points come from the whole table, and include the worst prediction although it is near the end.
+func TestExamineSamplesAllPoints(t *testing.T) {
+	const rows, outlier = 3000, 2990
+	table := []byte("id,area,city,age,rent\n")
+	for i := range rows {
+		rent := 1000 + i
+		if i == outlier {
+			rent = 90_000
+		}
+		table = fmt.Appendf(table, "%d,50,%s,10,%d\n", i, []string{"Bern", "Basel", "Chur"}[i%3], rent)
+	}
+	e := examined(t, "testdata/flats.safetensors", string(table))
+
+	thirds := map[int]int{}
+	for _, p := range e.Points {
+		thirds[int(p[0]+0.5)/1000]++
+	}
+	if len(e.Points) != maxPoints || thirds[90] != 1 {
+		t.Errorf("%d points, of which %d are the outlier; want %d and 1", len(e.Points), thirds[90], maxPoints)
+	}
+	for third := 1; third <= 3; third++ {
+		if n := thirds[third]; n < 310 || n > 360 {
+			t.Errorf("third %d of the table has %d points", third, n)
+		}
+	}
+	if again := examined(t, "testdata/flats.safetensors", string(table)); !slices.Equal(again.Points, e.Points) {
+		t.Error("a second examination has other points")
+	}
+}
+
+// One kind of mistake fills the list of the worst predictions, but the other kind keeps its example.
+func TestExamineKeepsExamplesOfEveryCell(t *testing.T) {
+	e := examined(t, "testdata/fruit.safetensors", "weight,width,kind\n"+strings.Repeat("180,8,plum\n", 100)+"110,6,apple\n50,4,plum\n110,6,lemon\n")
+	got := map[string]int{}
+	for _, c := range e.Examples {
+		got[c.Target+" as "+c.Predicted]++
+		if len(c.Fields) != 2 || c.Line == 0 {
+			t.Errorf("the example %+v lacks its row", c)
+		}
+	}
+	want := map[string]int{"plum as apple": maxCases, "apple as lemon": 1, "plum as plum": 1, "lemon as lemon": 1}
+	if !maps.Equal(got, want) || e.Wrong != 101 {
+		t.Errorf("%d mistakes with the examples %v, want 101 with %v", e.Wrong, got, want)
+	}
+}
+
+func TestShortenBoundsAnExamination(t *testing.T) {
+	e := &Examination{Worst: []Case{{Fields: []Field{{"text", strings.Repeat("é", maxField)}}}}}
+	for range 20 {
+		e.Examples = append(e.Examples, Case{Line: 7, Picture: make([]byte, maxContent/10)})
+	}
+	e.Shorten()
+	if value := e.Worst[0].Fields[0].Value; len(value) > maxField || !strings.HasSuffix(value, "é…") {
+		t.Errorf("the text has %d bytes, and ends in %q", len(value), value[len(value)-8:])
+	}
+	if first, last := e.Examples[0], e.Examples[19]; first.Picture == nil || last.Picture != nil || last.Line != 7 {
+		t.Errorf("the first example has %d bytes, and the last has %d bytes and line %d", len(first.Picture), len(last.Picture), last.Line)
 	}
 }
 
