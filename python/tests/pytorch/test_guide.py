@@ -13,7 +13,7 @@ from torch.utils.data import DataLoader
 import lockstep.torch
 
 GUIDE = Path(__file__).parents[3].joinpath("docs/train/pytorch.md").read_text()
-PLAIN, HUGGING_FACE = re.findall(r"```diff\n(.*?)```", GUIDE, re.DOTALL)
+PLAIN, HUGGING_FACE, LIGHTNING = re.findall(r"```diff\n(.*?)```", GUIDE, re.DOTALL)
 
 
 def run(diff: str, sign: str, names: dict[str, Any]) -> dict[str, Any]:

@@ -50,6 +50,7 @@ class Epoch:
     lr: list[float]
     """The rate that the optimizer and its scheduler have given each parameter group for the last step, with the changes of a plan."""
     _stopped: bool = field(default=False, init=False, repr=False)
+    _rates: Callable[[int], list[float]] = field(default=lambda _: [], init=False, repr=False, compare=False)  # like lr, for any step of the job
 
     def stop(self) -> None:
         """End the job when the callback returns. Its model has the weights of this step."""
@@ -94,6 +95,7 @@ class Callbacks:
     logger: Logger | None = None
     follower: Follower | None = None
     only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
+    calls_step: bool = False  # they call the step themselves, so its lists and counters must not keep the checks of fit
 
     def schedulers_of(self, optimizer: Any) -> list[Any]:
         """Return those that the callbacks refer to, except for plateaus, which need not move."""
@@ -193,6 +195,7 @@ class Epochs:
         if callbacks and self._start + step > self._relay.seen:
             position = self._course.position(step, number if ends_epoch else 0)
             epoch = Epoch(self._epochs + number, self._start + step, self._course.of_epoch(metrics, position), self._schedule.rates(step))
+            epoch._rates = lambda step: self._schedule.rates(step - self._start)
             self._run(callbacks, epoch, file, position, thorough=thorough)
         elif callbacks and fed and self._start + step < self._relay.seen and self._relay.script.decides_data():
             warn("the job has gone back behind a change of its loader, so these steps get the later data, and another hash; fresh=True starts over")
@@ -206,6 +209,8 @@ class Epochs:
         self._load(file, step)
         reads_values = self._job.step.metrics.dropped() or self._job.step.records
         records = self._check(step, file, is_last=is_last) if thorough or is_last or reads_values else []
+        while own.calls_step and records:
+            records.pop().undo()
         self._schedule.advance(step)
         mark_stepped(self._schedule.optimizer)
 

@@ -28,6 +28,7 @@ from lockstep.torch._feed._loader import Data
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._interruption import explained
 from lockstep.torch._job import JOB_FILE, Job
+from lockstep.torch._lightning import _loop as _lightning
 from lockstep.torch._relay import Relay
 from lockstep.torch._trainer import _loop
 from lockstep.torch._training import Precision, SchedulerStep, StepFunction, Training
@@ -36,8 +37,8 @@ from lockstep.torch._weights import LOSS, File, named_tensors
 
 def fit(
     module: nn.Module | Any,
-    data: Data | None = None,
-    *,
+    data: Data | nn.Module | None = None,
+    *loaders: Any,
     optimizer: optim.Optimizer | None = None,
     loss: Loss | None = None,
     step: StepFunction | None = None,
@@ -69,6 +70,7 @@ def fit(
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
             Or a Trainer of transformers or TRL, which brings data and recipe; fit then also takes resume_from_checkpoint.
+            Or a Trainer of Lightning, followed by the arguments of its method fit, as in fit(trainer, module, train, val).
         data: a DataLoader or another iterable of batches; or with batch_size, a Dataset. Random or endless data
             are read beside the training.
         optimizer: one of torch.optim. The job continues from its state, and leaves its own there.
@@ -97,17 +99,23 @@ def fit(
     callbacks = flags.pop("_callbacks", None) or callbacks_of(on_epoch, on_step, on_step_every)
     cluster = launched_cluster() if cluster is None else cluster
     check_machines(cluster, overrides or {}, flags)
+    options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
+    if _lightning.is_trainer(module):
+        if any(x is not None for x in (validation, test, *recipe, on_epoch, on_step)):
+            raise TypeError("Lightning brings the loss, the optimizer, the length and the callbacks; set them in the LightningModule or the Trainer")
+        return _lightning.train(module, [] if data is None else [data, *loaders], fit, options | flags)
+    if loaders:
+        raise TypeError("fit takes further positional arguments only after a Trainer of Lightning; name the others, as in optimizer=")
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
             raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
-        options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
         return _loop.train(module, fit, callbacks, options | flags)
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
-    trainer_loading = flags.pop("_loading", None)
-    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision)
-    training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None else ()
+    trainer_loading, modes = flags.pop("_loading", None), flags.pop("_modes", None)
+    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, modes=modes)
+    training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None and modes is None else ()
     restore = snapshot(*training.splits.values())
     try:
         with ExitStack() as loading, scratch() as folder, ExitStack() as exits:

@@ -4,20 +4,26 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-_for_trainer = ContextVar("for_trainer", default=False)
+_for_trainer = ContextVar("for_trainer", default="")  # the package of the Trainer
 
 
 @contextmanager
-def for_trainer() -> Iterator[None]:
-    token = _for_trainer.set(True)
+def for_trainer(*, lightning: bool = False) -> Iterator[None]:
+    token = _for_trainer.set("lightning" if lightning else "transformers")
     try:
         yield
     finally:
         _for_trainer.reset(token)
 
 
-def remedy(plain: str, *, trainer: str) -> str:
-    return trainer if _for_trainer.get() else plain
+def remedy(plain: str, *, trainer: str, lightning: str | None = None) -> str:
+    """Choose between the remedies for a module, for a Trainer of transformers, and for Lightning, which by default has the first."""
+    return {"transformers": trainer, "lightning": lightning or plain}.get(_for_trainer.get(), plain)
+
+
+def samples_metrics() -> bool:
+    """Report whether fit runs the step on sample batches during the training, so that its metrics need no warning."""
+    return _for_trainer.get() == "lightning"
 
 
 def drop_last() -> str:
@@ -25,8 +31,8 @@ def drop_last() -> str:
 
 
 def in_callback() -> str:
-    return remedy("on_epoch or on_step", trainer="on_epoch_end, or in on_step= of fit")
+    return remedy("on_epoch or on_step", trainer="on_epoch_end, or in on_step= of fit", lightning="on_train_epoch_start")
 
 
 def in_stages() -> str:
-    return remedy("call fit once for each stage", trainer="train each stage with a Trainer of its own")
+    return remedy("call fit once for each stage", trainer="train each stage with a Trainer of its own", lightning="train each stage with a Trainer of its own")

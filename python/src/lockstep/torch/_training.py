@@ -50,7 +50,7 @@ class Training:
     progress: bool | None = None
     precision: Precision | None = None
     peak_rates: Sequence[float] = ()  # Schedule.peaks of the job before, if this one continues it
-    modes: Mapping[nn.Module, bool] | None = None  # of the job before, with the changes of callbacks
+    modes: Mapping[nn.Module, bool] | None = None  # of the job before, with the changes of callbacks; or as Lightning has them
     own_schedulers: Sequence[Any] = ()  # of the optimizer, which the callbacks may step
     seed: int | None = None  # of a further job, and its fields below start
     start: Mapping[str, int] = field(default_factory=dict)
@@ -117,7 +117,7 @@ class Training:
 
     def changed(self) -> dict[str, Any]:
         """Return the overrides together with those of the flag set."""
-        return _changed(self.overrides, self.flags)
+        return changed_fields(self.overrides, self.flags)
 
     def setting(self, name: str) -> int | None:
         """Return the job's field epochs, steps or global_batch, after the overrides."""
@@ -154,7 +154,7 @@ class Training:
 
 def adjusts(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> bool:
     """Do what Training.adjusts does, for the arguments of a call."""
-    changed = _changed(overrides, flags)
+    changed = changed_fields(overrides, flags)
     return bool(flags.get("adjust") or changed.get("scale.adjust", "adjust" in str(changed.get("scale"))))
 
 
@@ -167,7 +167,8 @@ def _set_flags(flags: Mapping[str, Any]) -> list[str]:
     return [flag.removeprefix("--set=") for flag in as_flags({"set": flags.get("set")})]
 
 
-def _changed(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> dict[str, Any]:
+def changed_fields(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> dict[str, Any]:
+    """Do what Training.changed does, for the arguments of a call."""
     found = dict(overrides)
     for path, _, value in (flag.partition("=") for flag in _set_flags(flags)):
         found[path] = value

@@ -10,6 +10,7 @@ from lockstep._warnings import warn
 
 OLDEST, NEWEST = (2, 12), (2, 16)  # as in pyproject.toml, and in the requirements of .ci
 OLDEST_TRANSFORMERS = (5, 19)  # whose Trainer fit takes. Older ones lack private attributes that fit sets
+OLDEST_LIGHTNING = (2, 5)  # the loops of older releases lack methods that fit calls
 
 
 def minor(version: str) -> tuple[int, ...]:

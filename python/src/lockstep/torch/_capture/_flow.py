@@ -216,6 +216,33 @@ def _only_reports(node: ast.stmt) -> bool:
     return not any(isinstance(part, ast.Subscript) or getattr(part, "attr", "") == "data" for part in stored)
 
 
+def only_logs(source: ast.AST) -> bool:
+    """Report whether a function assigns only local variables, returns nothing, and calls for an effect only what reports."""
+    for node in ast.walk(source):
+        match node:
+            case ast.Expr(value=ast.Constant()):  # a docstring
+                pass
+            case ast.Expr(value=ast.Call(func=ast.Attribute(value=ast.Attribute(attr="experiment")))):  # of a logger
+                pass
+            case ast.Expr() if not _only_reports(node):
+                return False
+            case ast.Attribute(ctx=ast.Store() | ast.Del()) | ast.Subscript(ctx=ast.Store() | ast.Del()):
+                return False
+            case ast.Global() | ast.Nonlocal() | ast.Return(value=ast.expr()):
+                return False
+            case ast.AugAssign(target=target) if not _is_number(_name(target), source):  # a tensor would change in place
+                return False
+            case ast.Call(func=function) if re.fullmatch(r".*[^_]_|\.(step|backward)", _name(function)):
+                return False
+    return True
+
+
+def _is_number(variable: str, source: ast.AST) -> bool:
+    """Report whether a function starts a variable with a literal, as it does with a running sum."""
+    assignments = [node for node in ast.walk(source) if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant)]
+    return any(variable in _targets(node) for node in assignments)
+
+
 def _loss_of(result: ast.expr) -> ast.expr:
     """Return the part of a step's result that is named loss, or else all."""
     if isinstance(result, ast.Dict):

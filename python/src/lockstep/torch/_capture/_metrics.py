@@ -19,7 +19,7 @@ from lockstep.torch._capture._flow import Source
 from lockstep.torch._capture._lines import Call, quote
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._private import FakeTensor
-from lockstep.torch._remedies import remedy
+from lockstep.torch._remedies import remedy, samples_metrics
 
 _READS = {"item", "tolist", "numpy", "__array__", "__bool__", "__int__", "__float__", "__format__", "equal", "allclose", "_assert"}
 _MAX_LISTED = 5  # lines in the warning
@@ -122,7 +122,7 @@ class Metrics:
         lines = list(dict.fromkeys(map(quote, self._dropped)))
         if len(lines) > _MAX_LISTED:
             lines[_MAX_LISTED:] = [f"\n  and {len(lines) - _MAX_LISTED} more"]
-        if lines:
+        if lines and not samples_metrics():
             advice = remedy("use on_epoch or validation=", trainer="use compute_metrics or a callback")
             warn(f"workers run no Python, so these metrics and assertions run only in the trial calls of fit; {advice}{''.join(lines)}")
 

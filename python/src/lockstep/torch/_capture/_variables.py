@@ -22,6 +22,7 @@ from lockstep.torch._private import is_traced, version
 ELEMENTS = ...  # the key of all elements of a list, a set or an array
 ABSENT = NotImplemented  # the value of a variable that does not exist
 GENERATORS = (random.Random, np.random.RandomState, np.random.Generator)
+LIGHTNING = ("lightning", "pytorch_lightning")  # packages
 
 _DEPTH = 7  # references that the search follows in a row
 _MAX_LISTED, _MAX_NAMED = 32, 256  # items; a longer container is taken for data, and is not searched
@@ -149,6 +150,8 @@ def _global_names(code: CodeType) -> tuple[str, ...]:
 def _visible(kind: type) -> frozenset[str] | None:
     """Return None, or for a service of a library the attributes that may be the user's. Its own state must never be set back."""
     if kind.__module__.startswith(("accelerate.", "transformers.trainer_callback")):
+        return frozenset()
+    if any(base.__name__ == "Trainer" and base.__module__.partition(".")[0] in LIGHTNING for base in kind.__mro__):
         return frozenset()
     if any(base.__name__ == "TrainingArguments" for base in kind.__mro__):
         return frozenset({"max_grad_norm"})  # the only one that changes a step once the training has begun

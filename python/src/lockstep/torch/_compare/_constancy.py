@@ -19,7 +19,7 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step, quiet
 from lockstep.torch._capture._lines import lines_that_change, quote
-from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, Elements, Variable
+from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Variable
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare import _isolation
 from lockstep.torch._compare._assignments import check_assignments
@@ -28,7 +28,7 @@ from lockstep.torch._compare._trace import Trace
 from lockstep.torch._feed._seeds import random_state
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._recipe._settings import ChangesOptimizer
-from lockstep.torch._remedies import in_callback, remedy
+from lockstep.torch._remedies import in_callback, remedy, samples_metrics
 
 Advance = Callable[[int], AbstractContextManager[object]]  # sets a counter as it would be after some steps
 
@@ -36,7 +36,6 @@ _FACTORS = (0.875, 1e-4, 10)  # for the numbers that metrics read: one that asse
 _REJECTIONS = (AssertionError, ArithmeticError, LookupError, RuntimeError, ValueError, SystemExit)  # of such numbers, by the user's code
 _DRAWS = 200  # calls of a step that logs at random
 _MAX_APPENDED = 1 << 22  # items, by which a trial lets a list grow
-_LIGHTNING = ("lightning", "pytorch_lightning")  # packages
 
 
 class Trials:
@@ -144,7 +143,10 @@ class Trials:
                 f"random numbers than those of torch.rand, randn, randint and bernoulli; workers can do neither{line}"
             )
 
-        if names := sorted({variable.name for variable in changed if _is_figure(variable)}):
+        names = sorted({variable.name for variable in changed if _is_figure(variable)})
+        if names and samples_metrics():
+            warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so that covers only a few sample batches of each epoch")
+        elif names:
             true = remedy('epoch.metrics["train_loss"] in on_epoch, and in the metrics of the result', trainer="the Trainer's log")
             warn(
                 f"each call changes {', '.join(names[:5])}, but workers run no Python, so that covers only fit's sample of "
@@ -209,9 +211,10 @@ def _progress(step: Step, schedule: Schedule) -> dict[str, Advance]:
         found["the scheduler"] = schedule.ahead
     if advance := getattr(getattr(step, "function", None), "advance_trainer", None):
         found["the Trainer's state"] = advance
+        return found
 
     owners = [x for m in step.modules() for x in (m, vars(m).get("_trainer"))]
-    kinds = {kind for x in owners for kind in type(x).__mro__ if kind.__module__.partition(".")[0] in _LIGHTNING}
+    kinds = {kind for x in owners for kind in type(x).__mro__ if kind.__module__.partition(".")[0] in LIGHTNING}
     if kinds := {kind for kind in kinds if "global_step" in vars(kind)}:
         found["global_step or current_epoch"] = partial(_in_lightning, kinds, schedule.steps_per_epoch)
     return found

@@ -20,7 +20,7 @@ from lockstep.torch._private import tree_map_only
 from lockstep.torch._trainer._review import ancestor, overrides, without_accumulation
 
 _ROUNDING = 2e-5  # of a loss
-_COPIES = 3  # of the records in a trial. Two copies of two records would also double an untrained contrastive loss
+COPIES = 3  # of the records in a trial. Two copies of two records would also double an untrained contrastive loss
 
 
 @dataclass
@@ -87,7 +87,7 @@ class Loss:
             return None
 
         counts = int(count is not None and self._needs_count(batch, loss))
-        if self._sft and counts and not _same(self._trial(batch, 1), loss):
+        if self._sft and counts and not is_same(self._trial(batch, 1), loss):
             raise InvalidJob("SFTTrainer computes another loss than the model itself; use the Trainer of transformers, with your own compute_loss")
 
         batches = trainer.args.gradient_accumulation_steps
@@ -104,23 +104,23 @@ class Loss:
 
     def _needs_count(self, batch: Any, loss: float) -> bool:
         with suppress(TypeError, AttributeError, RuntimeError, AssertionError, ValueError):  # the loss may not expect None
-            return self._trainer.compute_loss_func is not None or not _same(self._trial(batch, 0), loss)
+            return self._trainer.compute_loss_func is not None or not is_same(self._trial(batch, 0), loss)
         return True
 
     def _sum_of(self, batches: int, batch: Any, loss: float, counts: int) -> _Formula:
         """Return a formula for the sum of the losses of some batches."""
         part = loss if self._count(batch) is None else self._trial(batch, batches)
-        if loss and _same(batches * part, loss):  # it divides by the count
+        if loss and is_same(batches * part, loss):  # it divides by the count
             return _Formula(1, counts)
 
-        copies = self._trial(tree_map_only(Tensor, lambda x: torch.cat([x] * _COPIES) if x.dim() else x, dict(batch)), 1)
-        if _same(copies, loss):
+        copies = self._trial(copied(dict(batch)), 1)
+        if is_same(copies, loss):
             warn(
                 f"gradient_accumulation_steps={batches}: the job takes one mean over an update, and the Trainer one for each batch; "
                 "the results differ only for a short last update, and for batches with unequal numbers or weights of labels"
             )
-            return _Formula(batches, counts if _same(part, loss) else batches)
-        if _same(copies, _COPIES * loss) and _same(part, loss):
+            return _Formula(batches, counts if is_same(part, loss) else batches)
+        if is_same(copies, COPIES * loss) and is_same(part, loss):
             return _Formula(1, counts)
 
         raise InvalidJob(
@@ -134,5 +134,11 @@ def _without_kernel(trainer: Any, model: Any, inputs: Any, *args: Any, **options
     return ancestor(trainer, "transformers", "Trainer").compute_loss(trainer, model, {**inputs, "use_cache": False}, *args, **options)
 
 
-def _same(a: float, b: float) -> bool:
+def copied(batch: Any) -> Any:
+    """Return a batch that has each record COPIES times."""
+    return tree_map_only(Tensor, lambda x: torch.cat([x] * COPIES) if x.dim() else x, batch)
+
+
+def is_same(a: float, b: float) -> bool:
+    """Report whether two losses differ only by rounding."""
     return math.isclose(a, b, rel_tol=_ROUNDING, abs_tol=1e-6)

@@ -26,12 +26,12 @@ _OWN_CALLBACKS = ("transformers.trainer_callback", "transformers.utils.notebook"
 
 def ancestor(trainer: object, package: str, name: str) -> Any:
     """Return the class of a package that an object derives from, or None. It imports nothing."""
-    return next((kind for kind in type(trainer).__mro__ if (_package(kind), kind.__name__) == (package, name)), None)
+    return next((kind for kind in type(trainer).__mro__ if (package_of(kind), kind.__name__) == (package, name)), None)
 
 
 def overrides(trainer: Any, method: str) -> bool:
     """Report whether a method is the user's own."""
-    return hasattr(trainer, method) and _package(getattr(trainer, method)) not in ("transformers", "trl")
+    return hasattr(trainer, method) and package_of(getattr(trainer, method)) not in ("transformers", "trl")
 
 
 def joins_texts(trainer: Any) -> bool:
@@ -45,8 +45,9 @@ def without_accumulation(trainer: Any) -> str:
     return f"set gradient_accumulation_steps=1, with batches up to {trainer.args.gradient_accumulation_steps} times as large"
 
 
-def _package(x: Any) -> str:
-    return getattr(x, "__module__", "").partition(".")[0]
+def package_of(x: Any) -> str:
+    """Return the top-level package that has defined a class, a function or the class of an object."""
+    return (getattr(x, "__module__", None) or "").partition(".")[0]
 
 
 def check(trainer: Any) -> None:
@@ -57,7 +58,7 @@ def check(trainer: Any) -> None:
         oldest = ".".join(map(str, OLDEST_TRANSFORMERS))
         raise InvalidJob(f"fit does not know the Trainer of transformers {version}; run pip install 'transformers>={oldest},<6'")
 
-    if any(_package(kind) == "trl" for kind in type(trainer).__mro__):
+    if any(package_of(kind) == "trl" for kind in type(trainer).__mro__):
         _check_trl(trainer)
     for method in _LOOP_METHODS:
         if overrides(trainer, method):
@@ -122,7 +123,7 @@ def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
 
 
 def is_built_in(callback: object) -> bool:
-    return _package(callback) == "transformers"
+    return package_of(callback) == "transformers"
 
 
 def intervals(trainer: Any, first: int, last: int) -> list[int]:

@@ -1,0 +1,265 @@
+"""Runs Trainer.fit, in which one call of fit takes the place of all epochs.
+
+A further call is needed only after a checkpoint from within an epoch, and for a training without an end.
+"""
+
+import copy
+import math
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from itertools import islice
+from typing import Any
+
+from lockstep._errors import InvalidJob
+from lockstep._model import Model
+from lockstep._progress import say
+from lockstep._warnings import warn
+from lockstep.torch._capture._modes import modes_of
+from lockstep.torch._capture._variables import LIGHTNING
+from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._epochs import Callbacks, Epoch
+from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._lightning import _review
+from lockstep.torch._lightning._replay import Replay
+from lockstep.torch._lightning._step import Step
+from lockstep.torch._private import BatchNorm
+from lockstep.torch._remedies import for_trainer
+from lockstep.torch._trainer._review import length, package_of
+from lockstep.torch._training import adjusts, changed_fields
+
+_ARGUMENTS = ("model", "train_dataloaders", "val_dataloaders", "datamodule", "ckpt_path", "weights_only")  # of Trainer.fit
+_SAMPLES = 8  # batches on which the metrics of training_step are measured
+_ENDLESS = 1000  # epochs of one job, if the trainer has no limit
+_UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches that many times as large"
+
+
+def is_trainer(value: object) -> bool:
+    return _review.derives(value, "Trainer")
+
+
+def train(trainer: Any, arguments: list[Any], fit: Callable[..., Model], options: Mapping[str, Any]) -> Any:
+    """Do what trainer.fit does, and return the model, or None if no step was left. options are for both of them."""
+    options = dict(options)
+    named = {name: options.pop(name) for name in _ARGUMENTS if name in options}
+    _review.check_trainer(trainer)
+    overrides = options.get("overrides") or {}
+    if adjusts(overrides, options) or changed_fields(overrides, options).keys() & {"epochs", "steps", "global_batch", "drop_last"}:
+        raise InvalidJob("Lightning counts the batches of its loader, so adjust and overrides cannot change their size or number; change the loader or the Trainer")
+
+    options["precision"] = options.get("precision") or _review.PRECISIONS[trainer.precision]
+    loop = _Loop(trainer, fit, options)
+    with replaced(trainer, "_run_stage", loop.run_stage), for_trainer(lightning=True):
+        trainer.fit(*arguments, **named)
+    if loop.model is None:
+        warn("the Trainer has no step left to train, so no job has run; raise max_epochs or max_steps to train further")
+    return loop.model
+
+
+class _Loop:
+    def __init__(self, trainer: Any, fit: Callable[..., Model], options: Mapping[str, Any]) -> None:
+        self._trainer, self._fit, self._options = trainer, fit, options
+        self.model: Model | None = None
+
+    def run_stage(self) -> None:
+        """Replace Trainer._run_stage. A callback such as LearningRateFinder runs Lightning's own loop before this one."""
+        trainer, epochs = self._trainer, self._trainer.fit_loop
+        _review.check_hooks(trainer)
+        trainer._signal_connector.teardown()  # its handler would put off SIGTERM until the job's next wait
+
+        loop = epochs.epoch_loop
+        counters = [epochs.epoch_progress, loop.batch_progress, loop.scheduler_progress, loop.automatic_optimization.optim_progress]
+        start, logged_steps = [copy.deepcopy(x.state_dict()) for x in counters], loop._batches_that_stepped
+
+        # Lightning's progress bar would stand still between the job's waits, and fight with the bar of fit for the terminal.
+        self._bar = trainer.progress_bar_callback
+        others = [x for x in trainer.callbacks if x is not self._bar]
+        try:
+            with replaced(epochs, "advance", self._run_epochs), replaced(trainer, "callbacks", others):
+                type(trainer)._run_stage(trainer)
+        except BaseException:  # the module has its start weights again, so a repeated call must also count from the start
+            for counter, state in zip(counters, start, strict=True):
+                counter.load_state_dict(state)
+            loop._batches_that_stepped = logged_steps
+            raise
+
+    def _run_epochs(self) -> None:
+        """Replace the method advance of Lightning's loop over the epochs."""
+        trainer = self._trainer
+        self._loader, sizes = _loader_of(trainer)
+        self._update_size = sizes[0] * trainer.accumulate_grad_batches if trainer.accumulate_grad_batches > 1 else None
+        self._per_epoch = 0 if math.isinf(trainer.num_training_batches) else math.ceil(trainer.num_training_batches / trainer.accumulate_grad_batches)
+
+        restore = snapshot(self._loader)
+        trainer.fit_loop._data_fetcher.teardown()  # Lightning has begun to read the loader, which may have started processes
+        trainer.fit_loop._data_fetcher = None
+        samples = [copy.deepcopy(batch) for batch in islice(self._loader, _SAMPLES)]
+        restore()
+        if not samples:
+            raise InvalidJob("the training loader has no batches; check the dataset, and the loader's drop_last")
+
+        self._step = Step(trainer, samples[0])
+        self._check_accumulation(sizes)
+        if names := [name for name in self._step.logged if name not in self._step.loss_names]:
+            say(f"lockstep: the workers report only the loss, so {len(samples)} sample batches are used to measure {', '.join(names)}")
+
+        self._replay = Replay(trainer, self._step, samples, sizes)
+        self._replay.reach(trainer.global_step)  # a checkpoint may be from the end of an epoch
+        while not self._replay.is_finished:
+            self._train()
+        raise StopIteration  # by which Lightning's loop ends
+
+    def _check_accumulation(self, sizes: tuple[int, int]) -> None:
+        """A job joins the batches of an update into one."""
+        trainer, batches = self._trainer, self._trainer.accumulate_grad_batches
+        if batches == 1:
+            return
+
+        if not getattr(trainer.train_dataloader, "batch_size", None):
+            raise InvalidJob(f"to accumulate batches, a job needs one DataLoader with a batch_size; {_UNACCUMULATED}")
+        if any(isinstance(m, BatchNorm) and m.training for m in trainer.lightning_module.modules()):
+            warn(f"batch norm covers the {batches} batches of accumulate_grad_batches at once, and needs the memory for them")
+        if not (self._step.is_mean or self._step.is_sum):
+            raise InvalidJob(f"the loss is neither a mean nor a sum over the records, and a job cannot accumulate such a loss; {_UNACCUMULATED}")
+        if self._step.is_mean and (sizes[0] != sizes[1] or trainer.num_training_batches % batches):
+            warn("the last update of each epoch is short, and the job takes one mean over its records, whereas Lightning weights each batch by 1 / accumulate_grad_batches")
+
+    def _train(self) -> None:
+        """Train to the end, or the rest of an epoch."""
+        trainer, replay = self._trainer, self._replay
+        self._first, self._has_waited = trainer.global_step, False
+        epochs = trainer.max_epochs - trainer.current_epoch if trainer.max_epochs > 0 else None
+        steps = trainer.max_steps - self._first if trainer.max_steps > 0 else None
+        within = trainer.fit_loop.epoch_loop.batch_progress.current.ready // trainer.accumulate_grad_batches
+        if within and self._per_epoch:  # like Lightning, the job reads the loader from its start
+            epochs, steps = None, min(self._per_epoch - within, steps or self._per_epoch)
+        elif not (epochs or steps):
+            epochs = _ENDLESS
+
+        config = _recorded_scheduler(trainer, whole_epochs=not within)
+        replay.scheduler = config and config.scheduler
+        self._every = _intervals(trainer, self._per_epoch) + ([self._first + steps] if steps else [])
+        self.model = self._fit(
+            trainer.lightning_module,
+            self._loader,
+            step=self._step,
+            optimizer=trainer.optimizers[0],
+            scheduler=replay.scheduler,
+            scheduler_step=config and {"step": "batch", "epoch": "epoch"}[config.interval],
+            epochs=epochs,
+            steps=steps,
+            batch_size=self._update_size,
+            clip_norm=trainer.gradient_clip_val or None,
+            _callbacks=self._callbacks(),
+            _modes=modes_of(trainer.lightning_module),  # Lightning does not call train()
+            **self._options,
+        )
+
+        last = self._first + self.model._steps
+        if trainer.global_step < last:  # the job has ended without this call, or an override has ended it early
+            replay.skip(last - 1, ends_pass=False)
+            replay.reach(last, ends_pass=not self._per_epoch)
+        is_complete = self.model._steps == (steps or _ENDLESS * self._per_epoch)
+        replay.is_finished |= not is_complete
+
+    def _callbacks(self) -> Callbacks:
+        """Return the callbacks of the job. fit saves the variables of their roots, and restores them after an interruption."""
+        trainer = self._trainer
+        stateful = [x for x in trainer.callbacks if _review.derives(x, "EarlyStopping", "Checkpoint", "BaseFinetuning") or package_of(x) not in LIGHTNING]
+        roots = [x for x in stateful if not _review.derives(x, "ProgressBar")] + [x.scheduler for x in trainer.lr_scheduler_configs]
+        return Callbacks(
+            on_epoch=lambda epoch: self._wait(epoch, ends_pass=self._first + epoch.step != trainer.max_steps),
+            on_step=(lambda epoch: self._wait(epoch, ends_pass=False)) if self._every else None,
+            every=self._every,
+            roots={"callbacks": roots},
+            first_step=self._first,
+            first_epoch=trainer.current_epoch,
+            logger=lambda losses: self._replay.losses.update({self._first + step: loss for step, loss in losses.items()}),
+            calls_step=True,
+        )
+
+    def _wait(self, epoch: Epoch, *, ends_pass: bool) -> None:
+        """Bring Lightning to the step at which the job waits, and stop the job if Lightning would stop."""
+        trainer, replay = self._trainer, self._replay
+        first, step = self._first, self._first + epoch.step
+        if not self._has_waited:  # an interrupted call may have served the earlier waits
+            self._has_waited = True
+            for number in range(1, epoch.number):
+                replay.skip(first + number * (self._per_epoch or epoch.step // epoch.number), ends_pass=not self._per_epoch)
+            replay.skip(max([first, *((step - 1) // n * n for n in self._every)]), ends_pass=False)
+
+        number = trainer.current_epoch
+        replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))
+        if self._bar and getattr(self._bar, "is_enabled", True) and trainer.current_epoch > number and (metrics := trainer.progress_bar_metrics):
+            say(f"Epoch {number}: {', '.join(f'{name}={value:.4g}' for name, value in metrics.items())}")
+        if replay.is_finished:
+            epoch.stop()
+
+
+class _Limited:
+    """The batches of a CombinedLoader, which may join several loaders, up to limit_train_batches."""
+
+    def __init__(self, combined: Any, length: Any) -> None:
+        self._combined, self._length = combined, length
+        self.loader = combined.flattened[0]  # fit looks for its sampler and its generator here
+
+    def __len__(self) -> int:
+        return self._length  # for a stream it is infinite, so len raises the usual TypeError
+
+    def __iter__(self) -> Iterator[Any]:
+        return (batch for batch, _, _ in islice(self._combined, None if math.isinf(self._length) else self._length))
+
+
+def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
+    """Return the training batches, and the records of a full batch and of an epoch's last one as far as they are known."""
+    combined, loader = trainer.fit_loop._combined_loader, trainer.train_dataloader
+    if any(isinstance(x, Iterator) for x in combined.flattened):
+        raise InvalidJob("the training batches come from an iterator, but fit must read the first ones twice; put them into an IterableDataset")
+
+    size = last = getattr(loader, "batch_size", None) or 1
+    with suppress(TypeError, AttributeError):  # a stream has no length
+        last = max(1, min(size, len(loader.sampler) - size * (trainer.num_training_batches - 1)))
+    is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
+    return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
+
+
+def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:
+    """Return the configuration of the scheduler whose rates fit records ahead, or None. Lightning steps all others."""
+    configs = trainer.lr_scheduler_configs
+    is_plain = not _review.overrides(trainer.lightning_module, "lr_scheduler_step")
+    recordable = [x for x in configs if is_plain and x.frequency == 1 and not x.reduce_on_plateau]
+    frequent = [x for x in configs if x.interval == "step" and not (x.reduce_on_plateau and x.frequency > 1)]
+    if len(frequent) > 1 or any(x not in recordable for x in frequent):
+        raise InvalidJob(
+            'a job follows only one scheduler with "interval": "step", which must not need a metric, a frequency or lr_scheduler_step; '
+            'join several with SequentialLR or ChainedScheduler, use a LambdaLR, or set "interval": "epoch"'
+        )
+
+    if frequent:
+        return frequent[0]
+    ahead = [x for x in configs if not x.reduce_on_plateau]
+    return ahead[0] if whole_epochs and len(ahead) == 1 and ahead == recordable else None
+
+
+def _intervals(trainer: Any, per_epoch: int) -> list[int]:
+    """Return the numbers of steps after whose multiples Lightning needs the weights, apart from the ends of the epochs."""
+    found = [x._every_n_train_steps for x in trainer.checkpoint_callbacks if _review.derives(x, "ModelCheckpoint")]
+    found.append(trainer.min_steps)
+
+    # These count batches. Unless the third value is true, they start again in each epoch.
+    counts = [("the scheduler's frequency", x.frequency, False) for x in trainer.lr_scheduler_configs if x.interval == "step" and x.reduce_on_plateau]
+    if trainer.enable_validation:
+        counts.append(("val_check_interval", trainer.val_check_batch, trainer.check_val_every_n_epoch is None))
+    for name, batches, is_global in counts:
+        if batches == trainer.num_training_batches:
+            continue
+        steps, rest = divmod(batches, trainer.accumulate_grad_batches)
+        if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
+            raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {_UNACCUMULATED}")
+
+        found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
+        if found[-1] < steps:
+            warn(
+                f"{name} does not divide an epoch, so the job must wait every {found[-1]} steps, which is slow; use a number of batches "
+                f"that divides {trainer.num_training_batches}, or count them across epochs with check_val_every_n_epoch=None"
+            )
+    return sorted(set(filter(None, found)))

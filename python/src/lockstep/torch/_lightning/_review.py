@@ -1,0 +1,117 @@
+"""Refuses what a job cannot follow of a Lightning trainer, its module and its callbacks."""
+
+import ast
+import inspect
+import sys
+import textwrap
+from collections.abc import Iterator
+from typing import Any
+
+from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
+from lockstep.torch._capture._flow import only_logs
+from lockstep.torch._capture._variables import LIGHTNING
+from lockstep.torch._trainer._review import ancestor, package_of
+from lockstep.torch._versions import OLDEST_LIGHTNING, minor
+
+PRECISIONS = {"32-true": None, "16-mixed": "mixed", "bf16-mixed": "mixed"}  # Lightning's, with those of fit
+
+_BETWEEN_EPOCHS = "move that code to on_train_epoch_start or on_train_epoch_end"
+_BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
+_GRADIENT_HOOKS = ("on_before_zero_grad", "on_before_backward", "on_after_backward", "on_before_optimizer_step")
+# The methods of a module that make up an update, with the remedies for overriding them.
+_UPDATE_METHODS = {
+    "backward": "compute the whole loss in training_step",
+    "optimizer_step": 'for a warm-up, return a LambdaLR with "interval": "step" from configure_optimizers',
+    "configure_gradient_clipping": "pass gradient_clip_val to the Trainer",
+}
+# Lightning's callbacks that have batch hooks, but leave the training alone.
+_WATCHERS = ("ProgressBar", "ModelCheckpoint", "LearningRateMonitor", "DeviceStatsMonitor", "Timer")
+_REFUSED_CALLBACKS = {
+    "GradientAccumulationScheduler": "pass a constant accumulate_grad_batches to the Trainer",
+    "StochasticWeightAveraging": "update a torch.optim.swa_utils.AveragedModel in on_train_epoch_end",
+    "WeightAveraging": "update a torch.optim.swa_utils.AveragedModel in on_train_epoch_end",
+    "OnExceptionCheckpoint": "run the script again after an interruption, and fit continues from its own checkpoint",
+}
+
+
+def derives(value: object, *names: str) -> bool:
+    """Report whether an object is an instance of one of Lightning's classes."""
+    return any(ancestor(value, package, name) for package in LIGHTNING for name in names)
+
+
+def overrides(owner: object, method: str) -> bool:
+    """Report whether a module, a data module or a callback has another method than Lightning's default."""
+    function = getattr(owner, method, None)
+    is_default = getattr(function, "__module__", "").endswith((".core.hooks", ".core.module", ".callbacks.callback"))
+    return function is not None and not (is_default and package_of(function) in LIGHTNING)
+
+
+def check_trainer(trainer: Any) -> None:
+    """Refuse the arguments of a trainer, before it starts any process."""
+    version = sys.modules[next(package_of(kind) for kind in type(trainer).__mro__ if package_of(kind) in LIGHTNING)].__version__
+    if not OLDEST_LIGHTNING <= minor(version) < (3,):
+        oldest = ".".join(map(str, OLDEST_LIGHTNING))
+        raise InvalidJob(f"fit does not know the Trainer of Lightning {version}; run pip install 'lightning>={oldest},<3'")
+
+    if trainer.strategy.root_device.type != "cpu":
+        raise InvalidJob(f'the Trainer would move the module to {trainer.strategy.root_device}; pass accelerator="cpu" to the Trainer')
+    if not derives(trainer.strategy, "SingleDeviceStrategy"):
+        raise InvalidJob(
+            f"the Trainer uses {type(trainer.strategy).__name__}, but lockstep distributes the training itself; remove strategy, devices "
+            "and num_nodes, give the loader the batch size of all devices together, and put `lockstep run --` before `python`"
+        )
+    if trainer.precision not in PRECISIONS:
+        raise InvalidJob(f'precision="{trainer.precision}" is not supported, because a job has float32 weights; use "32-true" or "bf16-mixed"')
+    if trainer.gradient_clip_val and trainer.gradient_clip_algorithm == "value":
+        raise InvalidJob('a job clips gradients by their norm, and not by value; remove gradient_clip_algorithm="value"')
+    if trainer.reload_dataloaders_every_n_epochs:
+        raise InvalidJob("a job keeps one loader; remove reload_dataloaders_every_n_epochs, and change the dataset in on_train_epoch_start")
+    if getattr(trainer, "_val_check_time_interval", None) is not None:
+        raise InvalidJob("a job cannot validate after a duration; give val_check_interval as a number of batches")
+
+
+def check_hooks(trainer: Any) -> None:
+    """Refuse code that would change the training between the epochs' ends. The trainer has its module and all callbacks."""
+    module = trainer.lightning_module
+    name = type(module).__name__
+    if not module.automatic_optimization:
+        raise InvalidJob(
+            f"{name} uses manual optimization, which workers cannot run; remove automatic_optimization = False, and let training_step "
+            "return one loss for one optimizer. For a GAN, write a job file with the recipe gan, as docs/reference/job/example-jobs.md shows"
+        )
+    if "dataloader_iter" in inspect.signature(module.training_step).parameters:
+        raise InvalidJob(f"{name}.training_step reads the loader itself, which workers cannot do; let it take batch and batch_idx")
+    for method, advice in _UPDATE_METHODS.items():
+        if overrides(module, method):
+            raise InvalidJob(f"{name} overrides {method}, which workers cannot run; remove it, and {advice}")
+
+    for callback in trainer.callbacks:
+        for kind, advice in _REFUSED_CALLBACKS.items():
+            if derives(callback, kind):
+                raise InvalidJob(f"the callback {type(callback).__name__} is not supported; remove it, and {advice}")
+        if getattr(callback, "save_on_exception", False):
+            raise InvalidJob(f"save_on_exception is not supported; remove it, and {_REFUSED_CALLBACKS['OnExceptionCheckpoint']}")
+
+    for owner, hook in _step_hooks(trainer):
+        title = f"{type(owner).__name__}.{hook}"
+        if not _only_logs(getattr(owner, hook)):
+            raise InvalidJob(f"{title} may change the training in every step, but workers run no Python; let it only log, or {_BETWEEN_EPOCHS}")
+        if hook not in _BATCH_HOOKS:
+            warn(f"{title} is not called, because the gradients stay on the workers")
+
+
+def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
+    """Yield the hooks that Lightning would call in every step, except for those that are known to leave the training alone."""
+    for owner in (trainer.lightning_module, *trainer.callbacks):
+        for hook in (*_BATCH_HOOKS, *_GRADIENT_HOOKS, "optimizer_zero_grad"):
+            is_known = derives(owner, "ProgressBar") or (derives(owner, *_WATCHERS) and package_of(getattr(owner, hook, None)) in LIGHTNING)
+            if overrides(owner, hook) and not is_known:
+                yield owner, hook
+
+
+def _only_logs(hook: Any) -> bool:
+    try:
+        return only_logs(ast.parse(textwrap.dedent(inspect.getsource(hook))))
+    except (OSError, TypeError, SyntaxError):  # the source is not available
+        return False

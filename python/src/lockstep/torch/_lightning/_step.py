@@ -1,0 +1,170 @@
+"""Turns a LightningModule's training_step into the step of fit, which computes only the loss.
+
+The logging in training_step cannot be captured, and neither can the metrics of torchmetrics, which branch on their inputs. In
+the step, self.log therefore does nothing, and each metric returns the value that it had for one sample batch. Trial calls with
+other values make sure that the loss does not depend on them.
+"""
+
+import inspect
+import math
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._capture._lines import Call, quote, run_step, stack
+from lockstep.torch._capture._variables import Snapshot, is_installed
+from lockstep.torch._capture._wrappers import bypassed, replaced
+from lockstep.torch._compare._reference import WithoutRandomness, restored
+from lockstep.torch._lightning._review import derives, overrides
+from lockstep.torch._private import tree_map_only
+from lockstep.torch._trainer._loss import COPIES, copied, is_same
+from lockstep.torch._trainer._review import ancestor, package_of
+
+_TRANSFER_HOOKS = ("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer")
+_FALSE_METRICS = (-1e4, 1e4)  # values on both sides of any likely threshold
+
+
+class Step:
+    """The step of fit. The constructor examines training_step with a sample batch."""
+
+    def __init__(self, trainer: Any, batch: Any) -> None:
+        self._module = trainer.lightning_module
+        self.func = self._module.training_step  # the capture reads the source of this function
+        self.epoch = trainer.current_epoch  # as a variable of the step, it is restored after an interruption
+        self._batch_index = 1  # many steps log images or text for the first batch
+        self._metrics = _Metrics(self._module)
+
+        self.logged: dict[str, tuple[Any, dict[str, Any]]] = {}
+        """The value and the options of each name that training_step logs."""
+        loss = self._trial(batch, self._note)
+        self.loss_names = [name for name, (value, _) in self.logged.items() if _equals(value, loss)]
+        self._check_metrics(batch, loss)
+
+        self.is_mean = self.is_sum = False  # of the losses of the records; neither is true if the records affect each other
+        with suppress(Exception):  # the module may need one batch size
+            larger = self._trial(copied(batch))
+            self.is_mean, self.is_sum = is_same(larger, loss), bool(loss) and is_same(larger, COPIES * loss)
+        self.factor = 1 / trainer.accumulate_grad_batches if self.is_sum else 1  # Lightning averages the losses of the batches
+
+    def __call__(self, batch: Any) -> Tensor:
+        loss = self._loss(batch, _ignore)
+        return loss if self.factor == 1 else loss * self.factor
+
+    @contextmanager
+    def advance_trainer(self, steps: int) -> Iterator[None]:
+        """Pretend that the trainer has made some more steps. The epoch stays, because fit follows changes between epochs."""
+        trainer = self._module.trainer
+        batch_index = int((steps - 1) % trainer.num_training_batches)
+        with replaced(type(trainer), "global_step", trainer.global_step + steps), replaced(self, "_batch_index", batch_index):
+            yield
+
+    def _loss(self, batch: Any, log: Callable[..., None]) -> Tensor:
+        module, trainer = self._module, self._module.trainer
+        with ExitStack() as undo:
+            undo.enter_context(self._metrics.replaced())
+            undo.enter_context(replaced(trainer.fit_loop.epoch_progress.current, "completed", self.epoch))
+            for part in filter(lambda m: derives(m, "LightningModule"), module.modules()):
+                undo.enter_context(replaced(part, "log", log))
+
+            if any(overrides(owner, hook) for owner in (module, trainer.datamodule) for hook in _TRANSFER_HOOKS):
+                batch = module._apply_batch_transfer_handler(module._on_before_batch_transfer(batch))
+            result = module.training_step(*trainer.fit_loop.epoch_loop._build_kwargs({}, batch, self._batch_index).values())
+
+        loss = result.get("loss") if isinstance(result, Mapping) else result
+        if not isinstance(loss, Tensor):
+            raise InvalidJob(f'training_step has returned {type(result).__name__}; let it return the loss of every batch, or a dict with the key "loss"')
+        return loss
+
+    def _trial(self, batch: Any, log: Callable[..., None] | None = None) -> float:
+        """Return the loss of a batch without randomness. The module's variables and buffers stay as they are."""
+        module = self._module
+        before = Snapshot({"step": {"module": module}}, [*module.parameters(), *module.buffers()])
+        try:
+            with bypassed(bool), restored(dict(module.named_buffers())), torch.no_grad(), WithoutRandomness(0.5):
+                return run_step(self._loss, tree_map_only(Tensor, Tensor.clone, batch), log or _ignore).item()
+        finally:
+            for variable in before.changes():
+                variable.undo()
+
+    def _note(self, name: str, value: Any, *args: Any, **options: Any) -> None:
+        """Replace LightningModule.log."""
+        self.logged[name] = value, dict(zip(("prog_bar", "logger", "on_step", "on_epoch", "reduce_fx"), args, strict=False)) | options
+
+    def _check_metrics(self, batch: Any, loss: float) -> None:
+        """Refuse a loss that depends on the result of a metric."""
+        results = self._metrics.results
+        for place, result in list(results.items()):
+            for value in _FALSE_METRICS if result is not None and math.isfinite(loss) else ():
+                results[place] = tree_map_only(Tensor, partial(torch.full_like, fill_value=value, dtype=torch.float32), result)
+                other = loss
+                with suppress(Exception):  # an assertion may reject the value
+                    other = self._trial(batch)
+                results[place] = result
+                if not is_same(other, loss):
+                    raise InvalidJob(
+                        "the loss depends on a metric of torchmetrics, which workers cannot run; "
+                        f"compute that value with the operators of PyTorch{quote(next(iter(place), None))}"
+                    )
+
+
+class _Metrics:
+    """Stands in for the objects and functions of torchmetrics that a module may call."""
+
+    __slots__ = ("_functions", "_is_computing", "results")  # a Snapshot does not search slots
+
+    def __init__(self, module: nn.Module) -> None:
+        self.results: dict[tuple[Call, ...], Any] = {}  # of the first call from each place
+        self._is_computing = False
+
+        # A script may have imported a function by its name, call it through its package, or keep it in an attribute.
+        kinds = {base for m in module.modules() for base in type(m).__mro__ if base is type(module) or not is_installed(base)}
+        spaces = [x.__globals__ for kind in kinds for x in vars(kind).values() if inspect.isfunction(x)]
+        spaces += [vars(package) for name, package in list(sys.modules.items()) if name.startswith("torchmetrics.functional") and hasattr(package, "__path__")]
+        spaces += map(vars, module.modules())
+        unique = {id(space): space for space in spaces}.values()
+        self._functions = [(space, name, x) for space in unique for name, x in space.items() if inspect.isfunction(x) and package_of(x) == "torchmetrics"]
+
+        metrics = [m for m in module.modules() if any(ancestor(m, "torchmetrics", name) for name in ("Metric", "MetricCollection"))]
+        self._functions += [(vars(m), name, getattr(m, name)) for m in metrics for name in ("forward", "update", "compute")]
+
+    @contextmanager
+    def replaced(self) -> Iterator[None]:
+        """Let the metrics return their first results. Only the first call from each place computes anything."""
+        before = [space.get(name) for space, name, _ in self._functions]
+        try:
+            for space, name, function in self._functions:
+                space[name] = partial(self._call, function)
+            yield
+        finally:
+            for (space, name, _), own in zip(self._functions, before, strict=True):
+                if own is None:  # a method of the class
+                    space.pop(name, None)
+                else:
+                    space[name] = own
+
+    def _call(self, function: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        if self._is_computing:  # one metric calls another
+            return function(*args, **options)
+
+        place = stack()
+        if place not in self.results:
+            self._is_computing = True
+            try:
+                self.results[place] = function(*args, **options)
+            finally:
+                self._is_computing = False
+        return tree_map_only(Tensor, Tensor.clone, self.results[place])  # the step may change it in place
+
+
+def _ignore(*_: Any, **__: Any) -> None:
+    """Replace LightningModule.log."""
+
+
+def _equals(value: Any, number: float) -> bool:
+    return (isinstance(value, float) or (isinstance(value, Tensor) and value.numel() == 1)) and float(value) == number
