@@ -57,6 +57,9 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	d.Replace("data.rules", nil)
 	// The data format "tagged" always reads the tag names, so it does not need this field.
 	d.Replace("data.hf_features", nil)
+	// A command without a target first takes its data for those of a language model, and sets these fields for a table.
+	d.Replace("data.table", nil)
+	d.Replace("score_answers", nil)
 	if o.Words != "" {
 		d.Replace("data.words", o.Words)
 		d.Replace("data.target", o.Target)
