@@ -40,7 +40,8 @@ const (
 	NewestOfTables Version = 6
 	// ForeignChats is the version that reads chats in the forms that other training tools write.
 	ForeignChats Version = 7
-	// CleanedChats is the version that tolerates stray system messages, and drops the padding of tool calls.
+	// CleanedChats is the version that tolerates stray system messages and roles in any case, and drops the padding of
+	// tool calls.
 	CleanedChats Version = 8
 	// Newest is the highest version of the data-reading rules that a job may request.
 	Newest = CleanedChats
@@ -188,3 +189,8 @@ func (v Version) ToleratesStrayChats() bool { return v.since(8) }
 // DropsPadding reports whether a tool call loses the null arguments that its tool does not declare, and a tool loses
 // the parameters whose schema is null. Otherwise the model is trained on them.
 func (v Version) DropsPadding() bool { return v.since(8) }
+
+// LooseRoles reports whether a CSV file, or a list of messages in a string, is recognized as a chat if its roles have
+// capital letters or surrounding spaces. Otherwise it is read as plain text. Where the data can only be a chat, all
+// versions accept such roles.
+func (v Version) LooseRoles() bool { return v.since(8) }

@@ -181,3 +181,29 @@ func TestOneWarningNamesPromptsThatNewerRulesReadDifferently(t *testing.T) {
 	_, warnings = d.newPrompts(t, "new.jsonl", corrected(`"content": "bb", "train": false`))
 	checkWarning(t, "a mask, which no prompt depends on", warnings, "")
 }
+
+func TestRolesInAnyCaseAndWithSpaces(t *testing.T) {
+	const loose = `[{"role": " user ", "content": "a"}, {"role": "Assistant", "content": "b"}]`
+	for _, content := range []string{`{"messages": ` + loose + "}", `{"conversations": [{"from": "HUMAN", "value": "a"}, {"from": "GPT\t", "value": "b"}]}`} {
+		d := newLanguageData(t, "a.jsonl", content, 64, "")
+		if got, _, _ := d.records(t); got[0] != "^?a$\n![b$]" {
+			t.Errorf("%s gives %q", content, got)
+		}
+		if got := d.neededRules(t); got != int(rules.CleanedChats) {
+			t.Errorf("%s needs the rules %d, which do not keep it from release 0.11", content, got)
+		}
+	}
+
+	// Release 0.11 trained on these files as plain text, so its rules must still do so.
+	table := newLanguageData(t, "a.csv", "messages\n\""+strings.ReplaceAll(loose, `"`, `""`)+"\"\n", 64, "")
+	prompt := newLanguageData(t, "a.jsonl", `{"prompt": "[{\"role\": \"USER\", \"content\": \"a\"}]", "completion": "b"}`, 64, "")
+	for version, want := range map[rules.Version]bool{rules.ForeignChats: false, rules.CleanedChats: true} {
+		table.spec.Options.(*Language).Rules, prompt.spec.Options.(*Language).Rules = int(version), int(version)
+		if got := table.spec.HoldsChats(t.Context(), table.root); got != want {
+			t.Errorf("rules %d: the table holds chats: %v", version, got)
+		}
+		if got, _, _ := prompt.records(t); (got[0] == "^?a$\n![b$]") != want {
+			t.Errorf("rules %d: the prompt gives %q", version, got)
+		}
+	}
+}

@@ -50,6 +50,8 @@ type example struct {
 	// Novel is true if this record has a form that older releases reject, namely those that predate version 7 of the
 	// parsing rules (data.rules).
 	Novel bool
+	// LooseRole is true if a role has capital letters or surrounding spaces, which releases before 0.12 reject.
+	LooseRole bool
 	// Padded is true if the record's tools or tool calls have null members that belong to other tools.
 	Padded bool
 	// Undeclared holds the quoted names of the tools that the conversation calls although they are not among its Tools.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
@@ -66,8 +67,9 @@ func (e *example) holdsMessageList(given value, key, role string) bool {
 	list, _ := listOf(fromPython(given))
 	var roles []string
 	for _, item := range list {
-		m, _, err := new(example).readMessage(objectOf(item))
-		if err != nil {
+		var probe example
+		m, _, err := probe.readMessage(objectOf(item))
+		if err != nil || probe.LooseRole && !e.rules.LooseRoles() {
 			return false
 		}
 		roles = append(roles, m.Role)
@@ -101,11 +103,13 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 	if object == nil {
 		return m, "", errors.New(`expected an object with "role" and "content", or with "from" and "value"`)
 	}
-	role, _ := object.text(object.first("role", "from"))
+	written, _ := object.text(object.first("role", "from"))
+	role := unicode15.ToLower(strings.TrimSpace(written))
 	m.Role = roleOf(role)
 	if m.Role == "" {
-		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(role))
+		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(written))
 	}
+	e.LooseRole = e.LooseRole || role != written
 	e.Novel = e.Novel || role == "ipython"
 	if off, err = e.readMarks(object, m.Role); err != nil {
 		return m, "", err

@@ -136,7 +136,7 @@ func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, limit 
 			if x.Revised || x.Novel || at.unusual {
 				need(rules.ForeignChats)
 			}
-			if x.Padded {
+			if x.Padded || x.LooseRole {
 				need(rules.CleanedChats)
 			}
 			if findsShared && x.isAnsweredChat() {

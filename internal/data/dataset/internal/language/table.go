@@ -55,7 +55,8 @@ func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys
 	if isCSV(s.Files.Path) {
 		// Ignore the error: a file that cannot be read as a table is treated as plain text.
 		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error {
-			if x, err := keys.Parse(record); err == nil && (!x.Novel || keys.Rules.MessagesInStrings()) {
+			x, err := keys.Parse(record)
+			if err == nil && (!x.Novel || keys.Rules.MessagesInStrings()) && (!x.LooseRole || keys.Rules.LooseRoles()) {
 				first = &x
 			}
 			return io.EOF
