@@ -171,3 +171,17 @@ func TestProfileDetectsTheDialect(t *testing.T) {
 		t.Errorf("a target without a header: %+v", table)
 	}
 }
+
+func TestTheProfileCountsAllWordsOfLongTexts(t *testing.T) {
+	table := "article,topic\n"
+	for i := range 20 {
+		table += fmt.Sprintf("n%03d%s,%c\n", i, strings.Repeat(" word", 439), 'a'+i%2)
+	}
+	c := profileOf(t, table, "topic").Column("article")
+	if c.Words != 440 {
+		t.Errorf("%v words, want 440", c.Words)
+	}
+	if c.LeadingWords != 103 { // Each word takes five bytes with its space.
+		t.Errorf("%v words in the first 512 bytes, want 103", c.LeadingWords)
+	}
+}

@@ -100,7 +100,8 @@ func (a *auto) readAsText(c *profile.Column) {
 	if c.Type == profile.Ignore { // Remove the column's warnings, which state that it is ignored.
 		a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
 	}
-	c.Type, c.Reason, c.Words, c.HighCardinality = profile.Text, "words, for the encoder", meanWords(c), false
+	c.Type, c.Reason, c.HighCardinality = profile.Text, "words, for the encoder", false
+	c.Words, c.LeadingWords = meanWords(c), meanWords(c)
 }
 
 // hasProperNames reports whether most of a column's sample values end in a capitalized word, as "Ada Lovelace" does.

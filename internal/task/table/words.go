@@ -52,7 +52,7 @@ func (n *tableNet) addText(input, vector string, c *profile.Column) {
 		return
 	}
 
-	name, words := n.name(input+draft.WordsSuffix), max(c.Words, 1)
+	name, words := n.name(input+draft.WordsSuffix), max(c.LeadingWords, 1)
 	embedding["name"], embedding["deviation"] = name, 0.001
 	n.add("embedding", embedding)
 	n.add("sequence_pool", object{"kind": "mean"})

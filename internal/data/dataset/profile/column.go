@@ -88,8 +88,9 @@ func isPacked(d cell.Decimal) bool { return int64(d) < 0 }
 
 // word is a distinct value that is stored as a string because it is not a packed number.
 type word struct {
-	text   string
-	marker bool
+	text     string // at most maxValueBytes of the value
+	marker   bool
+	cutWords int32 // the number of words that text has lost by being truncated
 }
 
 // text returns v as it is written in the file.
@@ -227,7 +228,11 @@ func (c *column) keep(e *entry) cell.Decimal {
 		return e.packed
 	}
 	kept := strings.Clone(strings.ToValidUTF8(e.field[:min(len(e.field), maxValueBytes)], ""))
-	c.words = append(c.words, word{kept, e.kind == markerEntry})
+	w := word{text: kept, marker: e.kind == markerEntry}
+	if len(e.field) > maxValueBytes {
+		w.cutWords = int32(words(e.field) - words(kept))
+	}
+	c.words = append(c.words, w)
 	return cell.Decimal(len(c.words) - 1)
 }
 
@@ -332,8 +337,8 @@ func (d *dates) span(assumed string) (first, last string) {
 // fraction returns the fraction of rows whose value satisfies the given predicate. It considers only the rows whose
 // value is among the distinct values that the column has kept.
 func (c *column) fraction(holds func(value string) bool) float64 {
-	return c.mean(func(value string) int {
-		if holds(value) {
+	return c.mean(func(v value) int {
+		if holds(c.text(v)) {
 			return 1
 		}
 		return 0
@@ -342,12 +347,23 @@ func (c *column) fraction(holds func(value string) bool) float64 {
 
 // mean applies f to the value of each row, and returns the mean. It considers only the rows whose value is among the
 // distinct values that the column has kept.
-func (c *column) mean(f func(value string) int) float64 {
+func (c *column) mean(f func(value) int) float64 {
 	var sum, rows int64
 	for _, v := range c.values {
-		sum, rows = sum+int64(f(c.text(v)))*v.count, rows+v.count
+		sum, rows = sum+int64(f(v))*v.count, rows+v.count
 	}
 	return float64(sum) / float64(max(rows, 1))
+}
+
+// leadingWords counts the words in the part of a value that the column has kept.
+func (c *column) leadingWords(v value) int { return words(c.text(v)) }
+
+// wholeWords counts all words of a value.
+func (c *column) wholeWords(v value) int {
+	if isPacked(v.text) {
+		return 1
+	}
+	return c.leadingWords(v) + int(c.words[v.text].cutWords)
 }
 
 // words counts the words of a text. In scripts without spaces, two characters count as a word.

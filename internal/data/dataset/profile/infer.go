@@ -74,7 +74,7 @@ func (c *column) describe() Column {
 	case Vector:
 		out.Missing, out.Length = c.missing+c.markers+c.vectors.Empty, max(c.vectors.Length, 0)
 	case Text:
-		out.Words = c.mean(words)
+		out.Words, out.LeadingWords = c.mean(c.wholeWords), c.mean(c.leadingWords)
 	}
 	slices.SortStableFunc(examples, func(a, b Count) int { return cmp.Compare(b.Count, a.Count) })
 	out.Examples = slices.Clone(examples[:min(len(examples), maxExamples)])
@@ -253,7 +253,7 @@ func (c *column) inferNumbers(distinct int64) (kind string, reason finding.Findi
 }
 
 func (c *column) isText(distinct int64) bool {
-	n, varied := c.mean(words), distinct > MaxOneHot && 5*distinct > c.present || 2*distinct > c.present
+	n, varied := c.mean(c.leadingWords), distinct > MaxOneHot && 5*distinct > c.present || 2*distinct > c.present
 	return n >= 2.5 && varied || n >= 8 && distinct > MaxOneHot
 }
 

@@ -118,8 +118,10 @@ type Column struct {
 	// Unit is the unit of quantities such as 407 kg. Times such as 18:53 are converted to seconds, and have the unit
 	// "h:mm" or "m:ss".
 	Unit string `json:"unit,omitempty"`
-	// Words is the mean number of words of a text.
-	Words float64 `json:"words,omitempty"`
+	// Words is the mean number of words of a text. LeadingWords counts only those in the first 512 bytes of each text.
+	// The defaults of automatic jobs were tuned with that count, and depend on it.
+	Words        float64 `json:"words,omitempty"`
+	LeadingWords float64 `json:"leading_words,omitempty"`
 	// Length is the number of elements of a vector.
 	Length int `json:"length,omitempty"`
 	// Leak describes how the column reveals a target, and is empty if it does not. It has no effect on Type.

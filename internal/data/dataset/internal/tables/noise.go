@@ -49,7 +49,7 @@ type suspect struct {
 func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 	spare := spareCells(t)
 	for at, c := range t.Columns {
-		words := int64(c.Words * float64(t.Rows-c.Missing))
+		words := int64(c.LeadingWords * float64(t.Rows-c.Missing))
 		switch {
 		case spare < 0, c.Task == profile.Multilabel:
 			return nil
@@ -242,7 +242,7 @@ func (n *noiseTest) isRelatedText(s *suspect) bool {
 		return false
 	}
 
-	prose := s.Words >= minProseWords
+	prose := s.LeadingWords >= minProseWords
 	return n.rows < minTestedRows || slices.ContainsFunc(n.targets, func(target *heldColumn) bool {
 		small := target.hasSmallClasses()
 		if !small && !prose {
