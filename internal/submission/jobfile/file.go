@@ -148,6 +148,9 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 		spec, err = f.complete(ctx, spec, root)
 	}
 	if err == nil {
+		spec, err = f.checkUnlabeled(ctx, spec, root)
+	}
+	if err == nil {
 		f.reportSplits()
 	}
 	return spec, text, root, err
@@ -160,9 +163,9 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	request, format := f.Redacted(spec, text), spec.Data.Format
+	request := f.Redacted(spec, text)
 	if spec, err = f.pin(ctx, spec, root); err != nil {
-		return nil, nil, f.explainEncoder(format, err)
+		return nil, nil, err
 	}
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
 		// The user's text no longer decodes to the same job. Either the job was completed or pinned, or removing

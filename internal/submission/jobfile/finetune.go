@@ -2,7 +2,6 @@ package jobfile
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -55,11 +55,9 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 		return nil, err
 	}
 	// Find out what kind of model it is, because the job that is derived from the data depends on that.
-	downloads, end := f.downloads()
-	kind, err := prepare.ModelKind(ctx, bare, root, downloads)
-	end()
+	kind, err := f.modelKind(ctx, bare, root)
 	if err != nil {
-		return nil, fmt.Errorf("--model: %w", err)
+		return nil, err
 	}
 	given := bare.Pretrained[0]
 	if spec.Auto, err = autojob.WithFinetuned(spec, given.Model, kind); err != nil {
@@ -82,15 +80,35 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 	return spec.With(settings...)
 }
 
-// explainEncoder improves the error for an encoder model that was given without --target. The command then assumes a
-// language model, so the original error mentions a data format that the user never chose. Other errors are returned
-// unchanged.
-func (f *File) explainEncoder(format string, err error) error {
-	problems, _ := errors.AsType[job.Problems](err)
-	ofFormat := slices.ContainsFunc(problems, func(p job.Problem) bool { return p.Finding.Field == "data.format" })
-	if !f.IsData() || f.Auto.Model == "" || f.Auto.ContinuesModel() || format != "language" || !ofFormat {
-		return err
+// checkUnlabeled corrects or rejects the job for --model on data without a target. That job assumes a language model,
+// because it is generated before the model is opened. An encoder can learn from such data only if their words are
+// tagged, and then gets the job for token classification. Other jobs are returned unchanged.
+func (f *File) checkUnlabeled(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
+	if !f.IsData() || f.Auto.Model == "" || f.Auto.ContinuesModel() || spec.Data.Format != "language" || len(spec.Pretrained) == 0 {
+		return spec, nil
 	}
-	return usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),
-		"it cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
+
+	kind, err := f.modelKind(ctx, spec, root)
+	switch {
+	case err != nil:
+		return nil, usererr.Usage(err)
+	case kind == pretrained.LanguageModel:
+		return spec, nil
+	case kind != pretrained.ImageModel && spec.Data.AsTagged(ctx, root) != nil:
+		return tasks.Claim(ctx, spec, root)
+	}
+	return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),
+		"to train embeddings on pairs of texts, write a job file with this model and data: {train: FILE, columns: {A: text, B: text}}; "+
+			"to write answers, name a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
+}
+
+// modelKind returns the kind of a job's pretrained model. It downloads the model's configuration, but not its weights.
+func (f *File) modelKind(ctx context.Context, spec *job.Spec, root string) (pretrained.Kind, error) {
+	downloads, end := f.downloads()
+	defer end()
+	kind, err := prepare.ModelKind(ctx, spec, root, downloads)
+	if err != nil {
+		return 0, fmt.Errorf("--model: %w", err)
+	}
+	return kind, nil
 }
