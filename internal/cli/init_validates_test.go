@@ -16,7 +16,7 @@ var taggedWords = strings.Repeat("w4\tB-Item\nis\tO\nold\tO\n\nthe\tO\nw5\tB-Ite
 // init must either fail without leaving a file, or write a job that validates.
 func TestEveryJobOfInitValidates(t *testing.T) {
 	data := []string{"text-title.csv", "words.tsv", "text-label.csv", "prompt-completion.csv", "day-shop-score-label.csv", "photo-label.csv",
-		"words.conll", "words.txt", "words.jsonl", "chats.jsonl", "story.txt", "photos"}
+		"words.conll", "words.txt", "words.jsonl", "chats.jsonl", "story.txt", "photos", "mail"}
 	flags := []string{"--model bert", "--model base", "--model resnet", "--model missing", "", "--target label", "--target label --model bert",
 		"--target label --model base", "--target label --model resnet", "--target label --text-encoder bert", "--target label --image-encoder resnet",
 		"--text-encoder bert", "--model base --prompt-column text --answer-column label", "--model bert --prompt-column text --answer-column label",
@@ -28,6 +28,7 @@ func TestEveryJobOfInitValidates(t *testing.T) {
 	write(t, "words.jsonl", strings.Repeat(`{"tokens": ["w4", "is"], "ner_tags": ["B-Item", "O"]}`+"\n", 40))
 	write(t, "chats.jsonl", strings.Repeat(`{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b"}]}`+"\n", 40))
 	write(t, "story.txt", strings.Repeat("once upon a time there was a map\n", 400))
+	writeTexts(t, "mail", 20, "ham", "spam")
 	data, flags = tier.Below(tier.CI, data[:2], data), tier.Below(tier.CI, flags[:4], flags)
 
 	written := 0

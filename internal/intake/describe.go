@@ -147,7 +147,7 @@ func (u *uploaded) count(ctx context.Context, split string, needsTarget bool) (i
 	if err != nil {
 		return 0, err
 	}
-	if split != inventory.Train || len(table.Columns) == 0 {
+	if split != inventory.Train || len(table.Columns) == 0 || u.Contents.Texts {
 		return table.Rows, nil
 	}
 
@@ -168,7 +168,7 @@ func (u *uploaded) dataOf(split string) (dataset.Spec, error) {
 	data, model := map[string]any{"format": "images"}, "auto"
 	// Name a dummy pretrained model, because only such a job may omit the target.
 	if !u.IsImages() {
-		data, model = map[string]any{"format": "table", "hf_features": true, "rules": int(rules.NewestOfTables)}, "./unused"
+		data, model = map[string]any{"format": "table", "hf_features": true, "text_files": u.Contents.Texts, "rules": int(rules.NewestOfTables)}, "./unused"
 	}
 	data["train"] = u.Split(split)
 	text := autojob.AppendField([]byte("name: upload\n"), "data", data, true)

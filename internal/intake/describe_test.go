@@ -33,6 +33,7 @@ func TestDescribe(t *testing.T) {
 		{files{"train.csv": table, "test.csv": "a\n1\n"}, "", `y of ["a" "y"], train train.csv 2`, "test.csv is left out"},
 		{files{"p/train/cat/1.ppm": image, "p/train/dog/1.ppm": image, "p/train/dog/notes.md": "no", "p/val/cat/1.ppm": image}, "",
 			` of [], train p/train 2, validation p/val 1`, ""},
+		{files{"m/ham/1.txt": "a", "m/ham/2.txt": "b", "m/spam/1.txt": "c", "m/spam/2.txt": "d"}, "", ` of [], train m 4`, ""},
 	} {
 		tree, content := t.TempDir(), fstest.MapFS{}
 		for name, text := range c.files {

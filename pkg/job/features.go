@@ -23,6 +23,7 @@ func features() []feature {
 		{14, hasField("data.masks")},
 		{14, hasField("data.appended_at")},
 		{14, hasField("data.unseen")},
+		{14, hasField("data.text_files")},
 		{14, hasNewSplitter},
 		{14, hasSplitField("column")},
 		{14, hasSplitField("copies")},

@@ -25,6 +25,7 @@ type Hints struct {
 	NoImages   bool // The task does not read images from archives or Parquet files.
 	Language   bool // The data are for a language model, unless they turn out to be images or tagged words.
 	Ordered    bool // The task holds out the newest rows, as forecasting and recommendation do.
+	Texts      bool // The subfolders of text files that [Folder.HasTextClasses] has found are meant as classes.
 }
 
 // Contents describes how a folder or an archive is read. The zero value means that all of it is training data. The
@@ -34,6 +35,7 @@ type Contents struct {
 	Images     bool // whether the folder has images in several subfolders, or in archives or Parquet files
 	ImageParts bool
 	Tables     bool  // whether the folder is read as tables
+	Texts      bool  // whether the folder has a subfolder of text files for each class
 	Err        error // why the folder cannot be read, or nil; the caller prefixes the message with the path
 }
 
@@ -42,7 +44,7 @@ type Contents struct {
 var ErrNoColumns = errors.New(`archives are read as images, which have no columns; leave out the target. ` +
 	`The class of an image is its folder, its .cls file, or "label", "cls", "class" or "category" in its .json file; rename any other key`)
 
-// Contents decides whether the folder is read as images or as tables, and finds its splits.
+// Contents decides whether the folder is read as images, as text files or as tables, and finds its splits.
 func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Contents) {
 	// If no file has a known extension, as with wiki.train.raw, treat the unknown files as tables. The readers detect
 	// their format from the content.
@@ -53,6 +55,9 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	c.Images = f.HasClasses() || c.ImageParts
 	c.Tables = len(f.tables) > 0 && (h.Column || h.SetsTarget || !c.Images)
 	switch arrows := ofClass(f.unread, filekind.Arrow); {
+	case h.Texts && !c.Images:
+		c.Layout, _ = f.texts.classFolders()
+		c.Texts, c.Tables = true, false
 	case len(arrows) > 0 && !c.Images && !slices.ContainsFunc(f.tables, func(name string) bool { return stemOf(name) != "state" }):
 		c.Err = f.arrowError(folder, arrows)
 	case h.Language && len(f.documents) > 0 && len(f.tables)+len(f.archives) == 0 && !f.hasImages:

@@ -88,7 +88,7 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	}
 	withSplits := filter(top.classes(), func(name string) bool { return top.folders[name].hasExactSplits() })
 	if 2*len(withSplits) > len(top.folders) {
-		return Layout{Ambiguous: "has splits inside the subfolders " + suggest.Shortened(withSplits) + "; sort the images into train/CLASS and test/CLASS"}
+		return Layout{Ambiguous: "has splits inside the subfolders " + suggest.Shortened(withSplits) + "; sort the files into train/CLASS and test/CLASS"}
 	}
 
 	// Treat every subfolder as a class, and warn about those that look like splits.

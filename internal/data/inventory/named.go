@@ -41,6 +41,8 @@ type TableFile struct {
 	Name string // the path as it would be written in a job
 	// Keys and Values come from the Hive-style partition folders (key=value) in the file's path.
 	Keys, Values []string
+	// IsText is true if the whole file is the text of a single row (see [Texts]).
+	IsText bool
 }
 
 // Tables returns the files of a table or a text corpus, given a file, a folder or a glob pattern. The files are in

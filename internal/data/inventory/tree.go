@@ -28,6 +28,7 @@ type Folder struct {
 	// read only if a pattern selects them.
 	root                                         string
 	tables, archives, unread, unknown, documents []string
+	texts                                        *textTree
 }
 
 // Read scans a directory or a tar archive and returns a summary of its contents.
@@ -36,7 +37,7 @@ func Read(ctx context.Context, name string) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{root: name}
+	f := &Folder{root: name, texts: new(textTree)}
 	if !info.IsDir() {
 		return f, f.addArchive(ctx, name)
 	}
@@ -60,6 +61,10 @@ func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 			if info, err := fs.Stat(root, name); err == nil && info.IsDir() {
 				return f.addFolder(ctx, root, name)
 			}
+		}
+
+		if !file.Type.IsDir() {
+			f.texts.add(name)
 		}
 
 		switch kind := file.Kind(); {

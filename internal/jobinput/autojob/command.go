@@ -46,6 +46,9 @@ type Command struct {
 	// Columns lists the table's column names, if they are known. A flag value that equals a column name is not split at
 	// commas.
 	Columns []string
+	// ModelClassifies, if not nil, opens the model that --model names, and reports whether it can predict classes. Text
+	// files in subfolders are a corpus for a language model, but labeled records for an encoder.
+	ModelClassifies func() bool
 }
 
 // Error describes a mistake in a command, with a hint on how to fix it.
@@ -78,11 +81,21 @@ func (c *Command) FindSplits(ctx context.Context, local string) error {
 		NoImages:   c.Prompt+c.Answer != "" || c.Anomalies,
 		Language:   c.NamesModel() && c.Target == "" && !Sets(c.Overrides, "data.target"),
 		Ordered:    c.Time+c.User != "" || c.Horizon != 0 || Sets(c.Overrides, "data.time", "data.horizon"),
+		Texts:      top.HasTextClasses() && c.classifiesTexts(),
 	})
 	if err := c.Contents.Err; err != nil {
 		return fmt.Errorf("%s: %w", c.Path, err)
 	}
 	return nil
+}
+
+// classifiesTexts reports whether the command would take the subfolders of text files for classes. If it names a
+// column, the text files are tables instead.
+func (c *Command) classifiesTexts() bool {
+	if c.Target+c.User+c.Time+c.Prompt+c.Answer != "" || c.Anomalies || Sets(c.Overrides, "data.target", "model") {
+		return false
+	}
+	return c.Model == "" || c.ModelClassifies != nil && c.ModelClassifies()
 }
 
 // Split returns the job file value that selects the files of a split, or nil if the split has no files.
@@ -102,12 +115,12 @@ func (c *Command) TrainPath() string {
 }
 
 // IsImages reports whether the command's data are assumed to be images. That is the case for any folder or archive that
-// is not known to hold tables.
-func (c *Command) IsImages() bool { return c.IsFolder && !c.Contents.Tables }
+// is not known to hold tables or text files.
+func (c *Command) IsImages() bool { return c.IsFolder && !c.Contents.Tables && !c.Contents.Texts }
 
-// HasLabels reports whether the data have something to predict: a target column, word tags, or image classes.
+// HasLabels reports whether the data have something to predict: a target column, word tags, or class folders.
 func (c *Command) HasLabels() bool {
-	return c.Target != "" || Sets(c.Overrides, "data.target") || c.IsImages() || dataset.IsCoNLL(c.TrainPath())
+	return c.Target != "" || Sets(c.Overrides, "data.target") || c.IsImages() || c.Contents.Texts || dataset.IsCoNLL(c.TrainPath())
 }
 
 // DropReplacedSplits discards the splits that were detected in the folder but that the command's flags or overrides

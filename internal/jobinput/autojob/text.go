@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/data/inventory"
 )
 
@@ -108,6 +109,15 @@ func (c *Command) job(options map[string]any) []byte {
 	text = append(text, "data:\n"...)
 	field("  format", "table", c.Anomalies)
 	field("  format", "images", c.Contents.ImageParts)
+	if c.Contents.Texts {
+		field("  format", "table", true)
+		field("  text_files", true, true)
+		field("  target", inventory.LabelColumn, true)
+		field("  columns", map[string]string{inventory.TextColumn: profile.Text, inventory.LabelColumn: profile.Category}, true)
+		// Every subfolder is a class, even if it is called NA or -1.
+		field("  missing_words", []string{""}, true)
+		field("  skip_unlabeled", false, true)
+	}
 	text = c.appendSplits(text, c.Split(inventory.Test))
 	columns("  target", c.Target)
 	field("  user", c.User, c.User != "")

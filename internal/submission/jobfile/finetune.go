@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -45,12 +46,37 @@ func setsModelField(set string) bool {
 	return strings.HasPrefix(set, "model.") && !strings.HasPrefix(set, "model.auto") || strings.HasPrefix(set, "model[")
 }
 
+// bareModel returns a dummy job that contains only the pretrained model given by --model, with its overrides.
+func (f *File) bareModel() (*job.Spec, error) {
+	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) })
+	text := autojob.AppendField([]byte("name: model\ndata: {format: images, train: .}\n"), "model", map[string]string{"pretrained": f.Auto.Model}, true)
+	return f.Reader.Decode(f.Path, text, overrides)
+}
+
+// modelClassifies reports whether --model is anything but a language model. It returns true for a model that cannot be
+// opened, and leaves the error to the later steps, which open the model again.
+func (f *File) modelClassifies(ctx context.Context) bool {
+	root, _ := f.Root()
+	if f.Auto.ContinuesModel() {
+		spec := new(job.Spec)
+		spec.Start.Weights = f.Auto.Model
+		old, _ := startmodel.Read(spec, root)
+		return old.Job == nil || old.Job.Data.Format == "csv"
+	}
+
+	bare, err := f.bareModel()
+	if err != nil {
+		return true
+	}
+	kind, err := f.modelKind(ctx, bare, root)
+	return err != nil || kind != pretrained.LanguageModel
+}
+
 // completeWithModel fills in the settings of an automatic job that fine-tunes the pretrained model given by --model.
 func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	// The automatic job has no model section yet to which overrides such as model.mode could apply. So apply them to a
-	// dummy job that contains only the pretrained model, and copy the resulting settings at the end.
-	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) })
-	bare, err := f.Reader.Decode(f.Path, autojob.AppendField([]byte("name: model\ndata: {format: images, train: .}\n"), "model", map[string]string{"pretrained": f.Auto.Model}, true), overrides)
+	// dummy job, and copy the resulting settings at the end.
+	bare, err := f.bareModel()
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +92,7 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 	if spec, f.Table, err = prepare.Complete(ctx, spec, root); err != nil {
 		return nil, err
 	}
-	if kind == pretrained.ImageModel && len(overrides) == 0 {
+	if kind == pretrained.ImageModel && !slices.ContainsFunc(f.Overrides, setsModelField) {
 		fmt.Fprintln(f.Warnings(), "lockstep: the backbone of an image model stays frozen; "+remedy.Set("model.mode", "full")+" trains it too, which takes much longer")
 	}
 	var settings []job.Setting

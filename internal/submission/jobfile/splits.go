@@ -57,6 +57,7 @@ func (f *File) findSplits(ctx context.Context) error {
 		return nil
 	}
 	c := f.command()
+	c.ModelClassifies = func() bool { return f.modelClassifies(ctx) }
 	if err := c.FindSplits(ctx, f.localPath()); err != nil {
 		return cmp.Or(ctx.Err(), usererr.Usage(err))
 	}

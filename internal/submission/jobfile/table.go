@@ -21,7 +21,7 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	}
 	a := f.command()
 	images := a.IsImages() && (f.folder.Images || inventory.NamesArchives(f.localPath()) || f.sets("data.train.under"))
-	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.NamesModel() || !a.HasOnly(Auto{Target: a.Target}) || f.sets("model") {
+	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || f.folder.Texts || a.NamesModel() || !a.HasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}
 	// Use the same options with which `lockstep train` would read the table.

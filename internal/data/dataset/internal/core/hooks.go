@@ -15,8 +15,8 @@ type Hooks struct {
 	// NamedFiles returns the paths of further files that the records of a split refer to, such as the images listed in
 	// a table.
 	NamedFiles func(ctx context.Context, e *Env, s Split) ([]string, error)
-	// Parts returns the paths of a split's archives or Parquet files, if the split is a folder of such files or a glob
-	// pattern that matches them.
+	// Parts returns the paths of a split's archives, Parquet files or text files, if the split is a folder of such files
+	// or a glob pattern that matches them.
 	Parts func(ctx context.Context, e *Env, s Split) ([]string, error)
 	// Ignored returns a filter that reports whether a file in a folder of records should be skipped. If Ignored is nil,
 	// a folder or glob pattern is assumed to hold the files of a table or a text.

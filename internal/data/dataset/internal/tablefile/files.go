@@ -41,11 +41,11 @@ type files struct {
 // detection of the header and the CSV dialect, and their fitted parameters tell the reader which number formats the
 // training set used.
 func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
-	list, err := e.TableFiles(ctx, s.Field, s.Name)
+	list, notes, err := List(ctx, e, s, o)
 	if err != nil {
 		return nil, err
 	}
-	r := &Rows{Part: s.Part}
+	r := &Rows{Part: s.Part, Notes: notes}
 	r.Number, r.rescan = -1, r.files.scan
 	// Record whether any marker for missing values looks like a number, so that Plain does not return it as one.
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
@@ -59,7 +59,7 @@ func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shar
 		}
 	}
 	r.files = files{File: s, list: list, options: o, given: wanted, wanted: wanted, dir: e, ctx: ctx}
-	if s.Training {
+	if s.Training && !list[0].IsText {
 		r.Notes = append(r.files.mixed(), r.files.missingShards()...)
 	}
 	err = r.openNext()
@@ -111,10 +111,10 @@ func (f *files) missingShards() []Note {
 	return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf("is %d of %d shards; to read all, name the pattern '%s', in quotes", len(f.list), all, pattern)}}
 }
 
-// FileName returns the name of the file that contains the current row if the table was given as a folder or a pattern.
-// Otherwise it returns "".
+// FileName returns the name of the file that contains the current row if the table was given as a folder or a pattern,
+// or if each row is a text file. Otherwise it returns "".
 func (r *Rows) FileName() string {
-	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.Name {
+	if f := &r.files; f.next > 0 && (f.list[f.next-1].Name != f.Name || f.list[0].IsText) {
 		return f.list[f.next-1].Name
 	}
 	return ""
@@ -211,6 +211,9 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 
 // open opens one file of the table and reads its header. The new file's state overwrites the first argument.
 func (f *files) open(into *file, part inventory.TableFile, notes *[]Note) error {
+	if part.IsText {
+		return f.openTextFile(into, part.Name, notes)
+	}
 	if err := f.openSource(into, part, notes); err != nil {
 		return err
 	}

@@ -132,8 +132,8 @@ func (f *file) tableKeys(own *textfile.Key) (*textfile.Key, error) {
 // version, except for a JSON table that the newest rules treat differently: it has optional keys, has a layout that
 // release 0.7 cannot read, gets different columns, or is rejected as too wide.
 func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wanted []shard.Column) rules.Version {
-	list, err := dir.TableFiles(ctx, s.Field, s.Name)
-	if err != nil {
+	list, _, err := List(ctx, dir, s, &o)
+	if err != nil || list[0].IsText {
 		return rules.Default // Ignore the error here, because it is reported when the table is read.
 	}
 

@@ -39,6 +39,7 @@ type Options struct {
 	Missing           string
 	MissingWords      []string
 	HFFeatures        bool
+	TextFiles         bool
 	Totals            string
 	Rules             rules.Version
 

@@ -58,6 +58,8 @@ type CSV struct {
 	// HFFeatures applies the feature metadata that Hugging Face datasets store in Parquet files. A ClassLabel is then
 	// read as its class name, and an Image is read as a single column.
 	HFFeatures bool
+	// TextFiles reads each file in a folder of plain texts as one row, with the columns "text" and "label".
+	TextFiles bool
 	// SkipUnlabeled treats the class -1 as a missing target, and drops the rows that have no target.
 	SkipUnlabeled bool
 	// Encoding is the character encoding of the file. If it is empty, the encoding is detected.
@@ -161,6 +163,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Encoding:         a.Text("encoding"),
 		Sheet:            a.Text("sheet"),
 		HFFeatures:       a.Bool("hf_features"),
+		TextFiles:        a.Bool("text_files"),
 		SkipUnlabeled:    a.Bool("skip_unlabeled"),
 		Decimal:          a.Text("decimal"),
 		Missing:          a.Text("missing"),
@@ -253,7 +256,7 @@ func WithDefaults(o *CSV) *CSV {
 
 // ReadOptions converts o into the options with which package tablefile parses the files.
 func ReadOptions(o *CSV) *tablefile.Options {
-	r := &tablefile.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
+	r := &tablefile.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet, TextFiles: o.TextFiles,
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),

@@ -24,7 +24,7 @@ func featuresField() nn.Field {
 // rows, and returns nil for other file formats.
 func Features(ctx context.Context, o CSV, e *core.Env, from core.Split) (map[string]string, error) {
 	// Return early for other formats, which have no such metadata and may be slow to open.
-	if is, err := isParquet(ctx, e, from); !is || err != nil {
+	if is, err := isParquet(ctx, &o, e, from); !is || err != nil {
 		return nil, err
 	}
 	// Marking the rows as unlabeled skips the pass that searches for total rows.
@@ -37,8 +37,8 @@ func Features(ctx context.Context, o CSV, e *core.Env, from core.Split) (map[str
 }
 
 // isParquet reports whether the first file of a table begins like a Parquet file.
-func isParquet(ctx context.Context, e *core.Env, from core.Split) (bool, error) {
-	files, err := e.TableFiles(ctx, from.Path, from.Files.Path)
+func isParquet(ctx context.Context, o *CSV, e *core.Env, from core.Split) (bool, error) {
+	files, _, err := tablefile.List(ctx, e.Dir, tablefile.File{Field: from.Path, Name: from.Files.Path}, ReadOptions(o))
 	if err != nil {
 		return false, err
 	}

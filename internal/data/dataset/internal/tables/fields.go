@@ -44,6 +44,8 @@ func Format() core.Format {
 			Summary: "the maximum number of features that a `category` or `list` column is encoded into. If the column has more distinct values, the rare and the unseen values share one feature"},
 		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
+		nn.Field{Name: "text_files", Type: nn.TypeBoolean, Default: false,
+			Summary: "reads a folder of plain text files as a table with one row for each file. The column `text` holds the content of the file, and the column `label` the name of its subfolder. A path that names a table is still read as a table"},
 		imageField(), featuresField(), images.SkipUnlabeledField(), core.SplitterField(), core.UnseenField())
 	fields = append(fields, retrievalFields()...)
 	return core.Format{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -13,6 +14,7 @@ func (o *CSV) hooks() core.Hooks {
 		NamedFiles: func(ctx context.Context, e *core.Env, s core.Split) ([]string, error) {
 			return ImageFiles(ctx, o, e, s)
 		},
+		Parts:             o.textFiles,
 		Splitter:          func(_ string, given int) int { return given },
 		ShardBytes:        o.shardBytes,
 		BitDepth:          o.image().BitDepth,
@@ -33,6 +35,20 @@ func (o *CSV) hooks() core.Hooks {
 		Positive:      o.Positive,
 		LayOut:        func(m *shard.Manifest) error { return LayOut(WithDefaults(o), m) },
 	}
+}
+
+// textFiles returns the paths of the files of a split if each of its rows is a text file, and otherwise nil.
+func (o *CSV) textFiles(ctx context.Context, e *core.Env, s core.Split) (paths []string, err error) {
+	if !o.TextFiles {
+		return nil, nil
+	}
+	files, _, err := tablefile.List(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path}, &tablefile.Options{TextFiles: true})
+	for _, f := range files {
+		if f.IsText {
+			paths = append(paths, e.Resolve(f.Name))
+		}
+	}
+	return paths, err
 }
 
 // shardBytes returns a low estimate of the dataset's encoded size. It counts only the image files, because the size of

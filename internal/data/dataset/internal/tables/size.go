@@ -18,7 +18,7 @@ import (
 // EstimateBytes returns a low estimate of the size of the shards that a table will produce, assuming four bytes per
 // column. It implements dataset.TableBytes.
 func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64, error) {
-	files, err := e.Dir.TableFiles(ctx, s.Path, s.Files.Path)
+	files, _, err := tablefile.List(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path}, ReadOptions(&o))
 	files = slices.DeleteFunc(files, func(f inventory.TableFile) bool { return filekind.TableGrowth(f.Name) == 0 })
 	if err != nil || len(files) == 0 {
 		return 0, err
