@@ -76,6 +76,10 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if !f.Completed && !f.IsData() {
 		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or model: auto", f.Path))
 	}
+	// The job of a language model is derived without reading its data, so a file with the wrong columns would go unnoticed.
+	if err := spec.Data.CheckFirstRecord(cmd.Context(), root); err != nil {
+		return usererr.Usage(err)
+	}
 	printSideEffects(f.Warnings(), spec)
 
 	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {

@@ -37,3 +37,14 @@ func (s Spec) HoldsChats(ctx context.Context, root string) bool {
 	train, _, _ := s.splits()
 	return ok && language.HoldsChats(ctx, o, s.env(root), train, s.sets()[1:])
 }
+
+// CheckFirstRecord returns an error if the first training record of a spec in format language has no form that can be
+// trained on. It returns nil for other formats.
+func (s Spec) CheckFirstRecord(ctx context.Context, root string) error {
+	o, ok := s.Options.(*Language)
+	if !ok {
+		return nil
+	}
+	train, _, _ := s.splits()
+	return core.Public(language.CheckFirstRecord(ctx, o, s.env(root), train))
+}

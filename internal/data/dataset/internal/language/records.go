@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
@@ -104,6 +105,28 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 	}
 	// An error in a queued record takes precedence, because that record comes before the point where reading failed.
 	return cmp.Or(queue.Flush(), err)
+}
+
+// CheckFirstRecord returns an error if a split should consist of records, but no version of the parsing rules can read
+// the first one. That reveals a file with the wrong columns, without the need for a tokenizer.
+func CheckFirstRecord(ctx context.Context, o *Language, e *core.Env, s core.Split) error {
+	if !o.HasExamples(s.Files.Path) || s.Files.Skip > 0 {
+		return nil
+	}
+
+	own, newest := o.keys(s), o.keys(s)
+	newest.Rules = rules.Newest
+	err := o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
+		if _, err := newest.Parse(record); err == nil {
+			return io.EOF
+		}
+		_, err := parse(src.Field, own, record, at)
+		return cmp.Or(checkRecord(src, record, at), err, io.EOF)
+	})
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }
 
 // splitRecords calls f with every record in the files of a split, as JSON.
