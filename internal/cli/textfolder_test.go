@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"encoding/binary"
 	"encoding/csv"
 	"fmt"
 	"os"
@@ -55,9 +57,14 @@ func writeTexts(t *testing.T, folder string, n int, classes ...string) {
 	write(t, path.Base(folder)+".csv", table.String())
 }
 
-type weightsJSON struct {
-	Records int
-	Weights string `json:"weights_sha256"`
+// tensorBytes returns the weights of m.safetensors without the header, which names the data of the job.
+func tensorBytes(t *testing.T) []byte {
+	t.Helper()
+	file, err := os.ReadFile("m.safetensors")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file[8+binary.LittleEndian.Uint64(file):]
 }
 
 func TestAFolderOfTextsTrainsTheModelOfItsTable(t *testing.T) {
@@ -65,12 +72,15 @@ func TestAFolderOfTextsTrainsTheModelOfItsTable(t *testing.T) {
 	writeTexts(t, "mail", 24, "ham", "spam")
 	for _, model := range tier.Below(tier.CI, []string{""}, []string{"", "bert"}) {
 		trainTo(t, &jobfile.File{Path: "mail.csv", Auto: &jobfile.Auto{Target: "label", Model: model}})
-		want := typedJSON[weightsJSON](t, "eval", "m.safetensors", "mail.csv")
+		weights, want := tensorBytes(t), typedJSON[evalJSON](t, "eval", "m.safetensors", "mail.csv").Loss
 
 		trainTo(t, &jobfile.File{Path: "mail", Auto: &jobfile.Auto{Model: model}})
+		if !bytes.Equal(tensorBytes(t), weights) {
+			t.Errorf("model %q: the folder and the table give different weights", model)
+		}
 		for _, records := range []string{"mail", "mail.csv"} {
-			if got := typedJSON[weightsJSON](t, "eval", "m.safetensors", records); got != want || got.Records != 48 {
-				t.Errorf("model %q on %s: %+v, want %+v", model, records, got, want)
+			if got := typedJSON[evalJSON](t, "eval", "m.safetensors", records).Loss; got != want {
+				t.Errorf("model %q has the loss %v on %s, want %v", model, got, records, want)
 			}
 		}
 	}
@@ -102,6 +112,9 @@ func TestPredictingTextFiles(t *testing.T) {
 			}
 		}
 	}
+	if out := typedLine(t, "predict m.safetensors new/a.txt --format csv"); !strings.HasPrefix(out, "file,class,") {
+		t.Errorf("the CSV file begins with\n%s", out)
+	}
 	if _, err := typed(t, "eval", "m.safetensors", "new/later"); err == nil || !strings.Contains(err.Error(), "have no classes") {
 		t.Errorf("eval without class folders: %v", err)
 	}
@@ -126,12 +139,12 @@ func TestLayoutsOfTextFolders(t *testing.T) {
 	for line, want := range map[string][]string{
 		"data imdb":                {"train for training, test for the test", "48 records", "16 records", "2 files without a class", "train/pos/scan.pdf"},
 		"init imdb --model bert":   {"text_files: true", "train: imdb/train", "test: imdb/test"},
-		"init books --model bert":  {"text_files: true", "folders a, b as classes"},
+		"init books --model bert":  {"text_files: true", "label: category"},
 		"init books --model base":  {"format: language"},
 		"init tables --target y":   {"x: number"},
 		"init notes":               {"--target must name"},
 		"init corpus":              {"--target must name"},
-		"init books --model typed": {"there is no folder"},
+		"init books --model ./typo": {"there is no folder"},
 	} {
 		out, err := typed(t, strings.Fields(line)...)
 		for _, part := range want {

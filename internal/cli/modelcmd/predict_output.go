@@ -63,6 +63,7 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 		return nil
 	}
 	w.request.Files, w.request.IDs = first.File != "", first.ID != ""
+	w.request.WholeFiles = w.request.Files && first.Line == 0 && w.model.Job().Has("data.text_files")
 	if w.request.Files || w.request.IDs {
 		w.layout = tasks.Layout(w.model, w.request)
 	}

@@ -30,6 +30,8 @@ type Request struct {
 	// the records come from several files, so that a line number needs a file name too.
 	Place Place
 	Files bool
+	// WholeFiles is true if each record is a text file, which needs no line number.
+	WholeFiles bool
 	// IDs is true if the records have ids, which are then written in a column of their own.
 	IDs bool
 }
@@ -50,7 +52,7 @@ func (q Request) Frame(l Layout) Layout {
 	case q.Place == File, q.Place == Line && q.Files:
 		before[2].In |= Table
 	}
-	if q.Place == Line {
+	if q.Place == Line && !q.WholeFiles {
 		before = append(before, Field{Name: "line", In: Table, Value: lineOf})
 	}
 	if q.IDs {
