@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -76,9 +77,8 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if !f.Completed && !f.IsData() {
 		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or model: auto", f.Path))
 	}
-	// The job of a language model is derived without reading its data, so a file with the wrong columns would go unnoticed.
-	if err := spec.Data.CheckFirstRecord(cmd.Context(), root); err != nil {
-		return usererr.Usage(err)
+	if err := checkData(cmd.Context(), spec, root); err != nil {
+		return usererr.Usage(spec.Explain(err))
 	}
 	printSideEffects(f.Warnings(), spec)
 
@@ -103,6 +103,22 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 		return err
 	}
 	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellPath(out)))
+}
+
+// checkData looks for the problems of the data that deriving a job does not reveal, as far as that is quick and needs no
+// weights of a pretrained model. The job of a language model is derived without reading its records at all. Other jobs
+// can have too few records for their splits, which happens only with small data.
+func checkData(ctx context.Context, spec *job.Spec, root string) error {
+	const smallBytes = 1 << 20
+	if len(spec.Pretrained) > 0 {
+		return spec.Data.CheckFirstRecord(ctx, root)
+	}
+
+	files, err := jobfile.LocalFiles(ctx, spec, root)
+	if err == nil && files.Within(smallBytes) {
+		_, err = resolve.Summary(ctx, spec, root)
+	}
+	return err
 }
 
 // movedTo returns a copy of a job that can be saved in another folder, dir. The job's relative paths currently start
