@@ -15,14 +15,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-func writeText(t *testing.T, name, text string) {
-	t.Helper()
-	if err := os.MkdirAll(path.Dir(name), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	write(t, name, text)
-}
-
 // writeTexts writes n texts for each class into the folder, saved in the ways of various editors. It also writes the
 // same texts, clean and in the order of their paths, to the table FOLDER.csv.
 func writeTexts(t *testing.T, folder string, n int, classes ...string) {
@@ -36,17 +28,17 @@ func writeTexts(t *testing.T, folder string, n int, classes ...string) {
 			name := fmt.Sprintf("%s/%s/%d", folder, class, i)
 			switch i % 4 {
 			case 0:
-				writeText(t, name+".txt", text+"\n")
+				writeBelow(t, name+".txt", text+"\n")
 			case 1:
-				writeText(t, name+".TXT", "\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")+"\r\n")
+				writeBelow(t, name+".TXT", "\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")+"\r\n")
 			case 2:
-				writeText(t, name, strings.ReplaceAll(text, "é", "\xe9"))
+				writeBelow(t, name, strings.ReplaceAll(text, "é", "\xe9"))
 			case 3:
-				writeText(t, name+".md", text)
+				writeBelow(t, name+".md", text)
 			}
 		}
 		for _, clutter := range []string{".DS_Store", "0.txt~", "README.txt", "desktop.ini"} {
-			writeText(t, path.Join(folder, class, clutter), "not a record")
+			writeBelow(t, path.Join(folder, class, clutter), "not a record")
 		}
 	}
 
@@ -92,9 +84,9 @@ func TestPredictingTextFiles(t *testing.T) {
 	if got, want := trainTo(t, &jobfile.File{Path: "mail", Auto: &jobfile.Auto{}}), []string{"-1", "0", "1", "NA"}; !slices.Equal(got, want) {
 		t.Fatalf("the classes are %q, want %q", got, want)
 	}
-	writeText(t, "new/a.txt", "w7 is the w7")
-	writeText(t, "new/b.txt", "\x00\x00\x01\x02\x03")
-	writeText(t, "new/later/c.txt", "w5 is the w5")
+	writeBelow(t, "new/a.txt", "w7 is the w7")
+	writeBelow(t, "new/b.txt", "\x00\x00\x01\x02\x03")
+	writeBelow(t, "new/later/c.txt", "w5 is the w5")
 
 	for records, want := range map[string][]string{
 		"new":       {"new/a.txt  NA", "new/b.txt line 1  error", "is binary", "new/later/c.txt  0"},
@@ -128,12 +120,12 @@ func TestLayoutsOfTextFolders(t *testing.T) {
 	writeTexts(t, "imdb/train", 24, "neg", "pos")
 	writeTexts(t, "imdb/test", 8, "neg", "pos")
 	for _, name := range []string{"imdb/train/unsup/0.txt", "imdb/train/urls.txt", "imdb/train/pos/scan.pdf", "notes/docs/a.txt", "notes/src/b.py", "notes/t.csv"} {
-		writeText(t, name, "a,b\n1,2\n")
+		writeBelow(t, name, "a,b\n1,2\n")
 	}
 	for i := range 8 {
-		writeText(t, fmt.Sprintf("books/%c/%d.txt", 'a'+i%2, i), strings.Repeat("once upon a time\n", 100))
-		writeText(t, fmt.Sprintf("tables/%c/%d.txt", 'a'+i%2, i), fmt.Sprintf("x,y\n%d.5,a\n1.%d,b\n2.%d,a\n", i, i, i))
-		writeText(t, fmt.Sprintf("corpus/%s/%d.txt", []string{"train", "test"}[i%2], i), "once upon a time\n")
+		writeBelow(t, fmt.Sprintf("books/%c/%d.txt", 'a'+i%2, i), strings.Repeat("once upon a time\n", 100))
+		writeBelow(t, fmt.Sprintf("tables/%c/%d.txt", 'a'+i%2, i), fmt.Sprintf("x,y\n%d.5,a\n1.%d,b\n2.%d,a\n", i, i, i))
+		writeBelow(t, fmt.Sprintf("corpus/%s/%d.txt", []string{"train", "test"}[i%2], i), "once upon a time\n")
 	}
 
 	for line, want := range map[string][]string{

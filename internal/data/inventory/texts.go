@@ -107,8 +107,13 @@ func (t *textTree) add(name string) {
 
 // HasTextClasses reports whether there are text files in several subfolders, which may be classes.
 func (f *Folder) HasTextClasses() bool {
-	_, ok := f.texts.classFolders()
-	return ok
+	l, ok := f.texts.classFolders()
+	if !ok || len(l.Splits) > 1 {
+		return ok
+	}
+	// Taking the subfolders for classes would train on the held-out files that a Hugging Face README declares.
+	_, declared := f.splitsOf(f.tables)
+	return !declared
 }
 
 // classFolders finds the splits of a folder that has a subfolder of text files for each class. It returns false if the
