@@ -129,13 +129,13 @@ func TestLayoutsOfTextFolders(t *testing.T) {
 	}
 
 	for line, want := range map[string][]string{
-		"data imdb":                {"train for training, test for the test", "48 records", "16 records", "2 files without a class", "train/pos/scan.pdf"},
-		"init imdb --model bert":   {"text_files: true", "train: imdb/train", "test: imdb/test"},
-		"init books --model bert":  {"text_files: true", "label: category"},
-		"init books --model base":  {"format: language"},
-		"init tables --target y":   {"x: number"},
-		"init notes":               {"--target must name"},
-		"init corpus":              {"--target must name"},
+		"data imdb":                 {"train for training, test for the test", "48 records", "16 records", "2 files without a class", "train/pos/scan.pdf"},
+		"init imdb --model bert":    {"text_files: true", "train: imdb/train", "test: imdb/test"},
+		"init books --model bert":   {"text_files: true", "label: category"},
+		"init books --model base":   {"format: language"},
+		"init tables --target y":    {"x: number"},
+		"init notes":                {"--target must name"},
+		"init corpus":               {"--target must name"},
 		"init books --model ./typo": {"there is no folder"},
 	} {
 		out, err := typed(t, strings.Fields(line)...)
