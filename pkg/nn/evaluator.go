@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
 
@@ -20,6 +21,8 @@ type Evaluator struct {
 	// Each float64 is encoded as two int32s.
 	out []int32
 	sum func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
+	// decisions holds the decision thresholds of the first output. It may be nil.
+	decisions *metric.Decisions
 }
 
 // NewEvaluator returns an Evaluator that uses e and has seen no records yet.
@@ -42,6 +45,10 @@ func (v *Evaluator) Add(b *Batch) error {
 		return err
 	}
 	v.sums.Count(b)
+
+	// Training may share the executor, and must not see the thresholds.
+	v.exec.run.Decisions = v.decisions
+	defer func() { v.exec.run.Decisions = nil }()
 	return v.exec.run.Run(b, &v.sums, false)
 }
 
@@ -72,6 +79,10 @@ func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	loss, metrics = a.Results()
 	return loss, metrics, nil
 }
+
+// Decide applies decision thresholds to the first output in all following batches. They affect the metrics and the
+// confusion matrix, but not the loss. nil restores the default, which is the most likely class or a probability of 0.5.
+func (v *Evaluator) Decide(d *metric.Decisions) { v.decisions = d }
 
 // CountClasses returns a confusion matrix, to which all following batches add their predictions. The matrix belongs to
 // the caller. CountClasses returns nil unless the model's first output predicts one class for each target, out of at

@@ -3,6 +3,7 @@ package nn
 import (
 	"github.com/lockstep-ml/lockstep/internal/engine/exec"
 	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 )
 
@@ -61,6 +62,9 @@ func (t *Trainer) EvalResult() (loss float64, metrics []float64, err error) { re
 // EvalFinite reports whether all losses and metrics that this rank has accumulated in the current evaluation are
 // finite.
 func (t *Trainer) EvalFinite() bool { return graph.AllFinite(t.eval.sums.LaneTotals) }
+
+// Decide calls Evaluator.Decide.
+func (t *Trainer) Decide(d *metric.Decisions) { t.eval.Decide(d) }
 
 // CountClasses calls Evaluator.CountClasses.
 func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }

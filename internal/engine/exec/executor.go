@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/graph"
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -18,6 +19,8 @@ type Executor struct {
 	Part   window // Part is a view of the part of the batch that is currently being computed.
 	Step   Step
 	Cache  featureCache
+	// Decisions holds the decision thresholds of the first output while an evaluation runs. It may be nil.
+	Decisions *metric.Decisions
 	// Back holds the state that only training needs, such as the gradient. It is nil unless the executor belongs to a
 	// Trainer.
 	Back   *backprop

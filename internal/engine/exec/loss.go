@@ -49,6 +49,9 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	if _, ok := h.Objective.(objective.Multinomial); ok {
 		m.Logits = n.Loss.Scratch
 	}
+	if e.Decisions != nil && head == 0 {
+		e.Decisions.Apply(m, p.Rows())
+	}
 	// Add the rows one by one, so that the result does not depend on how a lane is cut into batches.
 	terms, each := e.Plan.Terms(h), h.Objective.Rows()
 	for i, lane := range p.Batch.Lanes {

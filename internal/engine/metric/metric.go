@@ -32,6 +32,9 @@ type Batch struct {
 	// normalization.
 	Scaling []float32
 	Scaled  int
+	// Cutoffs is nil, or holds decision thresholds on the logits. For a multi-label target, there is one for each label.
+	// For two classes, there is a single one, which the log-odds of class 1 must exceed. Without Cutoffs, all are 0.
+	Cutoffs []float64
 }
 
 // compare returns the regression target y and the error d = output - y for one element, after undoing the row's
@@ -49,9 +52,20 @@ func (b *Batch) compare(row, col int) (y, d float64) {
 func (b *Batch) logits(row int) []float32 { return b.Logits[row*b.Cols:][:b.Cols] }
 
 // Predicted returns the class with the largest logit in a row. Ties go to the class with the lower index. If a row has
-// a single logit, Predicted returns class 1 if that logit is positive and class 0 otherwise.
+// a single logit, Predicted returns class 1 if that logit is positive and class 0 otherwise. [Batch.Cutoffs] moves that boundary.
 func (b *Batch) Predicted(row int) int {
 	x, best := b.logits(row), 0
+	if b.Cutoffs != nil {
+		logOdds := float64(x[0])
+		if len(x) == 2 {
+			logOdds = float64(x[1]) - logOdds
+		}
+		if logOdds > b.Cutoffs[0] {
+			return 1
+		}
+		return 0
+	}
+
 	if len(x) == 1 && x[0] > 0 {
 		return 1
 	}

@@ -9,7 +9,7 @@ type microF1 struct{}
 func microF1Kind() metricKind {
 	return metricKind{
 		higher: true,
-		Entry:  metricEntry("micro_f1", "micro-averaged F1 for a multi-label target. A label counts as predicted if its probability is above 0.5"),
+		Entry:  metricEntry("micro_f1", "micro-averaged F1 for a multi-label target. A label counts as predicted if its probability is above its threshold, which is 0.5 until `tune_thresholds` chooses it after the last epoch"),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			if l, ok := loss.(composedLoss); !ok || !l.labels {
 				s.Fail("micro_f1 needs labels as target, and binary_cross_entropy; for classes use f1")
@@ -23,7 +23,8 @@ func (microF1) Size() int { return 2 }
 
 func (microF1) Add(stats []float64, b *metric.Batch, from, to int) {
 	for i := from * b.Cols; i < to*b.Cols; i++ {
-		switch w, predicted, actual := float64(b.Weight[i/b.Cols]), b.Logits[i] > 0, b.Y[i] > 0.5; {
+		w := float64(b.Weight[i/b.Cols])
+		switch predicted, actual := b.Label(i); {
 		case predicted && actual:
 			stats[0] += w
 			stats[1] += w + w
