@@ -93,6 +93,9 @@ func Schema() []nn.Field {
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "calibrates the model after training. A classifier's probabilities are calibrated by temperature scaling, and the intervals of " +
 				"the `quantile` loss by conformal prediction"},
+		{Name: "tune_thresholds", Type: nn.TypeBoolean,
+			Summary: "chooses the decision thresholds of a multi-label classifier after training, for the best `micro_f1` on the validation set. A job " +
+				"without that set uses a sample of its training records. From version 0.12 on, this is the default for tables. Otherwise all thresholds are 0.5"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),
 			Summary: "the number of held-out records on which to score a language model's generated answers, for both the original and the fine-tuned " +
 				"model. The records are sampled from the test set, or from the validation set if there is no test set. The model file stores the scores, but " +

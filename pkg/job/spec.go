@@ -60,6 +60,8 @@ type Spec struct {
 	Exact bool
 	// Calibrate enables the calibration of predicted quantiles or class probabilities after training.
 	Calibrate bool
+	// TuneThresholds enables the choice of a multi-label classifier's decision thresholds after training.
+	TuneThresholds bool
 	// ScoreAnswers is the number of held-out records for which a language model generates answers after training, so
 	// that the answers can be scored.
 	ScoreAnswers int

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Evaluation holds the loss and metrics of a model on records whose targets are known.
+// Evaluation holds the loss and metrics of a model on records whose targets are known. The metrics describe the
+// classes and labels that the model predicts, so they depend on its decision thresholds.
 type Evaluation struct {
 	Records int64
 	// Skipped lists the records in the files that were not evaluated, by reason.
@@ -26,6 +27,8 @@ type Evaluation struct {
 	Naive map[string]float64
 	// Confusion is the confusion matrix. It is nil unless the model is a classifier with at most 1000 classes.
 	Confusion *nn.Confusion
+	// Labels holds the results for each label. It is nil unless the model is a multi-label classifier.
+	Labels *LabelReport
 }
 
 // EvaluateFiles evaluates the model on labeled records, in files with the same format as the training data. Paths are
@@ -61,9 +64,12 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	err = m.withExecutor(set.Manifest(), sampler.MaxLaneCount(), func(exec *nn.Executor) error {
 		v := nn.NewEvaluator(exec)
 		e.Confusion = v.CountClasses()
+		decisions := m.heads[0].decisions()
+		v.Decide(decisions)
 		for {
 			b, err := loader.Next(ctx)
 			if errors.Is(err, io.EOF) {
+				e.Labels = newLabelReport(m.Labels(), decisions.Labels)
 				e.Loss, e.Metrics, err = m.results(v)
 				return err
 			}

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -61,5 +62,9 @@ func (m *Model) contents(foreign bool) ([]safetensors.Tensor, map[string]string,
 		tensors = append(tensors, safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, BF16: t.BF16, Stream: t.Stream})
 	}
 	metadata, err := m.parts.Provenance.Metadata(m.parts.Job, m.parts.Data)
+	if thresholds := m.heads[0].thresholds; err == nil && foreign && thresholds != nil {
+		text, _ := json.Marshal(thresholds) // This cannot fail, because thresholds are finite.
+		metadata["lockstep.thresholds"] = string(text)
+	}
 	return tensors, metadata, err
 }

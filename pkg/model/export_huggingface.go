@@ -73,9 +73,9 @@ func (h *head) meaning(data *shard.Manifest) huggingface.Head {
 	case h.Classes != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}
 	case h.Labels != nil && h.givesProbabilities():
-		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Labels}
+		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Labels, Thresholds: h.thresholds}
 	case h.loss == "binary_cross_entropy":
-		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Columns}
+		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Columns, Thresholds: h.thresholds}
 	case h.loss == "kl_divergence":
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Columns}
 	}

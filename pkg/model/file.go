@@ -224,7 +224,7 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 
 // storedFields lists the job fields that are stored in a model file. They determine what the network computes and how
 // it is evaluated.
-var storedFields = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
+var storedFields = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision", "tune_thresholds"}
 
 // withoutSettings returns job overrides that remove the optimizer settings and schedules from the parameter groups.
 func withoutSettings(groups []nn.Group) (set []string) {

@@ -3,7 +3,6 @@ package model
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
@@ -13,8 +12,9 @@ import (
 // HeldOut holds the values that training fitted on its held-out records.
 //
 // Intervals calibrates predicted quantiles, and Temperature calibrates class probabilities. Both apply to all
-// predictions. Threshold is a decision threshold, which applies only if Options.Threshold asks for it. Refitted records
-// whether the weights were afterwards trained on the held-out records too.
+// predictions. Threshold is a decision threshold, which applies only if Options.Threshold asks for it. Labels holds
+// the thresholds of a multi-label classifier, which apply by default. Refitted records whether
+// the weights were afterwards trained on the held-out records too.
 type HeldOut = heldout.Result
 
 // AutoThreshold is the value of Options.Threshold that selects the decision threshold which training chose.
@@ -49,6 +49,38 @@ func (t *threshold) choose(likeliest int, probabilities []float64) int {
 	return 1 - t.class
 }
 
+// setThresholds gives the model's first output its decision thresholds. text is the value of Options.Threshold.
+func (p Parts) setThresholds(text string, heads []head) (err error) {
+	h := &heads[0]
+	if h.thresholds == nil || len(heads) > 1 {
+		h.threshold, err = p.thresholdOf(text, heads)
+		return err
+	}
+
+	stored := p.storedThresholds(h.labelNames())
+	copy(h.thresholds, stored)
+	switch {
+	case text == AutoThreshold && stored == nil:
+		return fmt.Errorf("%s has no thresholds of its own; train it again, or give a probability, such as 0.3", p.Name)
+	case text == AutoThreshold, text == "":
+		return nil
+	}
+	if err := overrideThresholds(h.thresholds, h.labelNames(), text); err != nil {
+		return fmt.Errorf("threshold %q: %w", text, err)
+	}
+	return nil
+}
+
+// Threshold returns the decision threshold of a binary classifier, as a class and the probability from which that class
+// is predicted. It returns nil unless Options.Threshold has set one.
+func (m *Model) Threshold() *Class {
+	h := &m.heads[0]
+	if h.threshold == nil {
+		return nil
+	}
+	return &Class{Name: h.Classes[h.threshold.class], Probability: h.threshold.probability}
+}
+
 // thresholdOf parses the value of Options.Threshold into a decision threshold for a model with the given outputs. It
 // returns nil if the value is empty.
 func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
@@ -57,7 +89,7 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	}
 	classes, stored := heads[0].Classes, p.heldOut().Threshold
 	if len(heads) > 1 || len(classes) != 2 {
-		return nil, fmt.Errorf("%s: a threshold needs a model with one output of two classes; leave it out", p.Name)
+		return nil, fmt.Errorf("%s: a threshold needs a model with one output, of two classes or of labels; leave it out", p.Name)
 	}
 	var class string
 	number := text
@@ -71,8 +103,8 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 			number = fmt.Sprint(stored.Probability)
 		}
 	}
-	probability, err := strconv.ParseFloat(number, 64)
-	if t := (&threshold{slices.Index(classes, class), probability}); err == nil && t.class >= 0 && probability >= 0 && probability <= 1 {
+	probability, ok := parseProbability(number)
+	if t := (&threshold{slices.Index(classes, class), probability}); ok && t.class >= 0 {
 		return t, nil
 	}
 	return nil, fmt.Errorf("threshold %q: expected %s, a probability from 0 to 1, or CLASS=PROBABILITY; the classes are %q and %q",

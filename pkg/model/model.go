@@ -44,6 +44,9 @@ type Options struct {
 	// Threshold sets the decision threshold of a binary classifier, which otherwise predicts the more likely class. It
 	// has one of three forms. AutoThreshold uses the threshold that training chose. A probability such as "0.2" applies
 	// to the class in HeldOut.Threshold. "bad=0.2" gives both the class and the probability.
+	//
+	// For a multi-label classifier, Threshold overrides the thresholds that training chose. "0.3" applies to all labels,
+	// "joy=0.6" to one label, and "0.3,joy=0.6" combines both.
 	Threshold string
 	// MaxTokens is the maximum length of each answer when a language model answers a file of prompts. The value 0 means
 	// DefaultMaxTokens.
@@ -180,7 +183,7 @@ func assemble(p Parts, o Options) (*Model, error) {
 		spec.Data, p.Job = spec.Data.TrainedBy(p.Provenance.Edition), &spec
 	}
 	heads := newHeads(p)
-	if heads[0].threshold, err = p.thresholdOf(o.Threshold, heads); err != nil {
+	if err := p.setThresholds(o.Threshold, heads); err != nil {
 		return nil, err
 	}
 	heads[0].intervals = p.heldOut().Intervals

@@ -33,6 +33,8 @@ type head struct {
 
 	intervals *heldout.Intervals // intervals calibrates the predicted quantiles. It is nil if they are not calibrated.
 	threshold *threshold         // threshold is the decision threshold. If it is nil, the most likely class is predicted.
+	// thresholds holds the decision threshold of each label of a multi-label output. It is nil for other outputs.
+	thresholds []float64
 }
 
 // rules returns the model's value of data.rules, the version of the rules by which records are read and predictions are
@@ -73,6 +75,13 @@ func newHeads(p Parts) []head {
 				if t.Name == "" || c.Name == t.Name {
 					h.addColumn(c)
 				}
+			}
+		}
+		if labels := h.labelNames(); labels != nil {
+			h.thresholds = slices.Repeat([]float64{0.5}, len(labels))
+			// Before release 0.12, whose jobs state tune_thresholds, columns of labels were written like plain numbers.
+			if p.Job != nil && p.Job.Has("tune_thresholds") {
+				h.Labels = labels
 			}
 		}
 		heads = append(heads, h)
@@ -240,25 +249,6 @@ func (h *head) converted(y []float32, b *nn.Batch, row int) []float64 {
 		all[i] = v
 	}
 	return all
-}
-
-// labels returns the labels of a multi-label output whose probability is above 0.5, most likely first. It returns nil
-// for other outputs. Several target columns with independent probabilities also count as labels.
-func (h *head) labels(probabilities []float64) []Class {
-	names := h.Labels
-	if names == nil && h.loss == "binary_cross_entropy" && len(h.Columns) > 1 {
-		names = h.Columns
-	}
-	if len(names) != len(probabilities) {
-		return nil
-	}
-	likely := []Class{}
-	for i, p := range probabilities {
-		if p > 0.5 {
-			likely = append(likely, Class{Name: names[i], Probability: p})
-		}
-	}
-	return OutputPrediction{Classes: likely}.Top(len(likely))
 }
 
 // activate applies the sigmoid or softmax that is built into the output's loss, if the network itself outputs logits.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -25,7 +26,7 @@ type conclusion struct {
 	TestLoss    exactFloat   `json:"test_loss"`
 	TestMetrics []exactFloat `json:"test_metrics,omitempty"`
 	// Calibrated is the result of repeating the end-of-epoch evaluation after the model has been calibrated by
-	// temperature scaling. It is nil if the model was not calibrated in that way.
+	// temperature scaling, or has got thresholds for its labels. It is nil for other models.
 	Calibrated *evaluation `json:"calibrated,omitempty"`
 	// HeldOut holds what was derived from the held-out records, such as a calibration or a threshold. It is stored in
 	// the model file, and may be nil.
@@ -51,17 +52,27 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 	}
 	c := &conclusion{}
 	return c, g.onModel(temperature, func() (err error) {
-		if g.task.jobEnd != nil {
+		// Choose the thresholds first, so that the final metrics describe the labels that the model will predict.
+		var thresholds *heldout.LabelThresholds
+		if g.task.thresholds != nil {
+			thresholds, err = g.task.thresholds(sum)
+		}
+		if thresholds != nil {
+			g.replica.learner.Decide(&metric.Decisions{Cutoffs: metric.Cutoffs(thresholds.Of(g.task.labels)...)})
+			defer g.replica.learner.Decide(nil)
+		}
+
+		if err == nil && g.task.jobEnd != nil {
 			c.TestLoss, c.TestMetrics, err = exactResult(g.evaluate(ctx, g.task.jobEnd))
 		}
 		if err == nil && g.task.study != nil {
 			c.HeldOut, err = g.task.study(sum)
 		}
-		if err != nil || temperature == nil {
+		if err != nil || temperature == nil && thresholds == nil {
 			return err
 		}
 		c.HeldOut = cmp.Or(c.HeldOut, &heldout.Result{})
-		c.HeldOut.Temperature = temperature
+		c.HeldOut.Temperature, c.HeldOut.Labels = temperature, thresholds
 		if g.task.epochEnd != nil {
 			c.Calibrated = &evaluation{}
 			c.Calibrated.Loss, c.Calibrated.Metrics, err = exactResult(g.evaluate(ctx, g.task.epochEnd))

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/manifests"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -106,6 +107,9 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return w.disk.SaveOptimizer(a.JobId, tensorsOf(slots))
 	}
 	t.sample, t.models, t.temperature = data.train.measured().open, w.modelsOf(j), temperatureOf(j)
+	if j.Spec.TuneThresholds {
+		t.thresholds, t.labels = heldOutJob(j).Thresholds, heldout.Labels(j.Spec, j.Train.Manifest)
+	}
 	return t, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/trainer/trainloop"
@@ -50,6 +51,8 @@ type learner interface {
 	// AtTemperature is like OnModel, but also divides the model's logits by temperature. During the call, ParamTensors
 	// returns the scaled model.
 	AtTemperature(temperature float64, do func() error) error
+	// Decide applies decision thresholds to the metrics of the following evaluations. nil removes them.
+	Decide(*metric.Decisions)
 
 	// Checkpoint returns the tensors of the training state without copying them. Frozen parameters are represented by a
 	// hash.
@@ -179,6 +182,10 @@ type task struct {
 	study func(heldout.Sum) (*heldout.Result, error)
 	// temperature fits the temperature that calibrates a classifier. It is nil if the job does not calibrate its model.
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
+	// thresholds chooses the decision thresholds of a multi-label classifier, whose labels are listed in labels. It is
+	// nil if the job does not tune its thresholds.
+	thresholds func(heldout.Sum) (*heldout.LabelThresholds, error)
+	labels     []string
 	// refit supplies the data for the final retraining on all records. It is nil unless the job sets data.refit.
 	refit *refitData
 	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. The second argument

@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/exec"
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
 	"github.com/lockstep-ml/lockstep/internal/engine/training"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -223,6 +224,8 @@ func (t *toy) Evaluated(loss float64, metrics []float64) (v training.Verdict) {
 }
 
 func (t *toy) Predict(*nn.Batch, int) ([]float32, error) { return nil, nil }
+
+func (t *toy) Decide(*metric.Decisions) {}
 
 func (t *toy) AtTemperature(_ float64, do func() error) error { return do() }
 

@@ -132,6 +132,11 @@ type Table struct {
 	TunesMuon bool
 	// CalibratesClasses turns on temperature scaling for the kinds of classifiers that tend to be overconfident.
 	CalibratesClasses bool
+	// TunesThresholds turns on tune_thresholds for a multi-label classifier.
+	TunesThresholds bool
+	// JoinsLabelColumns treats several target columns of 0 and 1 as one multi-label target. Otherwise each gets its own
+	// output.
+	JoinsLabelColumns bool
 
 	// Mixed allows mixed precision to be chosen for a job that does not set its precision.
 	Mixed bool
@@ -291,6 +296,8 @@ func (v Version) Table() Table {
 		t.UnifiesAutoJobs = true
 		t.DataRules = rules.CleanedChats
 		t.KnowsPrompts = true
+		t.TunesThresholds = true
+		t.JoinsLabelColumns = true
 		t.MixesOwnLayers = true
 		t.QuantizesFrozen = true
 		t.GroupsOnlyVectors = true

@@ -136,10 +136,8 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	shown, rest := summarized(t.Columns)
 	lines = slices.Concat(lines, []string{""}, columnLines(ruler, shown), rest)
 	var notes []string
-	for _, c := range t.Columns {
-		if c.Task != "" {
-			notes = append(notes, ruler.Paragraph("target:", 9, fmt.Sprintf("%s, %s", c.Name, taskName(c)), profileWidth)...)
-		}
+	for _, c := range targetsOf(t) {
+		notes = append(notes, ruler.Paragraph("target:", 9, fmt.Sprintf("%s, %s", c.Name, taskName(c)), profileWidth)...)
 	}
 	for _, w := range t.Warnings {
 		notes = append(notes, ruler.Paragraph("warning:", 9, strings.TrimPrefix(w.Column+": "+w.Message, ": "), profileWidth)...)
@@ -177,6 +175,23 @@ func summarized(columns []profile.Column) (shown []profile.Column, rest []string
 		}
 	}
 	return shown, []string{"and " + strings.Join(parts, ", ") + "; `lockstep data --json` lists all"}
+}
+
+// targetsOf returns the targets of a table. Columns that each hold one label are combined into a single target.
+func targetsOf(t *profile.Table) (targets []profile.Column) {
+	var labels []string
+	for _, c := range t.Columns {
+		if c.Task == profile.Multilabel && c.Type == profile.Number {
+			labels = append(labels, c.Name)
+		} else if c.Task != "" {
+			targets = append(targets, c)
+		}
+	}
+	if labels != nil {
+		name := fmt.Sprintf("the columns from %s to %s", labels[0], labels[len(labels)-1])
+		targets = append(targets, profile.Column{Name: name, Task: profile.Multilabel, Distinct: int64(len(labels))})
+	}
+	return targets
 }
 
 func taskName(c profile.Column) string {

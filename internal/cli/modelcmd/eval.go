@@ -27,6 +27,10 @@ each class was recognized, and the confusion matrix (rows are true classes, colu
 predicted ones). --json lists up to 1000 classes. A forecaster gets its errors by series,
 beside those of a baseline that repeats the last season or the last value.
 
+A multi-label classifier gets precision, recall, F1 and support for each label, and their
+micro and macro means. All results describe what predict returns with the same --threshold.
+For two classes, --threshold auto gives the report at the threshold that training chose.
+
 --records FILE names new records with their targets, in the format of the training data;
 for IDX files add --labels FILE. The model file holds all that is needed to encode them.
 
@@ -83,6 +87,7 @@ func NewEval(r job.Reader) *cobra.Command {
 	}
 	u.addFlags(cmd)
 	u.addColumns(cmd, true)
+	u.addThreshold(cmd)
 	cmd.Flags().StringVar(&u.records, "records", "", "file of new records with their targets")
 	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
 	corpus.Add(cmd.Flags())
@@ -153,12 +158,14 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	}
 	if asJSON {
 		return display.JSONLine(out, evaluationView{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
-			Series: series, Retrieval: ranks, Answers: answers, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
+			Series: series, Retrieval: ranks, Answers: answers, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion),
+			Threshold: viewThreshold(o.Threshold()), labelsView: viewLabels(e.Labels), WeightsSHA256: o.SHA256()})
 	}
 	fmt.Fprintln(out, display.Count(e.Records, data+" record", data+" records"))
 	for _, s := range e.Skipped {
 		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}
+	printThreshold(out, o.Threshold())
 	fmt.Fprintf(out, "loss %s\n", display.Number(e.Loss))
 	for _, text := range display.MetricTexts("", e.Metrics) {
 		fmt.Fprintln(out, display.OneLine(text))
@@ -169,7 +176,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	for _, text := range jobview.NaiveTexts(e.Naive, e.Metrics) {
 		fmt.Fprintln(out, display.OneLine(text))
 	}
-	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
+	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes()), printLabels(out, e.Labels)); err != nil {
 		return err
 	}
 	return display.Lines(out, append(tasks.Report(model.HeldOut{Answers: answers}), "weights sha256:"+o.SHA256()))
@@ -193,6 +200,9 @@ type evaluationView struct {
 	Retrieval *runner.RetrievalReport `json:"retrieval,omitempty"`
 	// Answers holds the scores of the answers that a language model generated.
 	Answers *model.Answers `json:"answers,omitempty"`
+	// Threshold is the decision threshold of a binary classifier, if --threshold has set one.
+	Threshold *thresholdView `json:"threshold,omitempty"`
+	labelsView
 	// Classes and Confusion are absent if the network does not predict classes.
 	// Confusion[i][j] is the number of records of class i that were assigned to class j.
 	Classes       []classView        `json:"classes,omitempty"`

@@ -116,11 +116,17 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", warning)
 		}
 	}
+	if m.Labels() != nil && (raw || toONNX != "" || toFolder != "") {
+		fmt.Fprintln(cmd.OutOrStdout(), "note:", thresholdsNote)
+	}
 	if m.Plan().Int8Weights() > 0 && (raw || toONNX != "" || toFolder != "" || u.precision != "") {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), "note:", int8Note, m.ExportDifference())
 	}
 	return err
 }
+
+// thresholdsNote is printed when a multi-label classifier is exported.
+const thresholdsNote = "predict a label if its probability is above its threshold. A folder lists them as label_thresholds, and an ONNX file in its metadata as lockstep.thresholds."
 
 // int8Note is the first part of the note that is printed when an int8 model is exported. The second part comes from
 // Model.ExportDifference, which measures how much the export's results differ from the int8 model's.

@@ -98,9 +98,9 @@ func (u *modelUse) options() model.Options {
 	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt, Threshold: u.threshold, MaxTokens: u.maxTokens}
 }
 
-// addThreshold adds the flag for a binary classifier's decision threshold.
+// addThreshold adds the flag for the decision thresholds of a binary or multi-label classifier.
 func (u *modelUse) addThreshold(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&u.threshold, "threshold", "", "of two classes, predict the rarer from this probability on: auto (chosen in training), 0.2 or CLASS=0.2")
+	cmd.Flags().StringVar(&u.threshold, "threshold", "", "probability from which labels, or the rarer of two classes, are predicted: auto (chosen in training), 0.2 or NAME=0.2")
 }
 
 // takeArgs stores the optional positional arguments MODEL and FILE. FILE is a shorthand for --records FILE.

@@ -120,6 +120,46 @@ func columnBaselines(s *Summary) (all []*Baseline) {
 	return all
 }
 
+// labelColumnsBaseline returns the Baseline of a multi-label target that has a column of 0 and 1 for each label. It
+// returns nil for other targets.
+func labelColumnsBaseline(s *Summary, spec Spec) *Baseline {
+	table, ok := spec.Options.(*CSV)
+	if !ok || len(table.Targets) < 2 || len(table.Outputs) > 0 || table.NormaliseTarget != "none" {
+		return nil
+	}
+	counts := func(p *Part) (all []Count) {
+		for _, name := range table.Targets {
+			i := slices.IndexFunc(p.Columns, func(c PartColumn) bool { return c.Name == name })
+			if i < 0 || !isIndicator(p.Columns[i]) {
+				return nil
+			}
+			all = append(all, Count{Name: name, Count: int64(math.Round(*p.Columns[i].Mean * float64(p.Records)))})
+		}
+		return all
+	}
+
+	b := &Baseline{Metric: "micro_f1"}
+	var last *Part
+	for b.Data, last = range s.Parts() {
+	}
+	train, test := counts(s.Train), counts(last)
+	if train == nil || test == nil {
+		return nil
+	}
+	b.Answer, b.Value = labelBaseline(train, test, s.Train.Records, last.Records)
+	return b
+}
+
+// isIndicator reports whether a column holds only 0 and 1. Among the numbers from 0 to 1, only those have the largest
+// variance that their mean allows.
+func isIndicator(c PartColumn) bool {
+	if c.Mean == nil || *c.Low < 0 || *c.High > 1 {
+		return false
+	}
+	mean, deviation := *c.Mean, *c.Deviation
+	return mean*(1-mean)-deviation*deviation < 1e-9
+}
+
 // labelBaseline finds the constant set of labels with the best micro F1 on the training records. It returns that set
 // and its micro F1 on the test records. train and test must list the labels in the same order.
 func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer string, f1 float64) {

@@ -27,7 +27,9 @@ const (
 // each split and about differences between the splits.
 func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	s.Forecast = summarizeForecast(m)
-	if s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
+	if b := labelColumnsBaseline(s, spec); b != nil {
+		s.Baseline = b
+	} else if s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
 		s.Baselines = columnBaselines(s)
 	} else {
 		s.Baseline = baselineOf(s)

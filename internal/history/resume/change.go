@@ -27,7 +27,7 @@ func placementFields() []string {
 // remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
 // whether a particular change does.
 func remainingStepFields() []string {
-	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "score_answers"}
+	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "tune_thresholds", "score_answers"}
 }
 
 // topField matches the top-level field names in a canonical job file.

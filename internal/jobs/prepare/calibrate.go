@@ -23,8 +23,11 @@ func (j *Job) scaling() *heldout.Job {
 	return of
 }
 
-// calibrationWarnings returns a warning if the job's "calibrate" setting is on, but nothing can be calibrated.
+// calibrationWarnings returns a warning if the job's "calibrate" or "tune_thresholds" setting is on, but has no effect.
 func (j *Job) calibrationWarnings() []dataset.Warning {
+	if j.Spec.TuneThresholds && heldout.Labels(j.Spec, j.Train.Manifest) == nil {
+		return []dataset.Warning{{Field: "tune_thresholds", Message: "has no effect: it needs a table with a multi-label target, and one output with binary_cross_entropy; remove it"}}
+	}
 	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
 		return nil
 	}

@@ -24,7 +24,7 @@ func Benchmark(spec *job.Spec, plan *nn.Plan, length, steps, workers int) (*job.
 		// steps of the benchmark, or would wait for evaluations.
 		{Path: "schedule", Value: firstRates(plan, steps)},
 		{Path: "steps", Value: steps}, {Path: "checkpoint.every", Value: never},
-		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "score_answers"},
+		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "tune_thresholds"}, {Path: "score_answers"},
 	}
 	if workers != 0 {
 		for _, path := range []string{"workers.min", "workers.max", "workers.prefer"} {

@@ -7,15 +7,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// calibrate turns on temperature calibration for a classifier that consists of a pretrained model and a new head.
+// calibrate turns on the choice of thresholds for a multi-label classifier, and temperature calibration for a classifier
+// that consists of a pretrained model and a new head.
 func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
-	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
-		return r.spec, nil
+	d := r.draft()
+	if r.defaults().TunesThresholds && !defaults.Of(r.spec).Resolved && d.MayUseNewFields() && heldout.Labels(r.spec, r.data.Train) != nil {
+		d.Set("tune_thresholds", true)
+		d.Because("tune_thresholds", "a threshold of 0.5 misses most labels that are rare or hard to predict")
 	}
-	d, p := r.draft(), r.spec.Pretrained[0]
+
+	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
+		return d.Apply()
+	}
+	p := r.spec.Pretrained[0]
 	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && r.ungrouped.CanScale {
 		d.Set("calibrate", true)
 	}

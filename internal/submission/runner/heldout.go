@@ -47,6 +47,8 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 		lines = intervalLines(learned.Intervals)
 	case learned != nil && learned.Threshold != nil:
 		lines = thresholdLines(learned.Threshold)
+	case learned != nil && learned.Labels != nil:
+		lines = []string{labelThresholdsLine(learned.Labels)}
 	case learned != nil:
 		lines = tasks.Report(*learned)
 	case calibrates(spec):
@@ -119,6 +121,18 @@ func thresholdLines(t *heldout.Threshold) []string {
 		fmt.Sprintf("at that threshold: %s precision %s (%d of %d), recall %s (%d of %d)",
 			split, display.Number(f.Precision()), f.Correct, f.Predicted, display.Number(f.Recall()), f.Correct, f.Actual),
 	}
+}
+
+func labelThresholdsLine(t *heldout.LabelThresholds) string {
+	thresholds := fmt.Sprint("threshold ", t.Common)
+	if len(t.Own) > 0 {
+		thresholds += ", with exceptions for " + display.Plural(len(t.Own), "label") + ","
+	}
+	split := "validation"
+	if t.Split == shard.Train {
+		split = "training"
+	}
+	return fmt.Sprintf("%s was chosen on the %s data; the results above and all predictions use it", thresholds, split)
 }
 
 // Shortfalls returns a warning for each baseline that a job's model does not beat on held-out data. It adds a warning

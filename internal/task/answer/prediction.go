@@ -44,7 +44,7 @@ type Prediction struct {
 	// then holds the index of the most likely class at each position, in row-major order, and Probabilities holds the
 	// probability of that class. In TargetValues, ignored positions are NaN.
 	Probabilities []float64
-	// Labels holds the labels of a multi-label target whose probability is above 0.5, the most likely first. It is nil
+	// Labels holds the labels of a multi-label target that exceed their thresholds, the most likely first. It is nil
 	// for other targets. Values holds the probabilities of all labels, in the order of Output.Labels or, if each label
 	// is a target column, of Output.Columns.
 	Labels []Class

@@ -1,6 +1,6 @@
 // Package heldout analyzes a job's held-out records after training has ended. It calibrates prediction intervals or
-// class probabilities, and runs any further analysis that the job's task defines. We call such an analysis a [Study].
-// Its [Result] is stored in the model file.
+// class probabilities, chooses the thresholds of labels, and runs any further analysis that the job's task defines. We
+// call such an analysis a [Study]. Its [Result] is stored in the model file.
 //
 // The result must not depend on the number of workers. Each worker therefore adds the predictions for its part of the
 // records to an [Accumulator], which is a vector of int32 values called words. One all-reduce then sums the vectors of
@@ -12,7 +12,9 @@
 // # Cost
 //
 // A study needs one more forward pass over the held-out records. Calibrating intervals needs about 400 counts for each
-// group of forecast steps. Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start
+// group of forecast steps, and thresholds need 2,000 for each label.
+//
+// Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start
 // weights, and 2e9 scalar multiply-adds. If only the head was trained, it needs one pass and no copy. These passes reuse
 // the outputs of frozen layers that training has cached.
 package heldout
@@ -115,9 +117,16 @@ type Output struct {
 // Output describes the job's single output. It returns nil if the job has several outputs, no target for its output, or
 // no held-out records.
 func (j *Job) Output() *Output {
+	if len(j.HeldOut) == 0 {
+		return nil
+	}
+	return j.output()
+}
+
+func (j *Job) output() *Output {
 	outputs, targets := j.Plan.Outputs(), dataset.InputOf(j.Train).AllTargets()
 	i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == outputs[0].Target.Name })
-	if i < 0 || len(outputs) > 1 || len(j.HeldOut) == 0 || j.Plan.OwnTarget() || j.Plan.Drawn() || j.Spec.Contrastive() {
+	if i < 0 || len(outputs) > 1 || j.Plan.OwnTarget() || j.Plan.Drawn() || j.Spec.Contrastive() {
 		return nil
 	}
 	t := targets[i]

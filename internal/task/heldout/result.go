@@ -14,6 +14,8 @@ type Result struct {
 	// Threshold is the decision threshold of a binary classifier. It is nil unless the job classifies a table into two
 	// classes, and both classes occur in its validation records.
 	Threshold *Threshold `json:"threshold,omitempty"`
+	// Labels holds the decision thresholds of a multi-label classifier. It is nil unless the job sets tune_thresholds.
+	Labels *LabelThresholds `json:"label_thresholds,omitempty"`
 	// Series maps each time series to the forecast errors of its target columns. They are measured before the refit, on
 	// the test records or, without those, on the validation records.
 	Series map[string][]Errors `json:"series,omitempty"`

@@ -70,6 +70,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 			return err
 		}
 	}
+	a.acceptTruthValues(targets)
 	a.findTexts()
 	a.chooseTypes(targets)
 	if err := a.SplitTable(ctx, targets); err != nil {
@@ -81,7 +82,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 		}
 	}
 	if a.Defaults().TestsAllColumns {
-		return a.setTable(targets)
+		return a.setTable(a.joinLabels(targets))
 	}
 	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
 }

@@ -23,5 +23,5 @@ func Task() task.Task {
 		_, ok := s.Data.Options.(*dataset.CSV)
 		return ok
 	}
-	return task.Task{Is: is, Complete: complete, Warnings: finetune.TargetWarnings, Study: study, Place: answer.Line}
+	return task.Task{Is: is, Claim: claimLabels, Complete: complete, Warnings: finetune.TargetWarnings, Study: study, Place: answer.Line}
 }

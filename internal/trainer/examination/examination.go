@@ -36,7 +36,11 @@ func Split(j *prepare.Job) (m *shard.Manifest, name string) {
 // Run examines a model for about the given time budget, and returns a [model.Examination] as JSON. records must stream
 // the split that [Split] returns.
 func Run(ctx context.Context, j *prepare.Job, file *model.File, o model.Options, records *dataset.Stream, budget time.Duration) ([]byte, error) {
-	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true}, o)
+	parts := model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true}
+	if p, err := file.Provenance(); err == nil && j.Spec.TuneThresholds { // The provenance holds the thresholds of the labels.
+		parts.Provenance = p
+	}
+	m, err := model.New(parts, o)
 	if err != nil {
 		return nil, err
 	}

@@ -44,6 +44,9 @@ func (e *export) addCard() error {
 	if e.hasHead() {
 		meaning := map[Problem]string{SingleLabel: "logits of classes", MultiLabel: "logits of independent labels", Regression: "numbers in the units of the training data"}
 		fmt.Fprintf(&b, "\nThe model's outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), choose(e.pooling != "", pretrained.DenseLabels, e.configFile()))
+		if e.Head.Thresholds != nil {
+			fmt.Fprintf(&b, "Predict a label if its probability, the sigmoid of its logit, is above its entry in `%s` in the same file.\n", ThresholdsKey)
+		}
 	}
 	if note := e.note(); note != "" {
 		fmt.Fprintf(&b, "\nNote: %s.\n", note)

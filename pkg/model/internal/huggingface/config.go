@@ -14,11 +14,15 @@ import (
 
 const identityClass = "torch.nn.modules.linear.Identity"
 
+// ThresholdsKey is the key under which the configuration of a multi-label classifier lists the decision threshold of
+// each label.
+const ThresholdsKey = "label_thresholds"
+
 // addConfig builds the contents of config.json, which describes the architecture and the labels.
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
 	for _, key := range []string{"_name_or_path", "auto_map", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
-		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey, hfconfig.SkipsPadding} {
+		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey, hfconfig.SkipsPadding, ThresholdsKey} {
 		delete(c, key)
 	}
 	e.config = c
@@ -32,6 +36,9 @@ func (e *export) addConfig() error {
 			e.addJSON(pretrained.DenseLabels, c)
 		}
 		c["problem_type"] = e.Head.Problem
+		if e.Head.Thresholds != nil {
+			c[ThresholdsKey] = e.Head.Thresholds
+		}
 	}
 	if e.isTimm() {
 		for _, section := range []any{c, c["pretrained_cfg"], c["model_args"]} {

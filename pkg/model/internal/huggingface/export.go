@@ -79,6 +79,8 @@ type Head struct {
 	// Labels holds the name of each output. A binary classifier may have two labels but a single output, which is the
 	// logit of the second class.
 	Labels []string
+	// Thresholds holds the decision threshold of each label of a MultiLabel head. It is nil for a reranker.
+	Thresholds []float64
 	// Scale and Shift convert a Regression output to the units of the data: output i with the value y stands for
 	// Scale[i]*y + Shift[i].
 	Scale, Shift []float64
