@@ -24,6 +24,7 @@ func features() []feature {
 		{14, hasField("data.appended_at")},
 		{14, hasField("data.unseen")},
 		{14, hasField("data.text_files")},
+		{14, hasField("tune_thresholds")},
 		{14, hasNewSplitter},
 		{14, hasSplitField("column")},
 		{14, hasSplitField("copies")},

@@ -17,6 +17,7 @@ func TestNewFieldsRaiseTheFeatureLevelAndNotTheEdition(t *testing.T) {
 		{table + "rules: 7}", 11, 11},
 		{table + "rules: 5}\nedition: 13", 13, 13},
 		{table + "rules: 8}", 11, 14},
+		{table + "test: {fraction: 0.2}}\ntune_thresholds: true", 9, 14},
 		{table + "test: {fraction: 0.2}, appended_at: 20}", 9, 14},
 		{table + "test: {column: split}}", 9, 14},
 		{table + "validation: {fraction: 0.2, copies: together}}", 9, 14},
