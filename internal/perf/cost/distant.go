@@ -13,6 +13,8 @@ const (
 	// On an idle connection, TCP halves its congestion window once per retransmission timeout, down to initialWindow
 	// bytes. The timeout is minTimeout seconds plus one round trip.
 	minTimeout, initialWindow = 0.2, 14_600
+	// distantRate is the bandwidth in bits per second of the links on which the cost of slow start was measured.
+	distantRate = 100e6
 	// Package allreduce connects the workers in a full mesh if the gradients are bit-packed, the latency is at least
 	// meshLatency, and there are at most maxMeshWorkers workers.
 	meshLatency, maxMeshWorkers = 8 * time.Millisecond, 16
@@ -33,7 +35,11 @@ func SlowStart(roundTrip time.Duration, pause, bytes float64) float64 {
 // Workers avoid slow start where their operating system allows it, but the estimate cannot count on that.
 func (j Job) slowStart(n int, link Link, pause float64) (seconds float64) {
 	trip := 2 * link.Latency
-	full := link.BitsPerSecond / 8 * trip.Seconds()
+	rate := link.BitsPerSecond
+	if link.Refined { // A faster link needs a larger window, which must not make it look slower.
+		rate = distantRate
+	}
+	full := rate / 8 * trip.Seconds()
 	switch {
 	case j.mesh(n, link): // All connections share the link, and start at the same time.
 		return SlowStart(trip, pause, min(j.Bytes, full)/float64(n))

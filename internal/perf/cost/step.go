@@ -32,6 +32,9 @@ type Link struct {
 	// AsRelease09 reproduces the estimates of job versions up to 0.9. They assume that gradients are not packed in
 	// parallel on links of up to 1 Gbit/s, and that an all-gather is not pipelined.
 	AsRelease09 bool
+	// Refined selects the estimates by which job versions from 0.12 on choose a format for their gradients. They count the
+	// CPU time of quantizing and of sending, which dominates on a fast link, and they never rise with the bandwidth.
+	Refined bool
 }
 
 // Step is the mean time of a step, in seconds.
@@ -63,6 +66,9 @@ const (
 	// batch_norm. It is the value `hidden` that `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit
 	// --latency 1ms` reports on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
+	// certainOverlap is the fraction of the estimated backward pass that a plan relies on to hide the all-reduce. The
+	// cores in bench/results/profiles.jsonl compute about twice as fast as plans assume, so they hide only half as much.
+	certainOverlap = 0.5
 	// Setting up and ending a job takes a chain of messages, each of which waits for the previous one. startMessages is
 	// the length of that chain, and each additional worker adds startMessagesEach. Compare the rows with slow links in
 	// bench/results/scaling.jsonl.
@@ -80,7 +86,8 @@ func (j Job) Step(workers []Worker, link Link) Step {
 		return Step{}
 	}
 	s, serial := Step{}, serialFraction
-	if j.Packed > 0 && j.LocalSteps == 0 && !j.FewGradients {
+	quantizes := j.Packed > 0 && j.LocalSteps == 0 && !j.FewGradients
+	if quantizes && !link.Refined {
 		serial = quantizedSerialFraction
 	}
 
@@ -101,6 +108,9 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
+	}
+	if quantizes && link.Refined {
+		s.Compute += j.quantizing(n, threads)
 	}
 	prefix := j.prefixSeconds(workers, serial)
 	s.Compute += prefix
@@ -232,12 +242,18 @@ func (j Job) wait(n, threads int, link Link, compute, prefix float64) float64 {
 	whole := j.allReduce(n, threads, link) + j.slowStart(n, link, pause)
 	// The all-reduce overlaps with the backward pass only across a network. On one machine, the same cores run both.
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 {
+		if link.Refined {
+			backward = float64(backward * certainOverlap)
+		}
 		// The all-reduces of batch_norm queue behind the gradient buckets that are already being sent. Only work that
 		// the backward pass has postponed can fill that wait, so less of the all-reduce is hidden.
 		if j.Exchanges > 2 {
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}
 		whole = max(whole-float64(backward*(1-1/j.buckets())), j.transfer(n, link, j.Bytes/j.buckets()))
+		if link.Refined { // The CPU time of the all-reduce is never hidden, because the backward pass needs the same cores.
+			whole = max(whole, j.handling(n, threads))
+		}
 	}
 	return whole + exchanges
 }

@@ -51,7 +51,27 @@ const (
 	minPackingFraction = 0.125
 	// goodput is the fraction of an Ethernet link that TCP can use.
 	goodput = 0.95
+	// handlingSeconds is the CPU time for each byte that a worker sends over a real link. It is the sum of the handling
+	// in bench/results/profiles.jsonl and of linkHandling in package bench.
+	handlingSeconds = 6.2e-9
+	// Quantizing the gradient of a lane keeps at most quantizingThreads threads busy, as the same profiles show.
+	quantizingThreads = 4
+	// groupBytes is the size of the groups of buckets in which workers all-reduce a large unquantized gradient.
+	groupBytes = 8 << 20
 )
+
+// quantizing returns the seconds that the busiest of n workers spends on quantizing the gradients of its lanes (batch
+// slices).
+func (j Job) quantizing(n, threads int) float64 {
+	lanes := (j.Lanes + n - 1) / n
+	return float64(lanes) * j.Packed * packSeconds / float64(min(max(threads, 1), quantizingThreads))
+}
+
+// handling returns the seconds by which the CPU time of the gradient's all-reduce delays each of n workers.
+func (j Job) handling(n, threads int) float64 {
+	all := float64(j.Bytes*handlingSeconds) + float64(j.Packed*packSeconds)
+	return 2 * all * float64(n-1) / float64(n*max(threads, 1))
+}
 
 // stripes returns the number of pieces into which a bucket of bit-packed gradients is split on a fast link, so that
 // several threads of a worker can all-reduce it in parallel.
@@ -66,6 +86,10 @@ func (j Job) stripes(threads int) float64 {
 // gradients can use recursive halving at any length. Each participating thread packs its stripe of a bucket, and waits
 // for every round of every bucket. On a fast link, the CPU is the bottleneck.
 func (j Job) allReduce(n, threads int, link Link) float64 {
+	if j.Packed == 0 && link.Refined { // Each group of buckets waits for the latency of all its rounds.
+		groups := max(j.Bytes/groupBytes, 1)
+		return float64(groups * link.allReduce(n, j.Bytes/groups))
+	}
 	if j.Packed == 0 {
 		return link.allReduce(n, j.Bytes)
 	}
