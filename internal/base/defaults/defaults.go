@@ -204,6 +204,10 @@ type Table struct {
 	// down a machine with many cores.
 	PlansQuantizedAdapters bool
 
+	// PlansFastest makes the multi-machine planner take the candidate with the lowest estimated time, on at least
+	// workers.min machines. The size of a worker's passes then does not depend on the link either.
+	PlansFastest bool
+
 	// FinishesHeldRates makes a default model that uses Muon train for all of its epochs instead of stopping early. The
 	// best epoch is still kept. The schedule of such a model holds the learning rate constant at first, and evaluations
 	// are erratic until the rate falls.
@@ -300,6 +304,7 @@ func (v Version) Table() Table {
 		t.JoinsLabelColumns = true
 		t.MixesOwnLayers = true
 		t.QuantizesFrozen = true
+		t.PlansFastest = true
 		t.GroupsOnlyVectors = true
 	}
 	return t

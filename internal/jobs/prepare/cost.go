@@ -53,6 +53,23 @@ func (j *Job) Cost() cost.Job {
 	return c
 }
 
+// Setup estimates the seconds that the job spends before its first step and after its last, on any number of machines.
+// It also returns the size of the weights and the training state, which a cluster sends over its network.
+func (j *Job) Setup() (seconds, bytes float64) {
+	// The rates are in bytes per second. modelRate covers reading and hashing the weights and delivering the model.
+	// stateRate covers writing the final checkpoint.
+	const startSeconds, modelRate, stateRate = 0.3, 50e6, 250e6
+
+	// Estimate the size of the weights in bytes. Start from the trainer's total memory, and subtract the state that
+	// training updates. What remains is the frozen weights, which may have only 16 bits each, and the gradient. The
+	// gradient stands in for the trainable weights, because it has the same size.
+	state := j.Plan.Cost(nil).StateBytes
+	weights := max(j.Plan.Memory(0, 0)-state, 0)
+	// Weights that are quantized to int8 in memory take two bytes in their files, so add one byte for each.
+	weights += float64(j.Plan.Int8Weights())
+	return startSeconds + weights/modelRate + state/stateRate, weights + state
+}
+
 // addEvaluations adds to c the cost of evaluating the split s the given number of times.
 func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	net := j.Plan.Cost(meanLengths(s.Manifest))

@@ -28,7 +28,7 @@ const (
 //
 // If the job sets workers.records, or if the activations are large, the worker computes its lanes in groups and
 // accumulates their gradients. The result does not depend on the machine, although a worker of a job that is planned for
-// a slow network may choose larger groups.
+// a cluster may choose larger groups.
 func (j *Job) Rows(lanes int) int {
 	lane := j.laneRows()
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {

@@ -54,7 +54,7 @@ func TestLanesAtOnceInAPlan(t *testing.T) {
 	}
 }
 
-func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
+func TestWorkersOfAPlanEnlargeTheirPasses(t *testing.T) {
 	root := t.TempDir()
 	writeTable(t, root, "x,kind\n"+strings.Repeat("1,a\n2,b\n", 3200))
 	const wide = "[{dense: 300000}, relu, {dense: 2}]" // A lane has 100 records, and 240 MB of activations.
@@ -71,7 +71,8 @@ func TestWorkersEnlargeTheirPassesOnSlowLinks(t *testing.T) {
 		{"half of the memory", "", slow, 32, 16, 6e9, 800},
 		{"too little memory for the default", "", slow, 32, 16, 0.6e9, 100},
 		{"unknown memory", "", slow, 32, 16, 0, 600},
-		{"a fast link", "", fast, 32, 16, 64e9, 600},
+		{"a fast link", "version=0.12", fast, 32, 16, 64e9, 3200},
+		{"a fast link in version 0.11", "version=0.11", fast, 32, 16, 64e9, 600},
 		{"a single worker", "", slow, 64, 16, 64e9, 300},
 		{"no plan", "", nil, 32, 16, 64e9, 300},
 		{"the user's limit", "workers.records=200", slow, 32, 16, 64e9, 200},

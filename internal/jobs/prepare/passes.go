@@ -3,6 +3,7 @@ package prepare
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -43,9 +44,9 @@ type Worker struct {
 
 // RowsOn returns the number of records that the given worker computes at once.
 //
-// On a slow link the result can exceed the job's default. The more threads a worker has, and the slower its link is,
-// the more records the last pass needs in order to last as long as the all-reduce. The worker spends at most half of
-// the memory that others leave to it on this.
+// In a planned job the result can exceed the job's default. The more threads a worker has, the more records a pass
+// needs in order to keep them busy, and to last as long as the all-reduce. The worker spends at most half of the memory
+// that others leave to it on this.
 func (j *Job) RowsOn(w Worker) int {
 	spec, plan := j.Spec, j.Plan
 	if w.Memory <= 0 {
@@ -57,9 +58,13 @@ func (j *Job) RowsOn(w Worker) int {
 		return rows
 	}
 
-	// Each thread gets the default limit on a link of up to 1 Gbit/s, and proportionally less on a faster one.
-	const slowLink = 1e9
-	wanted := defaultActivationLimit(plan) * float64(w.Threads) * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
+	// Each thread gets the default limit. Versions before 0.12 give it proportionally less on a link of more than
+	// 1 Gbit/s, and their plans depend on that.
+	wanted := defaultActivationLimit(plan) * float64(w.Threads)
+	if !defaults.Of(spec).Version.Table().PlansFastest {
+		const slowLink = 1e9
+		wanted = wanted * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
+	}
 	lane, state := j.Rows(1), j.MemoryFor(0, w.Lanes)
 	fit := min(wanted, float64((bytes-w.Others)/2)-state) / (j.MemoryFor(lane, w.Lanes) - state)
 	return max(rows, lane*evenGroup(w.Lanes, int(min(fit, float64(w.Lanes)))))

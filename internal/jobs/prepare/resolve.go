@@ -116,6 +116,9 @@ func (j *Job) PrefixNote() string { return j.prefixNote }
 // describes. It returns "" if the job has no such field, or if those settings had already been chosen earlier.
 func (j *Job) ScaleNote() string { return j.planned.Note() }
 
+// Comparison returns the times behind the speed-up in ScaleNote. It returns false if ScaleNote is empty.
+func (j *Job) Comparison() (resolve.Comparison, bool) { return j.planned.Comparison() }
+
 // Unplanned returns the job as it would be without its "scale" field, so that the costs of both can be compared. As
 // with [Outline], the initial weights are not loaded. It returns nil if there is no such job, or if ScaleNote is empty.
 func (j *Job) Unplanned() (*Job, error) {

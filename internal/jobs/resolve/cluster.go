@@ -203,7 +203,10 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	s := planned
 	s.Speeds = measuredSpeeds(c, s.Machines)
 	now := j.estimateUnchanged(s)
-	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
+	if plan.choice != nil {
+		now.seconds *= cmp.Or(plan.choice.allowance, 1)
+	}
+	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.total()))
 	base, soonest := j, now.seconds
 	switch {
 	case plan.choice != nil:
@@ -220,14 +223,16 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
-		all.seconds = newPlanner(j, s).variantSeconds(all.job, all.machines)
+		// The plans of versions before 0.12 ignore workers.min, but the scheduler does not.
+		all.machines = max(all.machines, all.job.fewestMachines(s))
+		all.seconds = cmp.Or(all.allowance, 1) * newPlanner(j, s).variantSeconds(all.job, all.machines)
 		if all.seconds > hardlySooner*now.seconds {
 			note += "; a plan would save little time"
 			break
 		}
 		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()
-		if now.seconds >= muchSooner*all.seconds {
-			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", now.seconds/all.seconds)
+		if sooner := now.total() / all.total(); sooner >= muchSooner {
+			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", sooner)
 			if all.qualityRisk() != "" {
 				note += " and may lose quality"
 			}
@@ -237,10 +242,15 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	return append([]string{note}, base.loraNotes(s, soonest)...)
 }
 
+// fewestMachines returns how many of the given machines the scheduler gives the job even if fewer would be faster.
+func (j *Fitted) fewestMachines(s job.Scale) int {
+	return max(min(max(j.Spec.Workers.Min, j.Spec.Workers.Prefer), j.Spec.Workers.Max, s.Machines), 1)
+}
+
 // estimateUnchanged estimates how many of the given machines the unchanged job would use, and how long it would take on
 // them.
 func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
-	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
+	least, most := j.fewestMachines(s), min(s.Machines, j.Spec.Workers.Max)
 	// If the job already has a cluster plan, the scheduler uses the planned number of machines, provided that the plan
 	// assumed at most twice the real bandwidth.
 	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond {
@@ -249,16 +259,15 @@ func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
 
 	p := newPlanner(j, s)
 	for n := min(least, most); n <= most; n++ {
-		seconds := p.variantSeconds(j, n)
-		if best.job == nil || placement.Score(seconds, n) < placement.Score(best.seconds, best.machines) {
-			best = choice{variant: variant{machines: n}, job: j, seconds: seconds}
+		if c := p.unchanged(n); best.job == nil || placement.Score(c.seconds, n) < placement.Score(best.seconds, best.machines) {
+			best = c
 		}
 	}
 	return best
 }
 
 func (c choice) duration() string {
-	return numberfmt.Roughly(c.seconds) + " on " + machines(c.machines)
+	return numberfmt.Roughly(c.total()) + " on " + machines(c.machines)
 }
 
 // loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, whose estimated time is the last

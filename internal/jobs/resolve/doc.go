@@ -48,7 +48,7 @@
 //
 // # Cost
 //
-// Complete reads the training data once, and Job reads all data once more. A plan builds a few dozen variants of the
-// network, without their weights. Choosing the default precision runs each pretrained model once: see package
+// Complete reads the training data once, and Job reads all data once more. A plan builds up to a few hundred variants
+// of the network, without their weights. Choosing the default precision runs each pretrained model once: see package
 // mixedprobe.
 package resolve

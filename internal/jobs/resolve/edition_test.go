@@ -44,13 +44,14 @@ func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
 
 func TestPlanHasTheCostsOfItsEdition(t *testing.T) {
 	root := llamaRoot(t, 384, false)
-	plan := func(sets ...string) string {
+	plan := func(sets ...string) float64 {
 		sets = append(sets, "model.mode=full", "precision=mixed", "data.length=32", "global_batch=8", "epochs=2000", "optimizer=adamw",
-			"scale={machines: 8, cores: 1, network: 100Gbit, latency: 0s}")
-		return resolveScaled(t, root, decode(t, tunedLlama, sets...)).ScaleNote()
+			"workers.min=8", "scale={machines: 8, cores: 1, network: 100Gbit, latency: 0s}")
+		times, _ := resolveScaled(t, root, decode(t, tunedLlama, sets...)).Comparison()
+		return times.Planned
 	}
 
 	if got, named, old := plan(), plan("edition=10"), plan("edition=9"); got != named || got == old {
-		t.Errorf("without an edition, %s\nwith edition 10, %s\nwith edition 9, %s", got, named, old)
+		t.Errorf("the plan takes %g s without an edition, %g s with edition 10, and %g s with edition 9", got, named, old)
 	}
 }

@@ -2,6 +2,8 @@ package resolve
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -35,6 +37,32 @@ func (p *planner) Variant(lanes, growth int) (*Fitted, bool) {
 
 func (p *planner) BestGrowth(lanes int) int {
 	return p.bestGrowth(variant{machines: lanes, lanes: lanes}).growth
+}
+
+func FittedOf(j Resolved) *Fitted { return j.resolvedJob() }
+
+// Best returns the estimated seconds of the best plan, and its settings.
+func (p *planner) Best() (seconds float64, settings string) {
+	c := p.best()
+	return c.seconds, c.describe()
+}
+
+func (c choice) describe() string {
+	return fmt.Sprintf("%+v with %s", c.variant, c.job.Spec.Net.Optimizer.Kind)
+}
+
+// SampleCandidates returns the bound and the estimated seconds of up to n random valid candidates, by their settings.
+func (p *planner) SampleCandidates(random *rand.Rand, n int) map[string][2]float64 {
+	all, times := p.candidates(), map[string][2]float64{}
+	for _, i := range random.Perm(len(all)) {
+		if c, ok := all[i].estimate(); ok {
+			times[c.describe()] = [2]float64{all[i].bound, c.seconds}
+		}
+		if len(times) == n {
+			break
+		}
+	}
+	return times
 }
 
 func (p *planner) WithMuon() (*planner, bool) { return p.withMuon() }

@@ -40,6 +40,7 @@ type Fitted struct {
 type Estimates interface {
 	Cost() cost.Job
 	MinMemory(lanes int) float64
+	Setup() (seconds, bytes float64)
 }
 
 func (r *resolver) fitted() (*Fitted, error) { return r.fit(r.spec, r.data) }

@@ -14,7 +14,8 @@ import (
 )
 
 // The files scale*.go implement the job's field scale, which asks for a plan for a cluster. The job is first resolved
-// as if for one machine. scale_search.go then compares variants of that job with larger batches and less communication.
+// as if for one machine. scale_fastest.go then compares variants of that job with larger batches and less communication.
+// scale_search.go lists and times those variants, and has the search of the versions before 0.12.
 // scale_quality.go, scale_muon.go and scale_finetune.go estimate what a variant needs to reach the same model quality.
 // This file turns a variant into job settings. docs/reference/defaults.md gives an overview.
 
@@ -83,13 +84,8 @@ type variant struct {
 func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	base := p.base.Spec
 	d = &draft.Draft{Spec: base}
-	batch := base.GlobalBatch * v.growth
-	// Round the batch size to a multiple of the number of lanes (slices of the batch). Skip this if a client's data
-	// loader sends the batches, because a larger batch must then consist of whole loader batches.
-	if p.open("global_batch") && base.FeedSteps == 0 {
-		batch = max(batch/v.lanes, 1) * v.lanes
-	}
-	if batch < v.lanes || batch > base.GlobalBatch*v.growth {
+	batch := p.batch(v)
+	if batch < v.lanes {
 		return nil, false
 	}
 	d.Replace("global_batch", batch)
@@ -100,14 +96,13 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	if base.Has("workers.max") && base.Workers.Max > v.lanes {
 		d.Replace("workers.max", v.lanes)
 	}
-	// A larger batch must train on more records to reach the same quality. Work out by which factor.
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
-	stretch, rateGrowth, lane := p.stretch(growth), growth, (batch+v.lanes-1)/v.lanes
+	rateGrowth, lane := growth, (batch+v.lanes-1)/v.lanes
 	// With local steps, each lane updates its parameters from its own records only, so the learning rate does not grow.
 	if v.local {
-		stretch, rateGrowth = stretch*(1+float64(float64(v.lanes)/lanesPerStretch)), 1
+		rateGrowth = 1
 	}
-	steps, ok := p.setLength(d, batch, stretch)
+	steps, ok := p.setLength(d, batch, p.variantStretch(v, batch))
 	if growth > 1 || p.switched {
 		p.setOptimizer(d, rateGrowth, steps)
 	}
@@ -123,6 +118,26 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		d.Set("gradients", v.gradients)
 	}
 	return d, p.setNorm(d, lane) && ok
+}
+
+// batch returns the batch size of a variant, rounded down to a multiple of its lanes (slices of the batch). It is not
+// rounded if a client's data loader sends the batches, because a larger batch must then consist of whole loader batches.
+func (p *planner) batch(v variant) int {
+	batch := p.base.Spec.GlobalBatch * v.growth
+	if p.open("global_batch") && p.base.Spec.FeedSteps == 0 {
+		return batch / v.lanes * v.lanes
+	}
+	return batch
+}
+
+// variantStretch returns how many times as many records a variant with the given batch size must train on to reach the
+// quality of the one-machine job.
+func (p *planner) variantStretch(v variant, batch int) float64 {
+	stretch := p.stretch(max(float64(batch)/float64(p.base.Spec.GlobalBatch), 1))
+	if v.local {
+		stretch *= 1 + float64(float64(v.lanes)/lanesPerStretch)
+	}
+	return stretch
 }
 
 // setNorm makes batch_norm compute its statistics per lane (slice of the batch) if a lane has enough records, which

@@ -40,7 +40,7 @@ func TestFineTuningTakesFewStepsWithMuon(t *testing.T) {
 	t.Parallel()
 	root := tuningRoot(t)
 	j := resolved(t, root, tuningJob(), slowEight)
-	if got, want := planSummary(j), "8 machines, 16 lanes, 104 steps of 512, muon 0.004, int4"; got != want {
+	if got, want := planSummary(j), "8 machines, 32 lanes, 104 steps of 512, muon 0.004, int4"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	for field, want := range map[string]float64{"adamw_lr_factor": 0.5, "momentum": 0.8, "beta1": 0.8, "beta2": 0.95, "clip_norm": 1} {

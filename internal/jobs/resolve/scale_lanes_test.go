@@ -30,12 +30,12 @@ func TestPlansExpectAMissingMachine(t *testing.T) {
 	}
 }
 
-// More quantized lanes send more bits, so a job that waits for its links keeps one lane on each machine.
+// More quantized lanes send more bits, so a job that waits for its links gets fewer lanes.
 func TestPlansWeighTheCostOfLanes(t *testing.T) {
 	t.Parallel()
 	root := tuningRoot(t)
-	for network, want := range map[string]int{"30Mbit": 8, "1Gbit": 32} {
-		if j := resolved(t, root, tuningJob(), slowEight, "scale.network="+network); j.Spec.Scale.Planned != 8 || j.Spec.Lanes != want {
+	for network, want := range map[string]int{"3Mbit": 16, "1Gbit": 32} {
+		if j := resolved(t, root, tuningJob(), slowEight, "workers.min=8", "scale.network="+network); j.Spec.Scale.Planned != 8 || j.Spec.Lanes != want {
 			t.Errorf("%s: %s, want %d lanes", network, planSummary(j), want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -81,7 +82,41 @@ func (p Scaling) Note() string {
 			"makes the job %.1f times as fast)", c.droppedPrefixGain))
 	}
 	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
-		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.compare().Speedup(), c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
+}
+
+// Comparison holds the estimated times of a job with and without its plan, on the machines that its "scale" section
+// describes. Every speed-up that users see for a plan comes from it.
+type Comparison struct {
+	// Workers describes the machines that the plan uses, the fastest first.
+	Workers []cost.Worker
+	// Planned is the time of the planned job, and OneMachine is the time of the original job on the fastest machine.
+	// Both are in seconds.
+	Planned, OneMachine float64
+}
+
+// Speedup returns how many times as fast the planned job is.
+func (c Comparison) Speedup() float64 { return c.OneMachine / c.Planned }
+
+// Comparison returns the times behind the speed-up in Note. It returns false if Note is empty.
+func (p Scaling) Comparison() (Comparison, bool) {
+	if p.Note() == "" {
+		return Comparison{}, false
+	}
+	return p.choice.compare(), true
+}
+
+func (c choice) compare() Comparison {
+	setup, _ := c.base.Setup()
+	workers := newPlanner(c.base, *c.base.Spec.Scale).workers(c.machines)
+	return Comparison{Workers: workers, Planned: c.total(), OneMachine: setup + float64(c.speedup*c.seconds)}
+}
+
+// total returns the estimated seconds of the whole job. Loading and delivering the model takes about as long with every
+// plan, so it plays no part in choosing one.
+func (c choice) total() float64 {
+	setup, _ := c.base.Setup()
+	return setup + c.seconds
 }
 
 // Unplanned returns the job as it would be without its "scale" section, or nil if Note is empty. It also returns nil if
@@ -154,10 +189,10 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 		return nil
 	case c.adjusted != nil:
 		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: %s",
-			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), remedy.Adjust(s.Machines))
+			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.compare().Speedup(), c.adjusted.caveat(), remedy.Adjust(s.Machines))
 	case c.machines < s.Machines && survey.Uneven(speedsOf(*c.base.Spec.Scale)[:c.machines+1]):
 		why = "the others are too slow to repay their communication"
-	case c.machines < s.Machines:
+	case c.machines < s.Machines && c.machines != roundMachines(s.Machines):
 		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
 	default:
 		return nil

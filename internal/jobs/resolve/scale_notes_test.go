@@ -15,7 +15,7 @@ func TestTheNotesOfAPlanExplainIt(t *testing.T) {
 		{[]string{slowEight}, []string{"global_batch 512 (was 32)"}},
 		{[]string{slowEight, "epochs=null", "steps=1680"}, []string{"epochs, ending within epoch 14)"}},
 		{
-			[]string{slowEight, "scale.machines=64", "scale.network=10Mbit"},
+			[]string{slowEight, "scale.machines=64", "scale.network=30Mbit"},
 			[]string{"needs at least 100 steps, and allows at most 16 times the original batch of 32"},
 		},
 		{

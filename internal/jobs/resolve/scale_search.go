@@ -50,6 +50,8 @@ type choice struct {
 	variant
 	job, base        *Fitted
 	seconds, speedup float64
+	// allowance is the factor by which seconds has been raised for the risks of the plan. 0 means 1.
+	allowance float64
 	// muonSpeedup is the speed-up that switching to Muon gives on a single machine. It is 0 if the plan does not
 	// switch.
 	muonSpeedup float64
@@ -80,13 +82,14 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 // seconds returns the estimated training time of a job on the given number of the cluster's machines.
 func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
-	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
-	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
-	// If the job's "scale" section describes a single machine, there is no network. In a larger cluster, even a plan
-	// that uses only one machine fetches its records over the network.
-	if p.scale.Machines <= 1 {
+	table := (&draft.Draft{Spec: p.base.Spec}).Defaults()
+	link.IgnoreStripes, link.AsRelease09 = !table.PlansStripes, !table.PlansStages
+	// One machine needs no network. Versions before 0.12 assume that it fetches its records over the network, if it
+	// belongs to a larger cluster.
+	if p.scale.Machines <= 1 || machines == 1 && table.PlansFastest {
 		link = cost.Link{}
 	}
+	link.Refined = table.PlansFastest
 	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
 }
 
@@ -100,6 +103,11 @@ func (p *planner) variantSeconds(j *Fitted, machines int) float64 {
 		c.LastPass = p.lastPass(j, machines)
 	}
 	return p.seconds(c, machines)
+}
+
+// unchanged returns the plan that runs the job as it is on the given number of machines.
+func (p *planner) unchanged(machines int) choice {
+	return choice{variant: variant{machines: machines}, job: p.base, base: p.base, seconds: p.variantSeconds(p.base, machines)}
 }
 
 // lastPass returns the fraction of its lanes that the busiest of the given number of machines computes in its last pass.
@@ -124,8 +132,13 @@ func (p *planner) search() choice {
 	return c
 }
 
-// best returns the fastest plan, trying both the job's own optimizer and Muon.
+// best returns the best plan, trying both the job's own optimizer and Muon. Versions before 0.12 decide one setting
+// after the other, and keep the simpler alternative unless another is clearly faster.
 func (p *planner) best() choice {
+	if markOf(p.base.Spec).Version.Table().PlansFastest {
+		return p.fastest()
+	}
+
 	one := choice{variant: variant{machines: 1}, job: p.base, seconds: p.seconds(p.base.Cost(), 1)}
 	best, by, muonSpeedup := p.bestMachines(one), p, 0.0
 	if muon, ok := p.withMuon(); ok {
@@ -200,32 +213,39 @@ func (p *planner) lanes(machines int) []int {
 	return append(all, p.proportionalLanes(machines)...)
 }
 
-// bestTraffic returns the best plan for the variant's machines and lanes. It tries the ways to reduce network traffic:
-// quantized gradients and local steps. The result's job is nil if no plan is valid.
-func (p *planner) bestTraffic(v variant) (best choice) {
-	try := func(gradients string, local bool) {
+// traffics returns the variant with each way of sending gradients that keeps the model's quality: as they are,
+// quantized, and with local steps.
+func (p *planner) traffics(v variant) []variant {
+	all := []variant{v}
+	add := func(gradients string, local bool) {
 		v.gradients, v.local = gradients, local
-		if c := p.bestGrowth(v); c.job != nil && c.beats(best) && (!local || best.job == nil || minLocalGain*c.seconds < best.seconds) {
-			best = c
-		}
+		all = append(all, v)
 	}
-	try("", false)
 	if base := p.base.Spec; !base.Has("gradients") && base.Exact {
-		try("int8", false)
+		add("int8", false)
 		if suitsInt4(base) {
-			try("int4", false)
+			add("int4", false)
 		}
 		if p.hasMuon() && p.suitsMuon() && v.lanes == v.machines {
-			try("int4", true)
+			add("int4", true)
+		}
+	}
+	return all
+}
+
+// bestTraffic returns the best plan for the variant's machines and lanes. The result's job is nil if no plan is valid.
+func (p *planner) bestTraffic(layout variant) (best choice) {
+	for _, v := range p.traffics(layout) {
+		if c := p.bestGrowth(v); c.job != nil && c.beats(best) && (!v.local || best.job == nil || minLocalGain*c.seconds < best.seconds) {
+			best = c
 		}
 	}
 	return best
 }
 
-// bestGrowth returns the variant with its best batch size, which it finds by doubling the batch for as long as that
-// saves time. A GAN keeps its batch size, because its two networks are tuned to each other. So does a job whose loss
-// depends on the whole batch.
-func (p *planner) bestGrowth(v variant) (best choice) {
+// growths returns the factors by which a plan may enlarge the batch, in ascending order. A GAN keeps its batch size,
+// because its two networks are tuned to each other. So does a job whose loss depends on the whole batch.
+func (p *planner) growths() []int {
 	most := maxGrowth
 	if p.tunesWithMuon() {
 		most = maxTuningGrowth
@@ -233,7 +253,18 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || draft.BatchDefinesLoss(p.base.Spec) {
 		most = 1
 	}
-	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= p.epochRecords()/4); v.growth *= 2 {
+
+	all := []int{1}
+	for growth := 2; growth <= most && growth*p.base.Spec.GlobalBatch <= p.epochRecords()/4; growth *= 2 {
+		all = append(all, growth)
+	}
+	return all
+}
+
+// bestGrowth returns the variant with its best batch size, which it finds by doubling the batch for as long as that
+// saves time.
+func (p *planner) bestGrowth(v variant) (best choice) {
+	for _, v.growth = range p.growths() {
 		j, lanes, ok := p.fitWithSmallerLanes(v)
 		if !ok {
 			continue

@@ -124,7 +124,7 @@ func TestScaleNoteWritesOutManyEpochs(t *testing.T) {
 }
 
 func TestScalePlansEveryKindOfJob(t *testing.T) {
-	root := scaleRoot(t)
+	root := tuningRoot(t)
 	for kind, text := range tier.SampleKeys(t, tier.CI, 3, map[string]string{
 		"own layers": ownLayers + "epochs: 2000\n",
 		"mixed":      ownLayers + "epochs: 2000\nprecision: mixed\n",

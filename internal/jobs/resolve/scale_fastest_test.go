@@ -1,0 +1,148 @@
+package resolve_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// plannableJobs returns jobs that together reach every kind of plan: a larger batch, batch_norm over each lane, Muon,
+// local steps, both quantized formats, and records of unequal length.
+func plannableJobs(t *testing.T) []*resolve.Fitted {
+	characters, texts := textRoot(t), tuningRoot(t)
+	const version = `version="0.12"` // Without it, a job that states all its settings counts as one of an old release.
+	return []*resolve.Fitted{
+		resolve.FittedOf(resolved(t, texts, tunedLayers, version)),
+		resolve.FittedOf(resolved(t, characters, nextCharacter, tunedAdamW, version)),
+		resolve.FittedOf(resolved(t, texts, tuningJob())),
+		resolve.FittedOf(resolved(t, texts, tuningJob(), "model.mode=lora", "epochs=100")),
+	}
+}
+
+// randomCluster draws a cluster of at most the given size, with links from 10 Mbit/s to 10 Gbit/s.
+func randomCluster(random *rand.Rand, most int) job.Scale {
+	s := job.Scale{
+		Machines: 1 + random.IntN(most), Cores: []int{1, 1, 2, 16}[random.IntN(4)],
+		BitsPerSecond: int64(1e7 * math.Pow(1000, random.Float64())),
+		Latency:       []time.Duration{0, 50 * time.Microsecond, job.DefaultLatency, 25 * time.Millisecond}[random.IntN(4)],
+		Adjust:        job.AdjustableSettings(),
+	}
+	if random.IntN(4) == 0 {
+		s.Adjust = slices.Delete(s.Adjust, 0, 1+random.IntN(2)) // This fixes the batch, and perhaps the lanes.
+	}
+	if random.IntN(4) == 0 {
+		s.Speeds = []float64{1, 1, 0.4}
+	}
+	return s
+}
+
+func TestABetterClusterNeverGivesASlowerPlan(t *testing.T) {
+	t.Parallel()
+	jobs := plannableJobs(t)
+	seeds := make([]int, 120)
+	for i := range seeds {
+		seeds[i] = i
+	}
+
+	for _, seed := range tier.Sample(t, tier.CI, 12, seeds) {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		j := jobs[random.IntN(len(jobs))]
+		s := randomCluster(random, 12)
+		before, old := resolve.NewPlanner(j, s).Best()
+
+		// Small improvements find the points at which one plan replaces another.
+		for range 4 {
+			better := s
+			switch kind := random.IntN(4); {
+			case kind == 0:
+				better.Machines++
+			case kind == 1 && s.Latency > 0 && s.Latency < time.Millisecond:
+				better.Latency /= 2
+			default:
+				better.BitsPerSecond = int64(float64(s.BitsPerSecond) * []float64{1.02, 1.3, 10}[random.IntN(3)])
+			}
+
+			after, plan := resolve.NewPlanner(j, better).Best()
+			if after > before*(1+1e-9) {
+				t.Errorf("seed %d: the plan %s takes %g s on %+v, but %s takes %g s on %+v", seed, old, before, s, plan, after, better)
+			}
+			s, before, old = better, after, plan
+		}
+	}
+}
+
+// The search skips a candidate by its bound, so a bound that is too high could hide the fastest plan.
+func TestNoCandidateIsFasterThanItsBound(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 0))
+	for i, j := range plannableJobs(t) {
+		for range 3 {
+			s := randomCluster(random, 40)
+			s.Machines++
+			checked := 0
+			for name, times := range resolve.NewPlanner(j, s).SampleCandidates(random, 25) {
+				if bound, seconds := times[0], times[1]; bound > seconds {
+					t.Errorf("job %d on %+v: %s takes %g s, but its bound is %g s", i, s, name, seconds, bound)
+				}
+				checked++
+			}
+			if checked == 0 {
+				t.Errorf("job %d on %+v has no valid candidate", i, s)
+			}
+		}
+	}
+}
+
+func TestPlansSendExactGradientsUnlessQuantizingPays(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	for network, want := range map[string]int{"100Mbit": 4, "100Gbit": 0} {
+		if j := resolved(t, root, tuningJob(), slowEight, "scale.network="+network); j.Spec.Net.GradientBits != want {
+			t.Errorf("%s: %s", network, planSummary(j))
+		}
+	}
+}
+
+func TestPlansUseAtLeastTheWorkersThatTheJobDemands(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	const distant = "scale={machines: 4, cores: 1, network: 1Mbit, latency: 100ms}"
+	for set, want := range map[string]int{"seed=1": 1, "workers.min=4": 4, "workers.prefer=2": 2} {
+		if s := resolved(t, root, tunedLayers, "lanes=4", distant, set).Spec; s.Scale.Planned != want {
+			t.Errorf("%s: the plan is for %d machines, want %d", set, s.Scale.Planned, want)
+		}
+	}
+}
+
+// One machine would train this job far sooner than three that wait for their links, but no plan can lift workers.min.
+func TestClusterNotesPromiseNoPlanBelowWorkersMin(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	workers := &survey.Cluster{Memory: make([]int64, 3), Cores: 1, BitsPerSecond: 1e7, Latency: 50 * time.Millisecond, Source: survey.Probed}
+	for _, version := range []string{`"0.11"`, `"0.12"`} {
+		spec := decode(t, tunedLayers, "lanes=3", "epochs=2", "workers.min=3", "version="+version)
+		notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
+		if strings.Contains(notes, "on 1 machine") {
+			t.Errorf("version %s suggests fewer machines than workers.min: %s", version, notes)
+		}
+
+		var sooner float64
+		if found := regexp.MustCompile(`([\d.]+) times sooner`).FindStringSubmatch(notes); found != nil {
+			_, err := fmt.Sscan(found[1], &sooner)
+			noError(t, err)
+		}
+		if !strings.Contains(notes, "the job would use 3") || sooner > 3 {
+			t.Errorf("version %s: %s", version, notes)
+		}
+	}
+}
