@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,6 +22,21 @@ func TestValidatePredictsTheDuration(t *testing.T) {
 	for _, e := range got.Duration.Estimates {
 		if e.Seconds < 948*e.StepSeconds || e.StepSeconds <= 0 || e.Machines == 32 && e.Limit == "" { // it has 8 lanes
 			t.Errorf("%+v", e)
+		}
+	}
+}
+
+func TestTheAnnouncedSpeedupIsThatOfTheTable(t *testing.T) {
+	for cores, network := range map[string]string{"2": "1Gbit", "16": "10Gbit"} {
+		out, err := typed(t, "validate", "../../examples/digits/job.yaml", "--epochs", "200", "--adjust",
+			"--machines", "8", "--network", network, "--set", "scale.cores="+cores)
+		announced := regexp.MustCompile(`an estimated ([\d.]+) times as fast`).FindStringSubmatch(out)
+		row := regexp.MustCompile(`with plan +8 with ` + cores + ` cores .* s +([\d.]+) `).FindStringSubmatch(out)
+		if err != nil || announced == nil || row == nil {
+			t.Fatalf("%s cores: the note or the row is missing: %v\n%s", cores, err, out)
+		}
+		if announced[1] != row[1] {
+			t.Errorf("%s cores: the note says %s, but the table says %s:\n%s", cores, announced[1], row[1], out)
 		}
 	}
 }

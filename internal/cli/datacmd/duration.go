@@ -8,12 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // printDuration prints a job's estimated training time on different numbers of machines, with advice on what
@@ -26,10 +24,16 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 	if r.Timed {
 		title = "\nestimated training time, from a few timed steps"
 	}
+	if r.Timed && len(r.Plan) > 0 {
+		title += " on this machine, and from counted operations for the others"
+	}
 	if r.AtMost {
 		title += "; early stopping may shorten it"
 	}
 	advice := limitAdvice(r.Estimates)
+	if len(r.Plan) > 0 {
+		advice = limitAdvice(r.Plan)
+	}
 	if precision := r.Int8 + r.Mixed; precision != "" {
 		advice = append(advice, precision)
 	}
@@ -42,11 +46,11 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 	return display.Text(out, strings.Join(advice, "\n"))
 }
 
-// durationRows returns the table of estimated training times. For a job with a plan, the table begins with the job
-// without the plan, and shows every row's speedup over that job.
+// durationRows returns the table of estimated training times. For a job with a plan, the table compares the job with
+// and without the plan, first on this machine and then on the machines that the plan was made for.
 func durationRows(r *estimate.Report) [][]string {
 	rows := [][]string{{"MACHINES", "LINKS", "WORKERS", "TIME", "LIMITED BY"}}
-	if r.Unplanned == nil {
+	if len(r.Plan) == 0 {
 		for _, e := range r.Estimates {
 			rows = append(rows, durationRow(e))
 		}
@@ -55,17 +59,21 @@ func durationRows(r *estimate.Report) [][]string {
 
 	rows[0] = slices.Insert(rows[0], 4, "SPEEDUP")
 	rows[0] = slices.Insert(rows[0], 0, "JOB")
-	compare := func(name string, e estimate.Estimate) {
-		speedup := "-"
-		if e.Workers > 0 && r.Unplanned.Workers > 0 {
-			speedup = fmt.Sprintf("%.1f", r.Unplanned.Seconds/e.Seconds)
+	compare := func(without, with estimate.Estimate) {
+		add := func(name string, e estimate.Estimate) {
+			speedup := "-"
+			if e.Workers > 0 && without.Workers > 0 {
+				speedup = fmt.Sprintf("%.1f", without.Seconds/e.Seconds)
+			}
+			rows = append(rows, append([]string{name}, slices.Insert(durationRow(e), 4, speedup)...))
 		}
-		rows = append(rows, append([]string{name}, slices.Insert(durationRow(e), 4, speedup)...))
+		add("without plan", without)
+		add("with plan", with)
 	}
-	compare("without plan", *r.Unplanned)
-	for _, e := range r.Estimates {
-		compare("with plan", e)
+	if r.Unplanned != nil {
+		compare(*r.Unplanned, r.Estimates[0])
 	}
+	compare(r.Plan[0], r.Plan[1])
 	return rows
 }
 
@@ -73,6 +81,9 @@ func durationRow(e estimate.Estimate) []string {
 	row := []string{"this one", "-", fmt.Sprint(e.Workers), display.Roughly(e.Seconds), display.Dash(cause(e.Limit))}
 	if e.Machines > 1 {
 		row[0], row[1] = fmt.Sprint(e.Machines, " like it"), fmt.Sprint(e.LinkGbit, " Gbit/s")
+	}
+	if e.Cores > 0 {
+		row[0] = fmt.Sprint(e.Machines, " with ", display.Plural(e.Cores, "core"))
 	}
 	if e.Latency != "" {
 		row[1] += ", " + e.Latency
@@ -113,13 +124,6 @@ func limitAdvice(estimates []estimate.Estimate) (lines []string) {
 		lines[i] = strings.Join(causes[advice], ", ") + ": " + advice
 	}
 	return lines
-}
-
-// coresNote explains why the speedup that a plan predicts differs from the speedups in the table of training times.
-// The last argument is the number of cores of this machine, which must differ from the number that the plan assumes.
-func coresNote(scale *job.Scale, cores int) string {
-	return fmt.Sprintf("the plan and its speedup assume machines with %s, but the table is for machines with %d; to plan for those, use %s",
-		display.Plural(scale.Cores, "core"), cores, remedy.Set("scale.cores", cores))
 }
 
 // clusterNotes returns notes on how a job would run on the workers of a running cluster. It uses the list of workers

@@ -7,7 +7,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 func TestPrintDuration(t *testing.T) {
@@ -34,30 +33,28 @@ too few lanes: raise them
 
 func TestPrintDurationComparesAPlan(t *testing.T) {
 	var out strings.Builder
-	err := printDuration(&out, &estimate.Report{Unplanned: &estimate.Estimate{Machines: 1, Workers: 2, Seconds: 40}, Estimates: []estimate.Estimate{
-		{Machines: 1, Workers: 1, Seconds: 50},
-		{Machines: 8, LinkGbit: 1, Workers: 4, Seconds: 20, Limit: "local_steps", Advice: "plan again"},
-		{Machines: 8, LinkGbit: 10, Workers: 8, Seconds: 10, Limit: "global_batch", Advice: "plan again"},
-		{Machines: 32, LinkGbit: 1},
-	}})
+	err := printDuration(&out, &estimate.Report{
+		Unplanned: &estimate.Estimate{Machines: 1, Workers: 2, Seconds: 40},
+		Estimates: []estimate.Estimate{
+			{Machines: 1, Workers: 1, Seconds: 50},
+			{Machines: 8, LinkGbit: 1, Workers: 4, Seconds: 20, Limit: "local_steps", Advice: "not printed"},
+		},
+		Plan: []estimate.Estimate{
+			{Machines: 1, Cores: 16, Workers: 1, Seconds: 30},
+			{Machines: 8, Cores: 16, LinkGbit: 10, Workers: 8, Seconds: 10, Limit: "global_batch", Advice: "plan again"},
+		},
+	})
 	want := `
 estimated training time, from counted operations:
-JOB           MACHINES    LINKS      WORKERS  TIME               SPEEDUP  LIMITED BY
-without plan  this one    -          2        40 s               1.0      -
-with plan     this one    -          1        50 s               0.8      -
-with plan     8 like it   1 Gbit/s   4        20 s               2.0      slow network
-with plan     8 like it   10 Gbit/s  8        10 s               4.0      small batch
-with plan     32 like it  1 Gbit/s   -        too little memory  -        -
-slow network, small batch: plan again
+JOB           MACHINES         LINKS      WORKERS  TIME  SPEEDUP  LIMITED BY
+without plan  this one         -          2        40 s  1.0      -
+with plan     this one         -          1        50 s  0.8      -
+without plan  1 with 16 cores  -          1        30 s  1.0      -
+with plan     8 with 16 cores  10 Gbit/s  8        10 s  3.0      small batch
+small batch: plan again
 `
 	if diff := cmp.Diff(want, out.String()); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
-	}
-}
-
-func TestCoresNote(t *testing.T) {
-	if note := coresNote(&job.Scale{Cores: 16}, 2); !strings.Contains(note, "16 cores, but") || !strings.Contains(note, "machines with 2;") {
-		t.Error(note)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
@@ -42,8 +41,8 @@ memory that a worker needs. A job with scale is printed with the settings that
 were chosen for its machines. --explain says who chose each setting, and why.
 
 The duration of training is estimated for this machine, and for 8 and 32 like it
-with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with what
-limits the speedup. A job with a plan is compared with the same job without one.
+with links of 1 and 10 Gbit/s, with what limits the speedup. A job with a plan is
+compared with the same job without one, on this machine and on those of the plan.
 For a small model, a few steps are timed, which takes some seconds. For a large
 model, the arithmetic operations are counted instead. Of the settings that it
 suggests, only workers.max leaves the trained model unchanged.
@@ -301,11 +300,6 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	}
 	if err := printDuration(out, c.Duration); err != nil {
 		return err
-	}
-	if c.Duration != nil && c.Job.ScaleNote() != "" && c.Spec.Scale.Cores != machine.Threads() {
-		if err := display.Text(out, "\n"+coresNote(c.Spec.Scale, machine.Threads())); err != nil {
-			return err
-		}
 	}
 	for _, note := range v.ClusterNotes {
 		fmt.Fprintln(out, "\n"+note)

@@ -36,6 +36,10 @@ type Report struct {
 	// Unplanned is the prediction for this machine if the job had no scale section. It is set only if that section has
 	// been turned into a plan, in which case all of Estimates are for the planned job.
 	Unplanned *Estimate `json:"unplanned,omitempty"`
+	// Plan holds the two estimates whose ratio is the speedup that the job's plan announces: the job without its plan on
+	// one machine, and the planned job on its cluster. They are for the machines of the scale section, and not for this
+	// one. Plan is empty if the job has no plan.
+	Plan []Estimate `json:"plan,omitempty"`
 	// Int8 and Mixed hold the advice to switch the job to int8 or mixed precision, with the reason. At most one of them
 	// is set.
 	Int8  string `json:"int8,omitempty"`
@@ -45,10 +49,12 @@ type Report struct {
 // Estimate is the predicted duration of a job on a given number of machines.
 type Estimate struct {
 	Machines int `json:"machines"`
+	// Cores is the number of cores of each machine. It is 0 for machines like this one.
+	Cores int `json:"cores,omitempty"`
 	// LinkGbit is the network bandwidth between the machines, in Gbit/s. It is 0 for a single machine.
 	LinkGbit float64 `json:"link_gbit"`
-	// Latency is the one-way network delay, such as "25ms". It is set only in the additional estimate for the cluster
-	// that the job's scale section describes.
+	// Latency is the one-way network delay, such as "25ms". It is set only in estimates for the cluster that the job's
+	// scale section describes.
 	Latency string `json:"latency,omitempty"`
 	// Workers is the number of workers that train the job. On a cluster, that is one worker on each machine that the
 	// scheduler eventually assigns to the job. It is 0 if the job does not fit into the machines' memory.
@@ -56,7 +62,7 @@ type Estimate struct {
 	// Seconds is the time from the start of the job until its model is delivered. It excludes the initial reading of
 	// the data.
 	Seconds     float64 `json:"seconds"`
-	StepSeconds float64 `json:"step_seconds"`
+	StepSeconds float64 `json:"step_seconds,omitempty"`
 	// Limit is the name of the job setting that prevents efficient use of the machines, or "" if there is none. Advice
 	// explains how to change that setting.
 	Limit  string `json:"limit,omitempty"`
@@ -78,7 +84,7 @@ func Duration(ctx context.Context, j *prepare.Job, localWorkers func(*prepare.Jo
 	}
 	workers := localWorkers(j)
 	c, timed := m.Cost(ctx, j)
-	r := &Report{Timed: timed, AtMost: j.Spec.Net.EarlyStop != nil}
+	r := &Report{Timed: timed, AtMost: j.Spec.Net.EarlyStop != nil, Plan: planEstimates(j)}
 	r.Estimates = []Estimate{m.local(c, workers)}
 	sizes := []int{8, 32}
 	for _, machines := range sizes {
@@ -125,6 +131,28 @@ func Duration(ctx context.Context, j *prepare.Job, localWorkers func(*prepare.Jo
 	return r, ctx.Err()
 }
 
+// planEstimates returns the value of Report.Plan. It takes the times from the planner instead of computing them again.
+func planEstimates(j *prepare.Job) []Estimate {
+	times, ok := j.Comparison()
+	if !ok {
+		return nil
+	}
+
+	s := j.Spec.Scale
+	planned := Estimate{Machines: s.Machines, Cores: s.Cores, Workers: len(times.Workers), Seconds: times.Planned}
+	if s.Machines > 1 {
+		link := cost.Link{BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
+		planned.LinkGbit = link.BitsPerSecond / 1e9
+		if s.Latency != job.DefaultLatency {
+			planned.Latency = s.Latency.String()
+		}
+		if planned.Workers == s.Machines { // Otherwise a warning explains why the plan uses fewer machines.
+			planned.Limit, planned.Advice = limit(j.Spec, j.Cost(), s.Machines, times.Workers, link)
+		}
+	}
+	return []Estimate{{Machines: 1, Cores: s.Cores, Workers: 1, Seconds: times.OneMachine}, planned}
+}
+
 // Cost predicts how many arithmetic operations the job needs on this machine. It tries to correct that prediction by
 // timing real training steps, and reports whether it was able to.
 func (m Machine) Cost(ctx context.Context, j *prepare.Job) (c cost.Job, timed bool) {
@@ -139,12 +167,8 @@ func (m Machine) Cost(ctx context.Context, j *prepare.Job) (c cost.Job, timed bo
 // the weights. It excludes the regular training steps and evaluations.
 func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 	const (
-		// These are fixed overheads per job and per epoch. An epoch ends with a report to the coordinator, and often
-		// with a checkpoint.
-		startSeconds, epochSeconds = 0.3, 0.008
-		// These rates are in bytes per second. modelRate covers reading and hashing the weights and delivering the
-		// model. stateRate covers writing the final checkpoint.
-		modelRate, stateRate = 50e6, 250e6
+		// An epoch ends with a report to the coordinator, and often with a checkpoint.
+		epochSeconds = 0.008
 		// probeSteps is the extra work for finding the gradient scales in the first steps and for checking for
 		// underflow, as a fraction of one training step.
 		probeSteps = 0.5
@@ -154,17 +178,12 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 		steps += 2 // The first and the last step are always verified.
 	}
 	_, epochs := j.Length()
-	// Estimate the size of the weights in bytes. Start from the trainer's total memory, and subtract the state that
-	// training updates. What remains is the frozen weights, which may have only 16 bits each, and the gradient. The
-	// gradient stands in for the trainable weights, because it has the same size.
-	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0)
-	// Weights that are quantized to int8 in memory take two bytes in their files, so add one byte for each.
-	weights += float64(j.Plan.Int8Weights())
-	seconds := startSeconds + float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
+	seconds, bytes := j.Setup()
+	seconds += float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds)
 	// Count one transfer of the weights regardless of the number of workers, because the workers forward them to each
 	// other.
 	if e.LinkGbit > 0 {
-		seconds += 8 * (weights + c.StateBytes) / (1e9 * e.LinkGbit)
+		seconds += 8 * bytes / (1e9 * e.LinkGbit)
 	}
 	return seconds
 }
