@@ -53,8 +53,7 @@ func (m *Model) newReviews(n int) (reviews []*review) {
 			return c.Type != "number" || !slices.Contains(h.Columns, c.Name)
 		})
 
-		multiLabel := h.labels(make([]float64, h.Size)) != nil
-		if h.Classes != nil || multiLabel || len(whole.fit) != h.numbers || h.numbers == 0 {
+		if h.Classes != nil || h.labelNames() != nil || len(whole.fit) != h.numbers || h.numbers == 0 {
 			reviews = append(reviews, &whole)
 			continue
 		}
@@ -136,13 +135,9 @@ func judgeClass(c *Case, o OutputPrediction) {
 // judgeLabels ranks a mistake by the model's confidence in its worst wrong decision. That is the probability of a label
 // that it adds, or 1 minus the probability of a label that it misses.
 func (r *review) judgeLabels(c *Case, o OutputPrediction) {
-	names := r.head.Labels
-	if names == nil {
-		names = r.head.Columns
-	}
 	var actual, predicted []string
 	c.badness = -1
-	for i, name := range names {
+	for i, name := range r.head.labelNames() {
 		has := o.TargetValues[i] > 0.5
 		chosen := slices.ContainsFunc(o.Labels, func(l Class) bool { return l.Name == name })
 		distance := o.Values[i] // the distance between the label's probability and the truth

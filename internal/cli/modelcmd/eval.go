@@ -14,9 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
+	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -39,6 +41,11 @@ are the same, bit for bit, that training reported for the model, unless data.ref
 trained it on those records since. Without MODEL, the weights are those that the job
 starts from.
 
+--errors N lists the N most confident mistakes of a classifier, or the N largest errors of
+a regression, for each target: the line or file of the record, the true answer, the
+prediction and the record itself. --json includes them as errors. --out FILE writes them
+as CSV or JSON, and --format prints them in that form instead of the report.
+
 Text embeddings and rerankers also get nDCG, MRR and recall: on the records, or with
 --corpus on a folder in the format of BEIR. There, MODEL may be a published one.
 
@@ -58,6 +65,7 @@ func NewEval(r job.Reader) *cobra.Command {
 	var asJSON bool
 	var corpus cliflag.Corpus
 	var answers model.Scoring
+	var list errorList
 	cmd := &cobra.Command{
 		Use:   "eval [MODEL] [FILE | --records FILE | --job FILE]",
 		Short: "Evaluate a model on labelled records",
@@ -75,6 +83,10 @@ func NewEval(r job.Reader) *cobra.Command {
 			if labels != "" && u.records == "" {
 				return usererr.Usage(errors.New("--labels names the labels of --records, which is missing"))
 			}
+			if err := list.check(asJSON, corpus.Dir); err != nil {
+				return err
+			}
+			u.outputs = outfile.Named("--out", list.out)
 			if err := corpus.Open(cmd.Context(), u.options(), cmd.ErrOrStderr()); err != nil {
 				return err
 			}
@@ -82,7 +94,7 @@ func NewEval(r job.Reader) *cobra.Command {
 			if corpus.Dir != "" {
 				return u.evalCorpus(cmd, &corpus, asJSON)
 			}
-			return u.eval(cmd, labels, answers, asJSON)
+			return u.eval(cmd, labels, answers, &list, asJSON)
 		},
 	}
 	u.addFlags(cmd)
@@ -92,12 +104,13 @@ func NewEval(r job.Reader) *cobra.Command {
 	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
 	corpus.Add(cmd.Flags())
 	addScoring(cmd, &answers)
+	list.addFlags(cmd)
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }
 
 // eval evaluates the model on labelled records, and prints the results.
-func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring, asJSON bool) error {
+func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring, list *errorList, asJSON bool) error {
 	if scoring.Records < 0 || scoring.MaxTokens < 0 {
 		return usererr.Usage(errors.New("--answers and --length are numbers of records and tokens; expected at least 0"))
 	}
@@ -119,6 +132,10 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 		return badData(err)
 	}
 	warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
+	wrong, err := list.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m, labels)
+	if err != nil || list.replacesReport() {
+		return badData(err)
+	}
 	answers, err := m.scoreAnswers(cmd.Context(), scoring)
 	if err != nil {
 		if cmd.Flags().Changed("answers") || cmd.Context().Err() != nil {
@@ -127,7 +144,7 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: the answers are not scored:", err)
 		answers = nil
 	}
-	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, asJSON)
+	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, wrong, asJSON)
 }
 
 // evaluate evaluates the model on the file given by --records or, without that flag, on a split of the job's data.
@@ -151,7 +168,7 @@ func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluati
 	return o.EvaluateSet(ctx, set)
 }
 
-func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *runner.SeriesReport, ranks *runner.RetrievalReport, answers *model.Answers, asJSON bool) error {
+func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *runner.SeriesReport, ranks *runner.RetrievalReport, answers *model.Answers, wrong mistakes, asJSON bool) error {
 	data := o.use.split
 	if o.use.records != "" {
 		data = "new"
@@ -159,7 +176,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	if asJSON {
 		return display.JSONLine(out, evaluationView{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
 			Series: series, Retrieval: ranks, Answers: answers, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion),
-			Threshold: viewThreshold(o.Threshold()), labelsView: viewLabels(e.Labels), WeightsSHA256: o.SHA256()})
+			Threshold: viewThreshold(o.Threshold()), labelsView: viewLabels(e.Labels), Errors: wrong.objects(o.Model), WeightsSHA256: o.SHA256()})
 	}
 	fmt.Fprintln(out, display.Count(e.Records, data+" record", data+" records"))
 	for _, s := range e.Skipped {
@@ -179,7 +196,10 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes()), printLabels(out, e.Labels)); err != nil {
 		return err
 	}
-	return display.Lines(out, append(tasks.Report(model.HeldOut{Answers: answers}), "weights sha256:"+o.SHA256()))
+	if err := display.Lines(out, append(tasks.Report(model.HeldOut{Answers: answers}), "weights sha256:"+o.SHA256())); err != nil {
+		return err
+	}
+	return wrong.print(out)
 }
 
 // evaluationView is the output of eval --json.
@@ -205,9 +225,11 @@ type evaluationView struct {
 	labelsView
 	// Classes and Confusion are absent if the network does not predict classes.
 	// Confusion[i][j] is the number of records of class i that were assigned to class j.
-	Classes       []classView        `json:"classes,omitempty"`
-	Confusion     [][]jobjson.Number `json:"confusion,omitempty"`
-	WeightsSHA256 string             `json:"weights_sha256"`
+	Classes   []classView        `json:"classes,omitempty"`
+	Confusion [][]jobjson.Number `json:"confusion,omitempty"`
+	// Errors holds the worst mistakes, if --errors asks for them.
+	Errors        []answer.Object `json:"errors,omitzero"`
+	WeightsSHA256 string          `json:"weights_sha256"`
 }
 
 // labelledStream returns the evaluation records with their targets, for measuring forecasts or scoring a language

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -230,7 +231,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 		spec, _, err := u.job.Decode()
 		// The job's data is not needed, so use the model file's copy of the job, which already has its defaults filled
 		// in.
-		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") {
+		if err == nil && f != nil && (!spec.Pinned() || len(resolve.BalancedWeights(spec)) > 0) && (u.split == "" || u.records != "") {
 			return f.Job(u.job.Reader, u.columnOverrides())
 		}
 		if f != nil {
