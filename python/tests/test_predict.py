@@ -44,6 +44,21 @@ def test_predictions_are_those_of_the_command_at_the_index_of_their_records(mode
     assert got["error"].isna().all()
 
 
+def test_errors_have_the_index_and_the_inputs_of_their_records(model: Path) -> None:
+    records = parts(9).set_axis(list("ihgfedcba"))
+    loaded = lockstep.Model(model)
+    assert loaded.errors(records).empty
+
+    records.loc[["i", "e"], "code"] = ["08", "007"]  # the first of these lies farther from the border between the classes
+    got = loaded.errors(records)
+    assert list(got.index) == ["i", "e"]
+    assert list(got["target"]) == ["08", "007"]
+    assert list(got["predicted"]) == ["007", "08"]
+    assert list(got["confidence"]) == list(loaded.predict(records).loc[["i", "e"], "probability"])
+    assert list(got["size"]) == [0, 4]
+    assert loaded.errors(pl.DataFrame(records.to_dict("list")), 1)["row"].to_list() == [0]
+
+
 def test_answers_of_a_language_model_have_the_index_of_their_prompts() -> None:
     prompts = pd.DataFrame({"prompt": ["1+1?", "2+2?"]}, index=["a", "b"])
     got = frame_of("record,text,finish_reason,error\n0,2,stop,\n1,4,length,\n", prompts, {2: 0, 3: 1}, [])

@@ -18,11 +18,14 @@ from typing import Any, overload
 from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._image_records import Images
-from lockstep._metadata import base_files
+from lockstep._metadata import base_files, input_columns, reads_images
 from lockstep._outfile import check_output, replacing
-from lockstep._pipe import Child, Reply
+from lockstep._pipe import Child, Reply, call
 from lockstep._predict import F, apply, command, kept_columns
 from lockstep._snapshot import Snapshot
+
+# The columns that the list of mistakes has before those of the records.
+_MISTAKE_COLUMNS = ("line", "file", "record", "output", "target", "predicted", "confidence", "difference")
 
 
 class Model:
@@ -101,6 +104,29 @@ class Model:
                 return self._ask(args, request, file.parent).check()
 
         return apply(run, self._snapshot.metadata if self._snapshot else {}, records, overrides, kept)
+
+    def errors(self, records: Any, n: int = 20, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> Any:
+        """Return the n worst mistakes on records that include their targets, as `lockstep eval --errors` lists them.
+
+        The result is a DataFrame with the worst mistake first. It has the index of the records, the columns target and
+        predicted, the confidence of a classifier or the difference of a regression, and the inputs of the model.
+
+        Args:
+            records: a DataFrame or, for an image classifier, a folder with one subfolder for each class.
+            n: the number of mistakes to return for each target.
+            overrides: replaces fields of the model's job, as in predict.
+            flags: those of the command, such as threshold="auto".
+        """
+        if n < 1:
+            raise ValueError(f"n: expected the number of mistakes to return, at least 1, got {n}")
+
+        def run(file: Path, _: list[str]) -> Reply:
+            with self._readable() as path:
+                return call(command(path, file, overrides, {**flags, "errors": n}, verb="eval"), file.parent, apart=False)
+
+        metadata = self._snapshot.metadata if self._snapshot else {}
+        inputs = [] if reads_images(metadata) else [name for name in input_columns(metadata) if name not in _MISTAKE_COLUMNS]
+        return apply(run, metadata, records, overrides, inputs)
 
     def _readable(self) -> AbstractContextManager[StrPath]:
         return self._snapshot.readable() if self._snapshot else nullcontext(self._path)

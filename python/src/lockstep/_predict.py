@@ -50,10 +50,10 @@ def predict(model: StrPath, records: Any, *, overrides: Mapping[str, Any] | None
     return apply(run, read_metadata(model), records, overrides, kept_columns(flags.get("keep")))
 
 
-def command(model: StrPath, records: StrPath, overrides: Mapping[str, Any] | None, flags: Mapping[str, Any]) -> list[str]:
+def command(model: StrPath, records: StrPath, overrides: Mapping[str, Any] | None, flags: Mapping[str, Any], verb: str = "predict") -> list[str]:
     """Return the arguments of the program."""
     settings = [f"--set={setting}" for setting in Encoder().overrides(overrides or {})]
-    return ["predict", f"--records={records}", "--format=csv", "--verbatim", *settings, *as_flags(flags), "--", os.fspath(model)]
+    return [verb, f"--records={records}", "--format=csv", "--verbatim", *settings, *as_flags(flags), "--", os.fspath(model)]
 
 
 def kept_columns(keep: Any) -> list[str]:

@@ -19,8 +19,8 @@ _TIME = re.compile(r"\d{4}-\d\d-\d\d([ T][\d:.]+(?P<zone>Z|[-+][\d:]+)?)?")
 
 # Names of the columns whose type does not depend on their cells.
 _TEXTS = re.compile(r"error|text|(.*_)?labels|(column|expected)(_\d)?")
-_FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?|(residual|distance)(_2)?")
-_CLASSES = re.compile(r"((?P<output>.*)_)?class(_\d+)?|tag|item")
+_FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?|(residual|distance)(_2)?|confidence|difference")
+_CLASSES = re.compile(r"((?P<output>.*)_)?class(_\d+)?|tag|item|target|predicted")
 
 
 def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str], classes: Mapping[str, list[str]] | None = None) -> Any:
