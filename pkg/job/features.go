@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // feature is something that a job may use, and that older releases lack.
@@ -23,6 +24,7 @@ func features() []feature {
 		{14, hasField("data.masks")},
 		{14, hasField("data.appended_at")},
 		{14, hasField("data.unseen")},
+		{14, hasMetric("average_precision", "spearman")},
 		{14, hasField("data.text_files")},
 		{14, hasField("tune_thresholds")},
 		{14, hasNewSplitter},
@@ -50,6 +52,17 @@ func (s *Spec) FeatureLevel() int {
 
 func hasField(path string) func(*Spec) bool {
 	return func(s *Spec) bool { return s.Has(path) }
+}
+
+// hasMetric matches the jobs that report one of the given metrics, for any of their outputs.
+func hasMetric(kinds ...string) func(*Spec) bool {
+	return func(s *Spec) bool {
+		metrics := slices.Clone(s.Net.Metrics)
+		for _, o := range s.Net.Outputs {
+			metrics = append(metrics, o.Metrics...)
+		}
+		return slices.ContainsFunc(metrics, func(m nn.Node) bool { return slices.Contains(kinds, m.Kind) })
+	}
 }
 
 // hasFamily matches the jobs with a pretrained model whose architecture's name begins with one of the prefixes.

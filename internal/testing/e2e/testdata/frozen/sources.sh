@@ -270,3 +270,9 @@ short int8-training "data: {$words, $held}" 'model: {pretrained: wider-llama, mo
 short timm-mobilenetv3 "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-mobilenetv3, mode: full}'
 short timm-efficientnet "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-efficientnet}'
 short timm-convnext "data: {format: images, train: photos, $held}" 'model: {pretrained: timm-convnext, mode: full}'
+
+# Release 0.12: early stopping by the ranked metrics, and balanced class weights.
+short average-precision "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, validation: {fraction: 0.2}}" "$mlp" 'optimizer: adam' \
+	'loss: {cross_entropy: {class_weights: balanced}}' 'metrics: [average_precision]' 'early_stop: {metric: average_precision}'
+short spearman "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, validation: {fraction: 0.2}}" "$mlp" 'optimizer: adam' \
+	'loss: mse' 'metrics: [spearman]' 'early_stop: {metric: spearman}'
