@@ -68,7 +68,7 @@ func TestOneLineEncoderJobs(t *testing.T) {
 	tier.From(t, tier.CI)
 	cases := [][]string{
 		{"id-text-label.csv --target label --model hf://tiny/bert", "id: ignore", "mode: full", "output: head", "cross_entropy", hubtest.Commit},
-		{"text-score.csv --target score --model bert --set model.rank=2", "loss: mse", "mode: lora", "rank: 2"},
+		{"text-score.csv --target score --model bert --set model.rank=2", "loss: mse", "spearman", "mode: lora", "rank: 2"},
 		{"text-score.csv --target score --model bert --quantiles 0.1,0.9", "coverage"},
 		{"text-tags.csv --target tags --model bert", "binary_cross_entropy"},
 		{"text-query-label.csv --target label --model bert", "[text, query]", "output: head"},

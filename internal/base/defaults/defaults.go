@@ -138,6 +138,10 @@ type Table struct {
 	// output.
 	JoinsLabelColumns bool
 
+	// ReportsRankMetrics adds average_precision to the metrics of a table with a rare class, and spearman to those of a
+	// fine-tuned regression.
+	ReportsRankMetrics bool
+
 	// Mixed allows mixed precision to be chosen for a job that does not set its precision.
 	Mixed bool
 	// LimitsMixed restricts the automatic choice of mixed precision as release 0.7 did. A pretrained model must belong
@@ -306,6 +310,7 @@ func (v Version) Table() Table {
 		t.QuantizesFrozen = true
 		t.PlansFastest = true
 		t.GroupsOnlyVectors = true
+		t.ReportsRankMetrics = true
 	}
 	return t
 }

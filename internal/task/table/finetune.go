@@ -161,7 +161,7 @@ func (a *auto) nothingToFinetune(kind string) error {
 func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Column) list {
 	if len(inputs) == 1 && n.hasOneHead(targets) {
 		if _, metrics := autoObjective(targets[0].Task, objective.BaseLoss(n.Net.Loss)); len(metrics) > 0 {
-			n.Set("metrics", metrics)
+			n.Set("metrics", append(metrics, n.rankMetrics(targets)...))
 		}
 		n.add("pretrained", object{"model": n.Auto.Finetune, "from": slices.Collect(maps.Keys(inputs))[0]})
 		return n.layers

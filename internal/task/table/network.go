@@ -171,7 +171,7 @@ func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 		}
 		n.Set("loss", n.smoothed(loss))
 		if len(metrics) > 0 {
-			n.Set("metrics", metrics)
+			n.Set("metrics", append(metrics, n.rankMetrics(targets)...))
 		}
 		return
 	}
@@ -187,7 +187,7 @@ func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 		loss, metrics := autoObjective(t.Task, "")
 		name := n.name(t.Name)
 		n.add(kind, draft.Overlay(head, object{"from": hidden, "name": name}))
-		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": n.smoothed(loss), "metrics": metrics})
+		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": n.smoothed(loss), "metrics": append(metrics, n.rankMetrics([]profile.Column{t})...)})
 	}
 	n.Set("outputs", outputs)
 }
@@ -240,4 +240,17 @@ func autoObjective(target profile.Task, given string) (loss string, metrics list
 	default:
 		return o.Loss, slices.Concat(o.Metrics, map[draft.Goal]list{draft.Classes: {"f1"}, draft.TwoClasses: {"roc_auc"}, draft.Numbers: {"r2"}}[goal])
 	}
+}
+
+// rankMetrics returns the metrics that an output with the given targets reports beside those of autoObjective. Accuracy
+// and ROC AUC both flatter a model of a rare class. Models that score texts are usually compared by rank correlation.
+func (n *tableNet) rankMetrics(targets []profile.Column) list {
+	switch t := targets[0]; {
+	case len(targets) > 1 || !n.Defaults().ReportsRankMetrics:
+	case t.Task == profile.Binary && len(t.Examples) == 2 && 4*t.Examples[1].Count < t.Examples[0].Count:
+		return list{"average_precision"}
+	case t.Type == profile.Number && n.Auto.Finetune != "":
+		return list{"spearman"}
+	}
+	return nil
 }
