@@ -121,6 +121,12 @@ func WithWorkers(ctx context.Context, w offload.Workers) context.Context {
 	return offload.WithWorkers(ctx, w)
 }
 
+// Task is a batch of images or texts for a worker to encode.
+type Task = offload.Task
+
+// Piece marks a task whose pixels stay on the worker, as a part of a shard.
+type Piece = offload.Piece
+
 // Tag identifies an encoding task, so that the task can be sent again to the worker that has cached its result.
 type Tag = offload.Tag
 
@@ -138,7 +144,7 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 		return c, err
 	}
 
-	ctx = digest.With(ctx, r.Cache)
+	ctx = offload.WithKeepers(digest.With(ctx, r.Cache), offload.ParentKeepers(ctx))
 	checked, err := pooledSubmission(ctx, offload.ParentPool(ctx), reader, r)
 	if err == nil {
 		return *checked, nil

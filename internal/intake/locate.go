@@ -72,12 +72,16 @@ func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 		return nil, err
 	}
 	records, err := dataset.StreamSplit(spec.Data, e.Root, m)
-	if err == nil && (m.Format == "csv" || m.Format == "series") {
+	if err != nil {
+		return nil, err
+	}
+	records.LocationsOnly = true
+	if m.Format == "csv" || m.Format == "series" {
 		for _, c := range m.Fit.Columns {
 			records.Keep = append(records.Keep, c.Name)
 		}
 	}
-	return records, err
+	return records, nil
 }
 
 // locate reads the records, and fills in the file, line and field values for each case of an examination. It stops

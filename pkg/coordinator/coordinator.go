@@ -289,6 +289,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterPlanningServer(c.server, &planningService{jobs: jobs})
 	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})
 	c.files.Register(c.server)
+	pb.RegisterKeptShardsServer(c.server, c.checker)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	c.identity.Register(c.server)
 	c.joiners = c.identity.JoinServer(c.guard.join)

@@ -83,6 +83,7 @@ var rpcPolicies = map[string]rpcPolicy{
 	pb.Storage_Replicate_FullMethodName:     {role: secure.Machine},
 	pb.StoredModels_Download_FullMethodName: {role: secure.Machine},
 	pb.Senders_NotSentBy_FullMethodName:     {role: secure.Machine},
+	pb.KeptShards_Remake_FullMethodName:     {role: secure.Machine, workers: true},
 	pb.Mirror_Copy_FullMethodName:           {role: secure.Machine},
 
 	// Administration.

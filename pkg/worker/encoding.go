@@ -63,7 +63,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	err = s.host.Serve(ctx, first.Setup, inputs, func(result offload.Numbered) error {
 		sending.Lock()
 		defer sending.Unlock()
-		return stream.Send(&pb.EncodeResponse{Id: result.ID, Output: result.Data})
+		return stream.Send(&pb.EncodeResponse{Id: result.ID, Output: result.Data, KeptSha256: result.Kept})
 	})
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()
@@ -77,7 +77,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 func receiveInputs(ctx context.Context, r *pb.EncodeRequest, stream pb.Encoding_EncodeServer, inputs chan<- offload.Numbered) (err error) {
 	for err == nil {
 		select {
-		case inputs <- offload.Numbered{ID: r.Id, Data: r.Input}:
+		case inputs <- offload.Numbered{ID: r.Id, Data: r.Input, Piece: offload.Piece{Shard: r.Shard, Bytes: r.ShardBytes, End: r.ShardEnd}}:
 			r, err = stream.Recv()
 		case <-ctx.Done():
 			return ctx.Err()

@@ -84,9 +84,12 @@ type preparation struct {
 	images  *imagecache.Images // the cache of decoded images; nil without a cache, and for formats other than images
 }
 
-func (p *preparation) env() *core.Env {
+func (p *preparation) env(order Preshuffle) *core.Env {
 	e := p.spec.env(p.root)
 	e.Decoded = p.images
+	if p.spec.Decoding.Cache != "" {
+		e.Preshuffles = order.appliesTo
+	}
 	return e
 }
 
@@ -105,7 +108,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
 	announce(ctx, train)
-	t, err := spec.Options.Reader().Fit(ctx, p.env(), train, all.Train)
+	t, err := spec.Options.Reader().Fit(ctx, p.env(spec.Preshuffle), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -178,7 +181,7 @@ func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.T
 func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) (err error) {
 	if t == nil {
 		announce(ctx, from)
-		if t, err = p.spec.Options.Reader().Load(ctx, p.env(), from, m); err != nil {
+		if t, err = p.spec.Options.Reader().Load(ctx, p.env(order), from, m); err != nil {
 			return err
 		}
 	}

@@ -134,7 +134,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	var key string
 	if c != nil {
 		key = datacache.Key("fit", c.key, p.spec.settings(), p.tokenizers)
-		switch found, err := p.find(key); {
+		switch found, err := p.find(ctx, key); {
 		case err != nil:
 			return Manifests{}, nil, err
 		case found != nil:
@@ -171,9 +171,9 @@ func (p *preparation) adaptedKey(key string, preshuffled bool) string {
 	return datacache.Key("prepared", key, sha256.Sum256(text), preshuffled)
 }
 
-// find returns the prepared dataset if the cache has its entry and all of its shards, and nil otherwise. It does not
-// verify the shards, because that happens when they are read.
-func (p *preparation) find(key string) (*prepared, error) {
+// find returns the prepared dataset if the cache has its entry and all of its shards still exist, and nil otherwise. It
+// does not verify the shards, because that happens when they are read.
+func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	dir := p.spec.Decoding.dir()
 	var fitted shard.Manifest
 	if !dir.Get(key, &fitted) {
@@ -199,7 +199,7 @@ func (p *preparation) find(key string) (*prepared, error) {
 	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
 	shards := recordstore.Names(append(all, found.Manifests.Train.All())...)
 	dir.MarkUsed(shards)
-	if !dir.HasShards(shards) {
+	if !hasShards(ctx, dir, shards) {
 		return nil, nil
 	}
 	p.attachTokenizers(all...)
@@ -241,6 +241,10 @@ func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table,
 	// are freed as they are read, which is slower.
 	const copies = 3
 
+	if t.Kept != nil {
+		p.stored = slices.Concat(p.stored, recordstore.Names(&shard.Manifest{Shards: t.Kept.Shards}))
+		return sealKept(from.Seen, t, m)
+	}
 	dir := p.spec.Decoding.dir()
 	tight := dir.FreeBytes() < copies*m.Records*m.RecordBytes()
 	stored, err := seal(ctx, from, t, m, recordstore.Target{Cache: dir, Keep: p.stored, Spill: p.spec.Decoding.spill(), Consume: tight})

@@ -24,6 +24,8 @@ type Stream struct {
 	Keep []string
 	// Limit is the maximum number of records that Each yields. Zero means no limit.
 	Limit int64
+	// LocationsOnly means that the caller needs to know only where each record comes from. Images are then not decoded.
+	LocationsOnly bool
 
 	m       *shard.Manifest
 	batcher *batcher
@@ -41,10 +43,12 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 		return nil, err
 	}
 	if stream := spec.hooks().Stream; stream != nil {
-		return newStream(m, func(ctx context.Context, keep []string, f func(*Record) error) error {
-			from.Keep = keep
+		var s *Stream
+		s = newStream(m, func(ctx context.Context, keep []string, f func(*Record) error) error {
+			from.Keep, from.LocationsOnly = keep, s.LocationsOnly
 			return stream(ctx, spec.env(root), from, m, f)
-		}), nil
+		})
+		return s, nil
 	}
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }

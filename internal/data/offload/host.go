@@ -26,6 +26,10 @@ const maxBallast = 24 << 20
 type Numbered struct {
 	ID   int64
 	Data []byte
+	// Piece is set in the input of a task whose pixels stay on this machine. Kept is set in the result of a shard's last
+	// piece, and is the shard's name.
+	Piece Piece
+	Kept  string
 }
 
 // Host runs encoding tasks on behalf of another machine. It runs them in child processes, so that bad input cannot
@@ -37,7 +41,8 @@ type Host struct {
 	journal  *Journal
 }
 
-// NewHost returns a host whose child processes each use the given number of threads.
+// NewHost returns a host whose child processes each use the given number of threads. The host writes the shards that
+// it keeps to the journal's directory, and counts them against the same budget.
 func NewHost(children child.Config, threads int, journal *Journal) *Host {
 	return &Host{child.NewRunner(children, hostStall), threads, min(cmp.Or(children.Memory/2, maxMemory), maxMemory), journal}
 }
@@ -53,22 +58,37 @@ func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, 
 		}
 	}
 
+	keeper := newKeeper(h.journal.dir, h.journal.budget)
+	defer keeper.close()
+	var pieces sync.Map // maps the ID of each running task that belongs to a shard to its Piece
+	deliver := func(id int64, output []byte) error {
+		result := Numbered{ID: id, Data: output}
+		if piece, ok := pieces.LoadAndDelete(id); ok {
+			// Drop the error. The result is then empty, which makes the leader give the shard to another machine.
+			result.Data, result.Kept, _ = keeper.take(ctx, piece.(Piece), output)
+		}
+		return done(result)
+	}
+
 	var running sync.Map // maps the ID of each running task to its taskKey
 	ofSetup := h.journal.hash(setup)
 	// The child calls this function to deliver its last result and get its next input. If the result for an input is
 	// already cached, it is reported from here, and the child never sees that input.
-	ctx = child.WithAnswerer(ctx, func(ctx context.Context, question []byte) ([]byte, error) {
+	asking := child.WithAnswerer(ctx, func(ctx context.Context, question []byte) ([]byte, error) {
 		output, id, err := cutNumber(question)
 		if key, ok := running.LoadAndDelete(id); ok && output != nil {
 			h.journal.put(key.(taskKey), output)
 		}
 		if id != 0 {
-			err = done(Numbered{id, output})
+			err = deliver(id, output)
 		}
 
 		for err == nil {
 			select {
 			case input := <-inputs:
+				if input.Piece.Shard != 0 {
+					pieces.Store(input.ID, input.Piece)
+				}
 				key := taskKey{ofSetup, h.journal.hash(input.Data), TagOf(input.Data)}
 				kept := h.journal.get(key)
 				if kept == nil {
@@ -76,14 +96,14 @@ func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, 
 					return withNumber(input.Data, input.ID), nil
 				}
 				progress.Advance(ctx)
-				err = done(Numbered{input.ID, kept})
+				err = deliver(input.ID, kept)
 			case <-ctx.Done():
 				err = ctx.Err()
 			}
 		}
 		return nil, err
 	})
-	_, err := hostTask().Call(ctx, h.children, hostRequest{setup, h.threads, h.images})
+	_, err := hostTask().Call(asking, h.children, hostRequest{setup, h.threads, h.images})
 	return err
 }
 

@@ -35,11 +35,11 @@ func TestHostAnswersEveryTask(t *testing.T) {
 	go func() {
 		ended <- hostWith(t, 1<<30).Serve(ctx, setup, inputs, func(r Numbered) error { results <- r; return nil })
 	}()
-	inputs <- Numbered{1, []byte("not a task")}
+	inputs <- Numbered{ID: 1, Data: []byte("not a task")}
 	if got := <-results; got.ID != 1 || got.Data != nil {
 		t.Errorf("a bad task gives %v", got)
 	}
-	inputs <- Numbered{2, input}
+	inputs <- Numbered{ID: 2, Data: input}
 	got := <-results
 	if _, err := UnpackResults(got.Data); got.ID != 2 || err != nil {
 		t.Errorf("the next task gives %v", got)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/numerics/fingerprint"
 	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
@@ -22,6 +23,8 @@ type Image struct {
 	File   []byte
 	Rules  imagefile.Rules
 	Resize imagefile.Resize
+	// Measure asks for Result.Fingerprint and Result.Moments, which stand in for pixels that stay on another machine.
+	Measure bool
 }
 
 // Text is a text to tokenize.
@@ -59,6 +62,9 @@ type Result struct {
 	Pixels   []byte
 	Original imagefile.Image
 	Broken   string
+	// Fingerprint and Moments describe the pixels, if Image.Measure is set. Moments has an entry for each channel.
+	Fingerprint uint64
+	Moments     []imagefile.Moments
 	// For a text, IDs holds the tokens, TypeIDs holds their types if the text is a pair, and Length is the number of
 	// tokens before truncation.
 	IDs, TypeIDs []int32
@@ -109,8 +115,14 @@ func (m *Image) decode(ctx context.Context) (r Result, err error) {
 	m.Resize.Encode(r.Pixels, image)
 	image.RGB = [3][]byte{}
 	r.Original = *image
+	if m.Measure {
+		r.Fingerprint, r.Moments = fingerprint.Of(r.Pixels), make([]imagefile.Moments, m.Resize.Channels)
+		imagefile.AddMoments(r.Moments, r.Pixels)
+	}
 	return r, nil
 }
+
+func (r Result) isBroken() bool { return r.Broken != "" }
 
 func (x *Text) tokenize(t *tokenizer.Tokenizer) Result {
 	switch x.Kind {
@@ -174,17 +186,19 @@ func (item Item) cost() int {
 }
 
 // fits reports whether a result from another machine is well-formed for the item, with the right number of pixels or
-// with valid token ids.
-func (e Encoder) fits(r Result, item Item) bool {
-	if item.Image != nil {
-		return r.Broken != "" || len(r.Pixels) == item.Image.pixels()
+// with valid token ids. If kept is true, the pixels have stayed on that machine.
+func (e Encoder) fits(r Result, item Item, kept bool) bool {
+	if m := item.Image; m != nil {
+		return r.isBroken() || (kept || len(r.Pixels) == m.pixels()) && (!m.Measure || len(r.Moments) == m.Resize.Channels)
 	}
 	unknown := func(id int32) bool { return id < 0 || int(id) >= e[item.Text.Tokenizer].VocabSize() }
 	return !slices.ContainsFunc(r.IDs, unknown) && (item.Text.Kind != TextPair || len(r.TypeIDs) == len(r.IDs))
 }
 
 // equal compares two results. It treats empty and nil slices as equal, because gob does not preserve the difference.
+// If r has no pixels, the measurements stand in for them.
 func (r Result) equal(o Result) bool {
-	return bytes.Equal(r.Pixels, o.Pixels) && reflect.DeepEqual(r.Original, o.Original) && r.Broken == o.Broken &&
+	samePixels := (len(r.Pixels) == 0 || bytes.Equal(r.Pixels, o.Pixels)) && r.Fingerprint == o.Fingerprint && slices.Equal(r.Moments, o.Moments)
+	return samePixels && reflect.DeepEqual(r.Original, o.Original) && r.Broken == o.Broken &&
 		slices.Equal(r.IDs, o.IDs) && slices.Equal(r.TypeIDs, o.TypeIDs) && r.Length == o.Length
 }

@@ -50,7 +50,7 @@ func TestNextLeaderGetsKeptResults(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		inputs := make(chan Numbered, 1)
-		inputs <- Numbered{1, input}
+		inputs <- Numbered{ID: 1, Data: input}
 		_ = host.Serve(ctx, setup, inputs, func(r Numbered) error { // it ends by cancel
 			if r.ID == 0 {
 				tags = ParseTags(r.Data)

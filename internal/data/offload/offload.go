@@ -7,6 +7,7 @@
 //	batch   consecutive items that one thread encodes, in some tens of milliseconds
 //	task    a batch that is serialized for another machine
 //	setup   the serialized tokenizers, which all tasks of a split share
+//	piece   a task whose pixels stay on the other machine, as a part of a shard (keep.go)
 //
 // A Queue collects items into batches, gives each batch to the first thread or machine that is free, and returns the
 // results in the order of the items. A result depends only on its item, so the dataset is the same no matter who
@@ -38,11 +39,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
 
-// Task is a serialized batch of items to encode. Both fields are opaque to the code that transports it.
+// Task is a serialized batch of items to encode. Setup and Input are opaque to the code that transports it.
 type Task struct {
 	// Setup holds the serialized tokenizers, which can take many megabytes. It is the same for all tasks of a split.
 	Setup []byte
 	Input []byte
+	Piece Piece
 }
 
 // Pool runs tasks on other machines. It is safe for concurrent use.
@@ -63,6 +65,7 @@ type checkedPool struct {
 	Pool
 	sample sample
 	wrong  atomic.Bool
+	shards atomic.Int64 // the latest value of Piece.Shard
 }
 
 // With returns a context in which queues use a pool besides the cores of this machine.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
@@ -19,10 +20,10 @@ import (
 // Workers runs encoding tasks on the cluster's workers. It is the parent process's counterpart of Pool.
 type Workers interface {
 	Size() int
-	// Run runs an encoding task on a worker. The setup holds the serialized tokenizers. Tasks with the same setup have
-	// the same setupNumber.
-	Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error)
+	// Run runs an encoding task on a worker. Tasks with the same setup have the same setupNumber.
+	Run(ctx context.Context, setupNumber int, t Task) ([]byte, error)
 	Forget()
+	Keepers
 }
 
 // Every request from the child process to its parent ends in a number. In a request to run a task, that number
@@ -31,6 +32,8 @@ const (
 	askSize        = -1 - iota
 	askSetupNumber // asks the parent to store the setup in the message, and to return its number
 	askForget
+	askKeeperThreads
+	askAreKept // the message holds the names of shards, separated by spaces
 )
 
 // WithWorkers returns a context in which child processes can send tasks to the given workers, using ParentPool.
@@ -56,10 +59,21 @@ func WithWorkers(ctx context.Context, w Workers) context.Context {
 		case number == askForget:
 			w.Forget()
 			return nil, nil
+		case number == askKeeperThreads:
+			return withNumber(nil, int64(w.KeeperThreads())), nil
+		case number == askAreKept:
+			if w.AreKept(strings.Fields(string(data))) {
+				return withNumber(nil, 1), nil
+			}
+			return withNumber(nil, 0), nil
 		case number < 0 || number >= int64(len(known)):
 			return nil, errors.New("unknown setup")
 		}
-		return w.Run(ctx, int(number), known[number], data)
+		input, piece, err := cutPiece(data)
+		if err != nil {
+			return nil, err
+		}
+		return w.Run(ctx, int(number), Task{Setup: known[number], Input: input, Piece: piece})
 	})
 }
 
@@ -75,6 +89,9 @@ type parentPool struct {
 // WithWorkers. Its size is 0 if there are none.
 func ParentPool(ctx context.Context) Pool { return &parentPool{ctx: ctx} }
 
+// ParentKeepers returns the Keepers for use in a child process, like [ParentPool].
+func ParentKeepers(ctx context.Context) Keepers { return &parentPool{ctx: ctx} }
+
 func (p *parentPool) askNumber(question []byte) (int, error) {
 	answer, err := child.Ask(p.ctx, question)
 	if err != nil {
@@ -89,6 +106,16 @@ func (p *parentPool) Size() int {
 	return size
 }
 
+func (p *parentPool) KeeperThreads() int {
+	threads, _ := p.askNumber(withNumber(nil, askKeeperThreads)) // Without a parent process, there are no workers.
+	return threads
+}
+
+func (p *parentPool) AreKept(names []string) bool {
+	answer, _ := p.askNumber(withNumber([]byte(strings.Join(names, " ")), askAreKept)) // Without a parent process, none are.
+	return answer == 1
+}
+
 func (p *parentPool) Forget() {
 	_, _ = child.Ask(p.ctx, withNumber(nil, askForget)) // Without a parent process, there are no results to forget.
 }
@@ -98,7 +125,7 @@ func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return child.Ask(ctx, withNumber(t.Input, int64(number)))
+	return child.Ask(ctx, withNumber(withPiece(t.Input, t.Piece), int64(number)))
 }
 
 // register returns the number by which the parent process knows the given serialized tokenizers. It first sends the

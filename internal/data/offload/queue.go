@@ -216,7 +216,7 @@ func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error)
 		defer func() { local <- token }()
 		return q.encoder.encodeAll(q.ctx, items)
 	case token := <-remote:
-		results := q.send(items)
+		results, _ := q.send(items, Piece{})
 		remote <- token
 		if results == nil {
 			return q.run(items, q.local, nil)
@@ -232,7 +232,7 @@ func (q *Queue) check(items []Item, results []Result) error {
 	var again []Item
 	var got []Result
 	for i, r := range results {
-		if sampled || r.Broken != "" {
+		if sampled || r.isBroken() {
 			again, got = append(again, items[i]), append(got, r)
 		}
 	}
@@ -249,24 +249,26 @@ func (q *Queue) check(items []Item, results []Result) error {
 	return errWrong
 }
 
-// send encodes the items on the remote pool. It returns nil if that fails or the results are malformed.
-func (q *Queue) send(items []Item) (results []Result) {
+// send encodes the items on the remote pool. It returns the results and the output that they were decoded from, or nil
+// if that fails or the results are malformed.
+func (q *Queue) send(items []Item, piece Piece) (results []Result, output []byte) {
 	setup, err := q.setup()
 	if err != nil || q.pool.wrong.Load() {
-		return nil
+		return nil, nil
 	}
 	input, err := pack(items, filesOf(items)...)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	output, err := q.pool.Run(q.ctx, Task{Setup: setup, Input: input})
+	output, err = q.pool.Run(q.ctx, Task{Setup: setup, Input: input, Piece: piece})
 	if err == nil {
 		results, err = UnpackResults(output)
 	}
-	if err != nil || !slices.EqualFunc(results, items, q.encoder.fits) {
-		return nil
+	fits := func(r Result, item Item) bool { return q.encoder.fits(r, item, piece.Shard != 0) }
+	if err != nil || !slices.EqualFunc(results, items, fits) {
+		return nil, nil
 	}
-	return results
+	return results, output
 }
 
 // completeOldest waits for the oldest batch, and passes its results to the callbacks of its records.

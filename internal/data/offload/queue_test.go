@@ -49,7 +49,7 @@ func TestRunnerRefusesBadTasks(t *testing.T) {
 	setup, _ := setupOf(nil)
 	empty, _ := pack([]Item{{}})
 	noTokenizer, _ := pack([]Item{{Text: &Text{Tokenizer: 3}}})
-	for i, task := range []Task{{}, {setup, nil}, {setup, []byte("nonsense")}, {setup, empty}, {setup, noTokenizer}} {
+	for i, task := range []Task{{}, {Setup: setup, Input: nil}, {Setup: setup, Input: []byte("nonsense")}, {Setup: setup, Input: empty}, {Setup: setup, Input: noTokenizer}} {
 		if _, err := new(Runner).Run(t.Context(), task); err == nil {
 			t.Errorf("task %d was accepted", i)
 		}

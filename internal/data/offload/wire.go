@@ -32,10 +32,30 @@ func cutNumber(message []byte) (data []byte, n int64, err error) {
 	return data, int64(binary.LittleEndian.Uint64(message[end:])), nil
 }
 
+// withPiece appends a Piece to a message.
+func withPiece(data []byte, p Piece) []byte {
+	return withNumber(withNumber(withNumber(append(data, p.End...), int64(len(p.End))), p.Bytes), p.Shard)
+}
+
+func cutPiece(message []byte) (data []byte, p Piece, err error) {
+	var end int64
+	for _, n := range []*int64{&p.Shard, &p.Bytes, &end} {
+		if message, *n, err = cutNumber(message); err != nil {
+			return nil, p, err
+		}
+	}
+	if end < 0 || end > int64(len(message)) {
+		return nil, p, errTruncated
+	}
+	at := int64(len(message)) - end
+	p.End = message[at:]
+	return message[:at], p, nil
+}
+
 // pack gob-encodes a value. The attachments point to byte slices inside the value. They are left out of the gob
 // encoding and appended raw after it.
 func pack(v any, attachments ...*[]byte) ([]byte, error) {
-	contents, size := make([][]byte, len(attachments)), numberBytes
+	contents, size := make([][]byte, len(attachments)), 4*numberBytes // Leave space for withPiece and withNumber.
 	for i, a := range attachments {
 		contents[i], *a = *a, nil
 		size += binary.MaxVarintLen64 + len(contents[i])

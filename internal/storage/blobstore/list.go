@@ -47,6 +47,15 @@ type List struct {
 	// slashes.
 	Root  string  `json:"root"`
 	Files []Entry `json:"files"` // sorted by path
+	// Kept is set only in a list of shards. It lists the shards that are on workers, and so are not among Files.
+	Kept []KeptShard `json:"kept,omitempty"`
+}
+
+// KeptShard is a shard that stays on the worker which decoded it.
+type KeptShard struct {
+	File
+	Worker  string `json:"worker"`
+	Address string `json:"address"`
 }
 
 // Unsent is a placeholder data root for a job or dataset whose files have not been uploaded yet. A client sends a
@@ -151,6 +160,11 @@ func decodeList(text []byte) (*List, error) {
 			return nil, fmt.Errorf("list of sent files: %.200q is out of order", f.Path)
 		case !isHash(f.SHA256) || f.Size < 0:
 			return nil, fmt.Errorf("list of sent files: %.200q has no valid hash and length", f.Path)
+		}
+	}
+	for _, k := range l.Kept {
+		if err := k.check(); err != nil {
+			return nil, fmt.Errorf("list of shards: %w", err)
 		}
 	}
 	return l, nil

@@ -22,7 +22,7 @@ type listCache struct {
 	idle  *time.Timer
 }
 
-func (l *List) clone() *List { return &List{l.Root, slices.Clone(l.Files)} }
+func (l *List) clone() *List { return &List{l.Root, slices.Clone(l.Files), slices.Clone(l.Kept)} }
 
 // get returns a copy of the cached list that is stored in the given file, or nil if it is not cached.
 func (c *listCache) get(f File) *List {

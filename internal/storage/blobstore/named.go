@@ -104,8 +104,12 @@ func (s *Store) Drop(id string) error {
 	if err != nil {
 		return err
 	}
+	files := l.files()
+	for _, k := range l.Kept {
+		files = append(files, k.File)
+	}
 	list, err := ListFile(id)
-	return errors.Join(err, s.remove(s.unadmitted(append(l.files(), list))))
+	return errors.Join(err, s.remove(s.unadmitted(append(files, list))))
 }
 
 // remove deletes the given complete files, except for those that are pinned or in use.

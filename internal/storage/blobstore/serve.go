@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -43,6 +44,8 @@ func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/minDiskSpe
 type Server struct {
 	pb.UnimplementedFilesServer
 	Store *Store
+	// Prepared, if not empty, is a cache of prepared datasets whose shards are served too.
+	Prepared datacache.Dir
 	// Accepts enables uploads. It is true on coordinators and false on workers.
 	Accepts bool
 	// Sender, if not nil, returns the user who is making an RPC.
@@ -253,7 +256,7 @@ func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 			}
 			continue
 		}
-		file, err := s.Store.Read(FileOf(p))
+		file, err := s.read(stream.Context(), FileOf(p))
 		if err == nil {
 			err = errors.Join(sendFile(file, FileOf(p), p, link, stream.Send), file.Close())
 		}
@@ -262,6 +265,22 @@ func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 		}
 	}
 	return nil
+}
+
+// read opens a file of the store, or else a shard of the prepared datasets.
+func (s *Server) read(ctx context.Context, f File) (io.ReadCloser, error) {
+	file, err := s.Store.Read(f)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return file, err
+	}
+	shard, err := s.Prepared.Open(ctx, f.SHA256)
+	if err != nil { // A damaged shard has just been deleted, so it counts as missing too.
+		return nil, fs.ErrNotExist
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(shard, 0, f.Size), shard}, nil
 }
 
 // skip advances a reader by n bytes.

@@ -25,9 +25,10 @@ const shardScheme = "shards:"
 
 // PutShards adds the shards of a prepared dataset to the store, and returns the id of their list. Each name is a
 // shard's SHA-256, and the path function returns the local file that holds the shard. That file must never change,
-// because the store may hard-link it. The shards are protected from eviction until release is called.
-func (s *Store) PutShards(ctx context.Context, names []string, path func(name string) string) (id string, release func(), err error) {
-	l := &List{Root: "/"}
+// because the store may hard-link it. The shards are protected from eviction until release is called. The list
+// also names the given shards that workers keep.
+func (s *Store) PutShards(ctx context.Context, names []string, path func(name string) string, kept ...KeptShard) (id string, release func(), err error) {
+	l := &List{Root: "/", Kept: kept}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		info, err := os.Stat(path(name))
 		if err != nil {
@@ -176,26 +177,26 @@ func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
 	return atomicfile.Open(s.path("files", f.SHA256))
 }
 
-// FetchShardList reads the shard list with the given id, and returns the file that stores the list and the shards in
-// it. If the store lacks the list, FetchShardList asks each machine for it once. It succeeds even if the disk is full.
-func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (list File, shards []File, err error) {
+// FetchShardList reads the shard list with the given id, and returns the file that stores it, and its
+// content. If the store lacks the list, FetchShardList asks each machine for it once. It succeeds even if the disk is full.
+func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (list File, l *List, err error) {
 	if list, err = ListFile(id); err != nil {
 		return list, nil, err
 	}
-	if shards, err = s.Files(id); err == nil {
-		return list, shards, nil
+	if l, err = s.list(id); err == nil {
+		return list, l, nil
 	}
 	text, err := Download(ctx, list, from)
 	if err != nil {
 		return list, nil, err
 	}
-	l, err := decodeList(text)
+	l, err = decodeList(text)
 	if err != nil {
 		return list, nil, err
 	}
 	// Ignore the error: the list is stored only so that other machines can fetch it from here.
 	_ = s.Put(ctx, list, bytes.NewReader(text))
-	return list, l.files(), nil
+	return list, l, nil
 }
 
 // Download returns the content of a file from the first machine that has it.

@@ -106,7 +106,7 @@ func (s *Source) startBatch() *flight {
 	return s.startLocked(func(ctx context.Context) error {
 		defer s.conf.Store.Hold(fitting...)()
 		// Ignore the error: Open fetches the shard again, and reports any failure then.
-		_ = s.conf.Store.FetchFiles(ctx, batch, s.conf.From(names...))
+		_ = s.conf.Store.FetchFiles(ctx, batch, s.sources(names...))
 		return nil
 	}, names...)
 }

@@ -7,6 +7,7 @@
 //   - in the cache, which is the worker's blob store for shards;
 //   - on other workers and coordinators, from which it is fetched into the cache, or into memory if
 //     the disk is full;
+//   - for a shard of images that a worker has kept and lost, on a coordinator that decodes it again (kept.go);
 //   - in the original data files, from which it is rebuilt if no machine has it any more.
 //
 // # Eviction
@@ -63,6 +64,10 @@ type Config struct {
 	// From returns the machines from which to fetch the shards with the given names, in order of preference. It gets
 	// no names when the list of the shards is fetched.
 	From func(names ...string) []blobstore.Source
+	// Dial returns the connection to the worker that keeps a shard, or nothing if its address is invalid.
+	Dial func(blobstore.KeptShard) []blobstore.Source
+	// Remake makes a coordinator decode a kept shard again, and returns once that coordinator has the shard.
+	Remake func(ctx context.Context, name string) error
 	// Online reports whether the worker is currently connected to a coordinator.
 	Online func() bool
 	// Rebuild prepares the dataset again from its original files, and writes the shards to one of the Local
@@ -82,9 +87,10 @@ type Source struct {
 	wake   chan struct{} // wake notifies the prefetch goroutine that the queue has changed.
 
 	mu sync.Mutex // mu guards the fields below.
-	// sizes maps each shard's name to its size in bytes. It is nil until the shard list has been loaded, and immutable
-	// afterwards.
+	// sizes maps each shard's name to its size in bytes, and kept holds the shards that are on workers. Both are nil
+	// until the shard list has been loaded, and immutable afterwards.
 	sizes     map[string]int64
+	kept      map[string]blobstore.KeptShard
 	listBytes int64
 	dropList  func()         // dropList allows the blob store to evict the file with the shard list again.
 	open      map[string]int // open counts the open handles of each shard, by name.
@@ -194,8 +200,12 @@ func (s *Source) loadList(ctx context.Context) error {
 		}
 		s.sizes, s.dropList, s.openBytes = map[string]int64{}, s.conf.Store.Hold(list), list.Size
 		s.listBytes = list.Size
-		for _, f := range shards {
+		for _, f := range shards.Files {
 			s.sizes[f.SHA256] = f.Size
+		}
+		s.kept = map[string]blobstore.KeptShard{}
+		for _, k := range shards.Kept {
+			s.sizes[k.SHA256], s.kept[k.SHA256] = k.Size, k
 		}
 		return nil
 	}))
@@ -268,8 +278,8 @@ func (s *Source) fetch(ctx context.Context, shard blobstore.File) (datacache.Fil
 		if fetches == maxFetches {
 			return nil, fmt.Errorf("%w; check the disk", err)
 		}
-		if err := s.share(ctx, shard.SHA256, s.retrying(func(ctx context.Context) error {
-			return s.conf.Store.FetchFile(ctx, shard, s.conf.From(shard.SHA256))
+		if err := s.share(ctx, shard.SHA256, s.obtaining(shard.SHA256, func(ctx context.Context, from []blobstore.Source) error {
+			return s.conf.Store.FetchFile(ctx, shard, from)
 		})); err != nil {
 			return nil, err
 		}
@@ -283,8 +293,8 @@ func (memoryFile) Close() error { return nil }
 
 func (s *Source) download(ctx context.Context, shard blobstore.File) (datacache.File, error) {
 	var content []byte
-	err := s.retrying(func(ctx context.Context) (err error) {
-		content, err = blobstore.Download(ctx, shard, s.conf.From(shard.SHA256))
+	err := s.obtaining(shard.SHA256, func(ctx context.Context, from []blobstore.Source) (err error) {
+		content, err = blobstore.Download(ctx, shard, from)
 		return err
 	})(ctx)
 	return memoryFile{bytes.NewReader(content)}, err

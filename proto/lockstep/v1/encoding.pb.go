@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/encoding.proto
 
-// This file defines the service with which idle workers help the leader to preprocess a dataset.
+// This file defines the services with which idle workers help the leader to preprocess a dataset.
 
 package lockstepv1
 
@@ -29,8 +29,13 @@ type EncodeRequest struct {
 	// The ID of the task, which must be positive and unique within the call.
 	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The tokenizers that all tasks of the call use. It is set only in the first request.
-	Setup         []byte `protobuf:"bytes,2,opt,name=setup,proto3" json:"setup,omitempty"`
-	Input         []byte `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
+	Setup []byte `protobuf:"bytes,2,opt,name=setup,proto3" json:"setup,omitempty"`
+	Input []byte `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
+	// If shard is not 0, the worker appends the decoded pixels to the shard with that number, instead of returning them.
+	// shard_bytes is the size of that shard. shard_end is set in the shard's last task, and holds its remaining bytes.
+	Shard         int64  `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
+	ShardBytes    int64  `protobuf:"varint,5,opt,name=shard_bytes,json=shardBytes,proto3" json:"shard_bytes,omitempty"`
+	ShardEnd      []byte `protobuf:"bytes,6,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -86,12 +91,36 @@ func (x *EncodeRequest) GetInput() []byte {
 	return nil
 }
 
+func (x *EncodeRequest) GetShard() int64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *EncodeRequest) GetShardBytes() int64 {
+	if x != nil {
+		return x.ShardBytes
+	}
+	return 0
+}
+
+func (x *EncodeRequest) GetShardEnd() []byte {
+	if x != nil {
+		return x.ShardEnd
+	}
+	return nil
+}
+
 type EncodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The result of the task, or empty if the task failed. The leader then reruns the task itself, in order to report the
 	// error.
-	Output        []byte `protobuf:"bytes,2,opt,name=output,proto3" json:"output,omitempty"`
+	Output []byte `protobuf:"bytes,2,opt,name=output,proto3" json:"output,omitempty"`
+	// The hex SHA-256 of the shard that the task has completed, if any. The worker keeps the shard, and serves it through
+	// Files.Fetch.
+	KeptSha256    string `protobuf:"bytes,3,opt,name=kept_sha256,json=keptSha256,proto3" json:"kept_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,20 +169,130 @@ func (x *EncodeResponse) GetOutput() []byte {
 	return nil
 }
 
+func (x *EncodeResponse) GetKeptSha256() string {
+	if x != nil {
+		return x.KeptSha256
+	}
+	return ""
+}
+
+type RemakeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The job, as named in Assignment.job_id.
+	JobKey string `protobuf:"bytes,1,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
+	// The hex SHA-256 of the shard.
+	Sha256        string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemakeRequest) Reset() {
+	*x = RemakeRequest{}
+	mi := &file_lockstep_v1_encoding_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemakeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemakeRequest) ProtoMessage() {}
+
+func (x *RemakeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_encoding_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemakeRequest.ProtoReflect.Descriptor instead.
+func (*RemakeRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_encoding_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RemakeRequest) GetJobKey() string {
+	if x != nil {
+		return x.JobKey
+	}
+	return ""
+}
+
+func (x *RemakeRequest) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+type RemakeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemakeResponse) Reset() {
+	*x = RemakeResponse{}
+	mi := &file_lockstep_v1_encoding_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemakeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemakeResponse) ProtoMessage() {}
+
+func (x *RemakeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_encoding_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemakeResponse.ProtoReflect.Descriptor instead.
+func (*RemakeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_encoding_proto_rawDescGZIP(), []int{3}
+}
+
 var File_lockstep_v1_encoding_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_encoding_proto_rawDesc = "" +
 	"\n" +
-	"\x1alockstep/v1/encoding.proto\x12\vlockstep.v1\"K\n" +
+	"\x1alockstep/v1/encoding.proto\x12\vlockstep.v1\"\x9f\x01\n" +
 	"\rEncodeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x14\n" +
 	"\x05setup\x18\x02 \x01(\fR\x05setup\x12\x14\n" +
-	"\x05input\x18\x03 \x01(\fR\x05input\"8\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x12\x14\n" +
+	"\x05shard\x18\x04 \x01(\x03R\x05shard\x12\x1f\n" +
+	"\vshard_bytes\x18\x05 \x01(\x03R\n" +
+	"shardBytes\x12\x1b\n" +
+	"\tshard_end\x18\x06 \x01(\fR\bshardEnd\"Y\n" +
 	"\x0eEncodeResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
-	"\x06output\x18\x02 \x01(\fR\x06output2Q\n" +
+	"\x06output\x18\x02 \x01(\fR\x06output\x12\x1f\n" +
+	"\vkept_sha256\x18\x03 \x01(\tR\n" +
+	"keptSha256\"@\n" +
+	"\rRemakeRequest\x12\x17\n" +
+	"\ajob_key\x18\x01 \x01(\tR\x06jobKey\x12\x16\n" +
+	"\x06sha256\x18\x02 \x01(\tR\x06sha256\"\x10\n" +
+	"\x0eRemakeResponse2Q\n" +
 	"\bEncoding\x12E\n" +
-	"\x06Encode\x12\x1a.lockstep.v1.EncodeRequest\x1a\x1b.lockstep.v1.EncodeResponse(\x010\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\x06Encode\x12\x1a.lockstep.v1.EncodeRequest\x1a\x1b.lockstep.v1.EncodeResponse(\x010\x012O\n" +
+	"\n" +
+	"KeptShards\x12A\n" +
+	"\x06Remake\x12\x1a.lockstep.v1.RemakeRequest\x1a\x1b.lockstep.v1.RemakeResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_encoding_proto_rawDescOnce sync.Once
@@ -167,16 +306,20 @@ func file_lockstep_v1_encoding_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_encoding_proto_rawDescData
 }
 
-var file_lockstep_v1_encoding_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_lockstep_v1_encoding_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_lockstep_v1_encoding_proto_goTypes = []any{
 	(*EncodeRequest)(nil),  // 0: lockstep.v1.EncodeRequest
 	(*EncodeResponse)(nil), // 1: lockstep.v1.EncodeResponse
+	(*RemakeRequest)(nil),  // 2: lockstep.v1.RemakeRequest
+	(*RemakeResponse)(nil), // 3: lockstep.v1.RemakeResponse
 }
 var file_lockstep_v1_encoding_proto_depIdxs = []int32{
 	0, // 0: lockstep.v1.Encoding.Encode:input_type -> lockstep.v1.EncodeRequest
-	1, // 1: lockstep.v1.Encoding.Encode:output_type -> lockstep.v1.EncodeResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 1: lockstep.v1.KeptShards.Remake:input_type -> lockstep.v1.RemakeRequest
+	1, // 2: lockstep.v1.Encoding.Encode:output_type -> lockstep.v1.EncodeResponse
+	3, // 3: lockstep.v1.KeptShards.Remake:output_type -> lockstep.v1.RemakeResponse
+	2, // [2:4] is the sub-list for method output_type
+	0, // [0:2] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -193,9 +336,9 @@ func file_lockstep_v1_encoding_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_encoding_proto_rawDesc), len(file_lockstep_v1_encoding_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_lockstep_v1_encoding_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_encoding_proto_depIdxs,

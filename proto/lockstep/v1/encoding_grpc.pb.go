@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/encoding.proto
 
-// This file defines the service with which idle workers help the leader to preprocess a dataset.
+// This file defines the services with which idle workers help the leader to preprocess a dataset.
 
 package lockstepv1
 
@@ -125,5 +125,119 @@ var Encoding_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 	},
+	Metadata: "lockstep/v1/encoding.proto",
+}
+
+const (
+	KeptShards_Remake_FullMethodName = "/lockstep.v1.KeptShards/Remake"
+)
+
+// KeptShardsClient is the client API for KeptShards service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// KeptShards repairs the shards of images that stay on the workers which decoded them. Every coordinator serves it.
+//
+// Audience: internal.
+type KeptShardsClient interface {
+	// Remake decodes a lost shard again from the job's data files. It returns once the receiving coordinator can send the
+	// shard through Files.Fetch.
+	Remake(ctx context.Context, in *RemakeRequest, opts ...grpc.CallOption) (*RemakeResponse, error)
+}
+
+type keptShardsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewKeptShardsClient(cc grpc.ClientConnInterface) KeptShardsClient {
+	return &keptShardsClient{cc}
+}
+
+func (c *keptShardsClient) Remake(ctx context.Context, in *RemakeRequest, opts ...grpc.CallOption) (*RemakeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemakeResponse)
+	err := c.cc.Invoke(ctx, KeptShards_Remake_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// KeptShardsServer is the server API for KeptShards service.
+// All implementations must embed UnimplementedKeptShardsServer
+// for forward compatibility.
+//
+// KeptShards repairs the shards of images that stay on the workers which decoded them. Every coordinator serves it.
+//
+// Audience: internal.
+type KeptShardsServer interface {
+	// Remake decodes a lost shard again from the job's data files. It returns once the receiving coordinator can send the
+	// shard through Files.Fetch.
+	Remake(context.Context, *RemakeRequest) (*RemakeResponse, error)
+	mustEmbedUnimplementedKeptShardsServer()
+}
+
+// UnimplementedKeptShardsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedKeptShardsServer struct{}
+
+func (UnimplementedKeptShardsServer) Remake(context.Context, *RemakeRequest) (*RemakeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Remake not implemented")
+}
+func (UnimplementedKeptShardsServer) mustEmbedUnimplementedKeptShardsServer() {}
+func (UnimplementedKeptShardsServer) testEmbeddedByValue()                    {}
+
+// UnsafeKeptShardsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to KeptShardsServer will
+// result in compilation errors.
+type UnsafeKeptShardsServer interface {
+	mustEmbedUnimplementedKeptShardsServer()
+}
+
+func RegisterKeptShardsServer(s grpc.ServiceRegistrar, srv KeptShardsServer) {
+	// If the following call panics, it indicates UnimplementedKeptShardsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&KeptShards_ServiceDesc, srv)
+}
+
+func _KeptShards_Remake_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemakeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KeptShardsServer).Remake(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: KeptShards_Remake_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KeptShardsServer).Remake(ctx, req.(*RemakeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// KeptShards_ServiceDesc is the grpc.ServiceDesc for KeptShards service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var KeptShards_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.KeptShards",
+	HandlerType: (*KeptShardsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Remake",
+			Handler:    _KeptShards_Remake_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "lockstep/v1/encoding.proto",
 }

@@ -26,13 +26,13 @@ type encodeCall struct {
 	mu      sync.Mutex // guards the fields below
 	lastID  int64
 	kept    map[intake.Tag]bool // the tasks whose results the worker had cached when the stream opened
-	waiting map[int64]chan []byte
+	waiting map[int64]chan *pb.EncodeResponse
 	// silence cancels the stream if the worker returns no result for encodeTimeout while tasks are pending.
 	silence *time.Timer
 }
 
 func newEncodeCall(ctx context.Context, setupNumber int, setup []byte) *encodeCall {
-	c := &encodeCall{setupNumber: setupNumber, setup: setup, requests: make(chan *pb.EncodeRequest), waiting: map[int64]chan []byte{}}
+	c := &encodeCall{setupNumber: setupNumber, setup: setup, requests: make(chan *pb.EncodeRequest), waiting: map[int64]chan *pb.EncodeResponse{}}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	c.silence = time.AfterFunc(encodeTimeout, func() { c.cancel(fmt.Errorf("no result for %s", encodeTimeout)) })
 	return c
@@ -78,7 +78,7 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	if result == nil {
 		return
 	}
-	result <- r.Output
+	result <- r
 	delete(c.waiting, r.Id)
 	c.silence.Stop()
 	if len(c.waiting) > 0 {
@@ -98,11 +98,11 @@ func (c *encodeCall) hasCached(tag intake.Tag) bool {
 }
 
 // run sends one task to the worker and waits for its result.
-func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
-	result := make(chan []byte, 1)
+func (c *encodeCall) run(ctx context.Context, t intake.Task) (*pb.EncodeResponse, error) {
+	result := make(chan *pb.EncodeResponse, 1)
 	c.mu.Lock()
 	c.lastID++
-	request := &pb.EncodeRequest{Id: c.lastID, Input: input}
+	request := &pb.EncodeRequest{Id: c.lastID, Input: t.Input, Shard: t.Piece.Shard, ShardBytes: t.Piece.Bytes, ShardEnd: t.Piece.End}
 	c.waiting[c.lastID] = result
 	if len(c.waiting) == 1 {
 		c.silence.Reset(encodeTimeout)
@@ -112,11 +112,11 @@ func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
 		select {
 		case requests <- request:
 			requests = nil
-		case output := <-result:
-			if len(output) == 0 {
+		case answer := <-result:
+			if len(answer.Output) == 0 {
 				return nil, errors.New("the task failed on the worker")
 			}
-			return output, nil
+			return answer, nil
 		case <-c.ctx.Done():
 			return nil, context.Cause(c.ctx)
 		case <-ctx.Done():

@@ -6,6 +6,8 @@
 //
 // The pool is best-effort. The child process repeats any task that fails, so a worker may be lost, or be given a job,
 // at any time.
+//
+// Workers can also keep the images that they decode, as shards. All tasks of a shard then go to one worker (keep.go).
 package encoders
 
 import (
@@ -53,6 +55,9 @@ type Pool struct {
 	log  *zap.Logger
 	free func() []*pb.Hello
 	work sync.WaitGroup
+	// registry and eligible are the arguments of AllowKeeping.
+	registry Registry
+	eligible func() map[string]bool
 
 	mu        sync.Mutex // guards the fields below
 	refreshed time.Time
@@ -61,6 +66,8 @@ type Pool struct {
 	asked     map[string]string   // the address of each worker that has received a task, by worker id
 	repeated  int
 	reused    int
+	placed    map[int64]placement // the unfinished shards, by Piece.Shard
+	kept      int                 // the number of finished shards
 }
 
 // encoder is the pool's record of one idle worker that can take tasks.
@@ -69,13 +76,18 @@ type encoder struct {
 	call    *encodeCall // the gRPC stream that carries tasks to the worker; nil before the first task
 	running int
 	failed  time.Time
+	// eligible is true if the worker may keep shards, and refused is true once it has had no space for one. shards is
+	// the number of shards that it is writing.
+	eligible, refused bool
+	shards            int
 }
 
 // NewPool returns a pool for encoding the data of one job. The caller must close it. The function argument named free
 // must return the idle workers that may receive the job's data, and the one named dial must return the connection to a
 // worker.
 func NewPool(ctx context.Context, free func() []*pb.Hello, dial DialFunc, log *zap.Logger) *Pool {
-	return &Pool{ctx: ctx, free: free, dial: dial, log: log, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
+	return &Pool{ctx: ctx, free: free, dial: dial, log: log, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{},
+		placed: map[int64]placement{}, eligible: func() map[string]bool { return nil }}
 }
 
 // Candidates returns the idle workers that can take tasks, which are those that run the same release as the leader.
@@ -91,9 +103,7 @@ func runsOtherRelease(worker *pb.Hello) bool {
 func (p *Pool) Size() (size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.refreshed) >= refreshEvery {
-		p.refreshLocked()
-	}
+	p.refreshLocked()
 	for _, w := range p.workers {
 		size += w.slots()
 	}
@@ -102,7 +112,10 @@ func (p *Pool) Size() (size int) {
 
 // refreshLocked adds the workers that have become idle, and closes the streams to workers that are no longer idle.
 func (p *Pool) refreshLocked() {
-	old := p.workers
+	if time.Since(p.refreshed) < refreshEvery {
+		return
+	}
+	old, eligible := p.workers, p.eligible()
 	p.workers, p.refreshed = map[string]*encoder{}, time.Now()
 	for _, hello := range p.Candidates() {
 		w := old[hello.WorkerId]
@@ -111,6 +124,7 @@ func (p *Pool) refreshLocked() {
 		} else {
 			w = &encoder{hello: hello}
 		}
+		w.eligible = eligible[hello.WorkerId]
 		p.workers[hello.WorkerId] = w
 	}
 	for _, w := range old {
@@ -134,25 +148,28 @@ func (w *encoder) closeStream() {
 
 // Run runs one task on a worker. It prefers a worker that has the task's result cached, and otherwise picks the worker
 // with the most free slots.
-func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
-	if len(setup)+len(input) > maxEncodeMessage {
+func (p *Pool) Run(ctx context.Context, setupNumber int, t intake.Task) ([]byte, error) {
+	if len(t.Setup)+len(t.Input)+len(t.Piece.End) > maxEncodeMessage {
 		return nil, errNoEncoder
 	}
-	tag := intake.TagOf(input)
-	w, call := p.acquire(setupNumber, setup, tag)
+	tag := intake.TagOf(t.Input)
+	w, call := p.acquire(setupNumber, t, tag)
 	if w == nil {
 		return nil, errNoEncoder
 	}
-	output, err := call.run(ctx, input)
+	answer, err := call.run(ctx, t)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.running--
+	if t.Piece.Shard != 0 {
+		p.settleLocked(ctx, placement{w, call}, t.Piece, answer.GetKeptSha256(), err)
+	}
 	if err == nil {
 		p.done[w.hello.WorkerId]++
 		if call.hasCached(tag) {
 			p.reused++
 		}
-		return output, nil
+		return append(answer.Output, answer.KeptSha256...), nil
 	}
 	p.repeated++
 	if w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
@@ -164,25 +181,40 @@ func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([
 
 // acquire picks a worker for a task, reserves one of its slots, and opens a stream to it if necessary. It returns nil
 // if no worker has a free slot.
-func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *encoder, _ *encodeCall) {
+func (p *Pool) acquire(setupNumber int, t intake.Task, tag intake.Tag) (*encoder, *encodeCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	var at placement
+	if t.Piece.Shard != 0 {
+		at = p.placeLocked(t.Piece.Shard, setupNumber, t.Setup, tag)
+	} else if w := p.leastBusyLocked(tag); w != nil {
+		at = placement{w, p.streamLocked(w, setupNumber, t.Setup)}
+	}
+	if at.worker != nil {
+		at.worker.running++
+	}
+	return at.worker, at.call
+}
+
+func (p *Pool) leastBusyLocked(tag intake.Tag) (best *encoder) {
 	most := 0
 	for _, w := range p.workers {
 		if w.call.hasCached(tag) { // Returning a cached result takes no CPU time, so this worker needs no free slot.
-			best = w
-			break
+			return w
 		}
 		if unused := w.slots() - w.running; unused > most {
 			best, most = w, unused
 		}
 	}
-	if best == nil {
-		return nil, nil
-	}
-	if best.call == nil || best.call.setupNumber != setupNumber {
-		best.closeStream()
-		call, hello := newEncodeCall(p.ctx, setupNumber, setup), best.hello
+	return best
+}
+
+// streamLocked returns the stream to a worker for tasks with the given setup, and opens it if necessary.
+func (p *Pool) streamLocked(w *encoder, setupNumber int, setup []byte) *encodeCall {
+	// A worker ends a stream that has been idle for a minute, which is no reason to avoid that worker.
+	if w.call == nil || w.call.setupNumber != setupNumber || w.running == 0 && w.call.ctx.Err() != nil {
+		w.closeStream()
+		call, hello := newEncodeCall(p.ctx, setupNumber, setup), w.hello
 		p.work.Go(func() {
 			conn, err := p.dial(hello.WorkerId, hello.Address)
 			if err == nil {
@@ -190,11 +222,10 @@ func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *enc
 			}
 			call.cancel(err)
 		})
-		best.call = call
+		w.call = call
 		p.asked[hello.WorkerId] = hello.Address
 	}
-	best.running++
-	return best, best.call
+	return w.call
 }
 
 // Forget makes every worker that has received a task discard its cached results, even a worker that is no longer idle.
@@ -203,6 +234,9 @@ func (p *Pool) Forget() {
 	p.mu.Lock()
 	asked := maps.Clone(p.asked)
 	p.mu.Unlock()
+	if p.registry != nil {
+		p.registry.ForgetKept()
+	}
 
 	var calls sync.WaitGroup
 	for id, address := range asked {
@@ -236,6 +270,9 @@ func (p *Pool) Close() (notes []string) {
 		tasks += n
 	}
 	note := fmt.Sprintf("%s encoded %d of the dataset's batches", strings.Join(slices.Sorted(maps.Keys(p.done)), ", "), tasks)
+	if p.kept > 0 {
+		note += fmt.Sprintf(", and keep them in %d shards", p.kept)
+	}
 	if p.reused > 0 {
 		note += fmt.Sprintf("; %d were kept from an earlier preparation", p.reused)
 	}

@@ -48,9 +48,9 @@ func (s *Store) clearPrepared() {
 	}
 }
 
-// StoreShards replicates the shards (prepared data) of a validated job to a quorum, and records their file list in
-// op.Shards. It also reserves disk space for the job's model, and fails with a gRPC status if a quorum lacks that
-// space. Call release after proposing op.
+// StoreShards replicates the shards (prepared data) of a validated job to a quorum, except those that workers keep,
+// and records their list in op.Shards. It also reserves disk space for the job's model, and fails with a gRPC status if
+// a quorum lacks that space. Call release after proposing op.
 //
 // Storing the shards is optional. If they do not fit together with two checkpoints and the model, StoreShards adds a
 // warning to op instead.
@@ -61,7 +61,9 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	}
 	defer s.Preparing()()
 	progress.Report(ctx, "storing shards", 0, 0)
-	id, releaseShards, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)
+	cache := datacache.Dir(s.conf.Prepared)
+	kept, names := s.partition(names, cache)
+	id, releaseShards, err := s.Blobs.PutShards(ctx, names, cache.ShardPath, kept...)
 	if err == nil {
 		var releaseRoom func()
 		if err = s.replicateList(ctx, id); err == nil {

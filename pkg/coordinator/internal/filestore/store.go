@@ -9,7 +9,8 @@
 //
 //   - An upload is a set of files that a user sends with a job or for a named dataset. It is described by a file list,
 //     which is itself a stored file. The id of that list is called the data root.
-//   - A shard is a file of prepared training records. Shards can be rebuilt from the data files (shards.go).
+//   - A shard is a file of prepared training records. Shards can be rebuilt from the data files (shards.go). Shards of
+//     images stay on the workers that decoded them (kept.go).
 //   - A text is a job file, a manifest or a similar document. Texts above 32 KiB are stored like models (texts.go).
 //   - A pinned file is protected from eviction. A lease keeps a file pinned while its commit is in progress (outputs.go).
 //
@@ -83,8 +84,10 @@ type Config struct {
 	// BaseInPlace lets this node read pretrained base weights from their original location instead of from a stored
 	// copy.
 	BaseInPlace bool
-	Faults      machine.Faults
-	Log         *zap.Logger
+	// Temporary means that the cluster lasts only as long as one command, whose data files stay in place meanwhile.
+	Temporary bool
+	Faults    machine.Faults
+	Log       *zap.Logger
 
 	Read       func(func(*cluster.State)) // Read calls a function with the replicated state, which is valid only during that call.
 	Propose    func(cluster.Op) (string, error)
@@ -127,6 +130,7 @@ type User struct {
 // Store holds the files of one coordinator.
 type Store struct {
 	*node
+	keptShards
 	Room    func() float64 // Room returns the available space in bytes. The value may be up to a minute old.
 	data    *data
 	outputs *outputs

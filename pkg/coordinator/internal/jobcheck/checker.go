@@ -17,6 +17,8 @@
 // A check can take minutes, so only a few run at once, and idle workers help (package encoders). A check does not
 // commit the job. Package submissions does that for the jobs of users, and package hpsearch for the trials of a
 // hyperparameter search.
+//
+// Workers keep the shards of the images that they decode. If they lose some, a Checker decodes them again (remake.go).
 package jobcheck
 
 import (
@@ -53,6 +55,7 @@ type State interface {
 // together.
 type Workers interface {
 	Free(requiredLabels string) []*pb.Hello
+	Keepers() map[string]bool
 	Fits(*cluster.Submit) error
 	Available(ctx context.Context, requiredLabels string) *survey.Cluster
 }
@@ -90,16 +93,18 @@ type Config struct {
 
 // Checker validates the jobs that one coordinator receives, and prepares their data.
 type Checker struct {
+	pb.UnimplementedKeptShardsServer
 	Config
 	// Prepare does the work of Check. It is set to [Checker.Receive], and is a field so that tests can replace it.
 	Prepare func(context.Context, *pb.SubmitRequest) (*intake.Checked, error)
 
-	queue intake.Queue
+	queue    intake.Queue
+	remaking chan struct{} // a semaphore that Remake holds
 }
 
 // New returns a Checker.
 func New(conf Config) *Checker {
-	c := &Checker{Config: conf, queue: intake.Queue{Slots: conf.Parallel}}
+	c := &Checker{Config: conf, queue: intake.Queue{Slots: conf.Parallel}, remaking: make(chan struct{}, 1)}
 	c.Prepare = c.Receive
 	return c
 }

@@ -87,7 +87,11 @@ func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Po
 		}
 		return nil
 	}
-	return encoders.NewPool(ctx, free, c.DialWorker, c.Log)
+	pool := encoders.NewPool(ctx, free, c.DialWorker, c.Log)
+	if workers := c.Workers(); workers != nil && !c.SharedCache {
+		pool.AllowKeeping(c.Files, workers.Keepers)
+	}
+	return pool
 }
 
 // receiveSent validates a job whose files are in the blob store. dataset is the reference of the named dataset that the

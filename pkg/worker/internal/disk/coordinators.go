@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
@@ -129,6 +131,25 @@ func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload)
 // the next coordinator's copy.
 func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Reader) error) error {
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
+}
+
+// remake makes a coordinator decode a lost shard of a job again. That takes as long as it must: the coordinator gives
+// up if its work stalls, and the connection fails if the coordinator does.
+func (c coordinators) remake(ctx context.Context, job, shard string) error {
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	waiting.Go(func() {
+		for ctxtime.Sleep(ctx, time.Second) == nil {
+			progress.Advance(ctx) // Keep the watchdog from mistaking this wait for a hang.
+		}
+	})
+
+	return c.inTurn(func(to blobstore.Source) error {
+		_, err := pb.NewKeptShardsClient(to.Conn).Remake(ctx, &pb.RemakeRequest{JobKey: job, Sha256: shard})
+		return err
+	})
 }
 
 // checkStored asks the coordinators whether they still depend on this worker's copy of a file. It does so by sending a

@@ -6,7 +6,7 @@
 //	models/JOB.receipt       the leader's record of that job, in case the cluster loses it
 //	memos                    other records that the cluster may lose, see memos.go
 //	shards/                  the shards that this worker has fetched, see internal/storage/shardcache
-//	cache/                   datasets that this worker prepared itself, see internal/storage/datacache
+//	cache/                   shards that this worker decoded or prepared itself, see internal/storage/datacache
 //	sent/                    data that users uploaded with their jobs, see internal/storage/blobstore
 //	copied/                  checkpoints and models that are being downloaded from S3
 //	incoming                 another worker's training state, while it is being downloaded
@@ -18,8 +18,8 @@
 //
 // The workers of a job download its uploaded files, such as weights, in a chain. Each worker reads from the previous
 // one while that worker is still receiving the files (chain.go). Shards are fetched from a few other workers first, and
-// then from any coordinator (machines.go). The batches of a fed job, which its client streams during training, come
-// from the leader and never touch the disk (feed.go).
+// then from any coordinator (machines.go). Shards of images come from the worker that decoded them. The batches of a
+// fed job, which its client streams during training, come from the leader and never touch the disk (feed.go).
 //
 // Checkpoints are uploaded in the background (replicator.go). A finished model is uploaded to one coordinator, and
 // counts as stored once a quorum of the coordinators has it. If most of its weights are frozen, only a delta is stored,

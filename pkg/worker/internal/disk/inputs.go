@@ -95,7 +95,11 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 	}
 	return &Shards{shardcache.New(ctx, shardcache.Config{
 		List: a.Shards, Store: d.shards, From: from, Online: d.conf.Cluster.Online, Rebuild: rebuild,
-		Local: []datacache.Dir{datacache.Dir(d.conf.DataCache), datacache.Dir(d.path("cache"))},
+		Dial: func(k blobstore.KeptShard) []blobstore.Source {
+			return m.dial([]*pb.Member{{WorkerId: k.Worker, Address: k.Address}})
+		},
+		Remake: func(ctx context.Context, name string) error { return d.coordinators.remake(ctx, a.JobId, name) },
+		Local:  []datacache.Dir{datacache.Dir(d.conf.DataCache), datacache.Dir(d.path("cache"))},
 		Warn: func(advice string) {
 			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
 		},
@@ -110,7 +114,7 @@ func (s *Shards) Close() {
 
 // Server returns the gRPC service from which other machines download this worker's cached uploads and shards.
 func (d *Disk) Server() pb.FilesServer {
-	return &filesServer{blobstore.Server{Store: d.sent}, blobstore.Server{Store: d.shards}}
+	return &filesServer{blobstore.Server{Store: d.sent}, blobstore.Server{Store: d.shards, Prepared: datacache.Dir(d.path("cache"))}}
 }
 
 type filesServer struct {

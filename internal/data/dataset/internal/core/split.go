@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Split describes a set of records to read: the files that contain them, and which records of those files are selected.
@@ -24,6 +25,8 @@ type Split struct {
 	Unlabelled bool
 	// Keep lists the columns whose unparsed values are returned in Record.Kept.
 	Keep []string
+	// LocationsOnly allows a stream to leave out the content of the records.
+	LocationsOnly bool
 	// Fitted is true if the split is read from the training file, on which the preprocessing is fitted.
 	Fitted bool
 	// Refit is true if the job ends by training again on all records, including the held-out ones. See [Split.All].
@@ -57,6 +60,9 @@ type Env struct {
 	recordstore.Store
 	Threads int                // the number of threads that decode images or tokenize text
 	Decoded *imagecache.Images // images that an earlier run has already decoded, or nil
+	// Preshuffles reports whether the shards of a split will be preshuffled. It is set only while a dataset is being
+	// prepared into a cache. A format may then write the shards itself; see Table.Kept.
+	Preshuffles func(*shard.Manifest) bool
 }
 
 // NewEnv returns an environment without a cache.

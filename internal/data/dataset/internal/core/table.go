@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -21,6 +22,16 @@ type Table struct {
 	Naive       map[string]float64 // the metrics of the naive forecast, for shard.Manifest.Naive
 	Series      []shard.Series     // the name and record count of each time series, for shard.Manifest.Series
 	Warnings    []Warning          // the records' warnings, limited by a WarningLog
+	// Kept is set if workers have written the shards of a split of images. The table then holds the classes, but not
+	// the pixels.
+	Kept *Kept
+}
+
+// Kept describes shards of images that are on the workers which decoded them.
+type Kept struct {
+	Shards       []shard.Shard
+	Fingerprints []uint64            // the fingerprint of each image's pixels, in any order
+	Moments      []imagefile.Moments // the sums of each channel, over all images
 }
 
 // TableOf builds a table from the records that the format's Reader.Each yields. The last argument is a callback for

@@ -23,10 +23,7 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	p := &imagePass{ctx: ctx, o: Fitted(o, m.Fit), s: s, m: m, f: f, decoded: e.Decoded, queue: offload.NewQueue(ctx, e.Threads)}
 	defer p.queue.Close()
 	p.decoded.Begin()
-	p.classes = map[string]int{}
-	for i, name := range slices.Backward(m.Fit.Classes) {
-		p.classes[name] = i
-	}
+	p.classes = classIndexes(m)
 
 	if len(s.Keep) > 0 {
 		p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path,
@@ -53,6 +50,15 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	err := p.o.files(ctx, e, s, p.add)
 	// Prefer the queue's error, because the queued images come before the point where the walk failed.
 	return cmp.Or(p.queue.Flush(), err)
+}
+
+// classIndexes returns the label of each class name.
+func classIndexes(m *shard.Manifest) map[string]int {
+	labels := map[string]int{}
+	for i, name := range slices.Backward(m.Fit.Classes) {
+		labels[name] = i
+	}
+	return labels
 }
 
 // imagePass is one pass over the images of a split. It reads the files, decodes them in parallel through a queue, and

@@ -3,7 +3,7 @@
 //
 // The parts are first listed in parallel, without reading their images. The listing takes about 100 bytes per image,
 // and is enough to determine the classes and the splits. A second pass then reads the images in order, and package
-// offload decodes them on all cores and on idle workers.
+// offload decodes them on all cores and on idle workers. Where they can, those workers keep the shards (kept.go).
 //
 // Format idx and the image columns of tables also use this package's options and encoders.
 package images

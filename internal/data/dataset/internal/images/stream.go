@@ -15,11 +15,6 @@ func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if len(s.Keep) > 0 {
 		return o.each(ctx, e, s, m, f)
 	}
-	shards := recordstore.Cached(ctx, e.Parsed, m)
-	if shards == nil {
-		return o.each(ctx, e, s, m, f)
-	}
-	defer shards.Close() // Ignore the error: the shards were only read.
 	var records []core.Record
 	err := Fitted(o, m.Fit).files(ctx, e, s, func(file File) error {
 		records = append(records, core.Record{Number: file.number, File: file.place()})
@@ -28,6 +23,18 @@ func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if err != nil || int64(len(records)) != m.Records {
 		return o.each(ctx, e, s, m, f)
 	}
+	if s.LocationsOnly {
+		for i := 0; i < len(records) && err == nil; i++ {
+			err = f(&records[i])
+		}
+		return err
+	}
+
+	shards := recordstore.Cached(ctx, e.Parsed, m)
+	if shards == nil {
+		return o.each(ctx, e, s, m, f)
+	}
+	defer shards.Close() // Ignore the error: the shards were only read.
 	return core.EachStored(ctx, m, shards, func(r *core.Record) error {
 		place := records[r.Number]
 		r.Number, r.File = place.Number, place.File

@@ -1,0 +1,123 @@
+package filestore
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/cluster"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+)
+
+// Shards of images stay on the workers that decoded them. A job's list of shards names the worker for each of these
+// kept shards, and only the list is replicated. The job is durable all the same, because every coordinator has its
+// upload, and can decode a lost shard again (see jobcheck.Checker.Remake).
+//
+// A coordinator gets a kept shard if it decodes the shard again, or if the job has no upload (see data.copyKept). Such
+// a copy is only a cache, so it may be evicted at any time.
+
+// maxKept limits the memory of keptShards. It is enough for 16 TB of shards.
+const maxKept = 1 << 18
+
+// keptShards remembers which workers have decoded which shards for this node. It is not stored, so after a restart a
+// new job has its images decoded again.
+type keptShards struct {
+	mu     sync.Mutex // guards byName
+	byName map[string]blobstore.KeptShard
+}
+
+// NoteKept records that a worker has decoded a shard and keeps it.
+func (k *keptShards) NoteKept(s blobstore.KeptShard) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.byName == nil || len(k.byName) >= maxKept {
+		k.byName = map[string]blobstore.KeptShard{}
+	}
+	k.byName[s.SHA256] = s
+}
+
+// ForgetKept keeps later jobs from using any of the kept shards.
+func (k *keptShards) ForgetKept() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.byName = nil
+}
+
+// partition separates the shards that workers keep from the others. A shard that is in the given cache counts as one
+// of the others.
+func (k *keptShards) partition(names []string, cache datacache.Dir) (kept []blobstore.KeptShard, others []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if s, ok := k.byName[name]; ok && !cache.HasShards([]string{name}) {
+			kept = append(kept, s)
+		} else {
+			others = append(others, name)
+		}
+	}
+	return kept, others
+}
+
+// AreKept reports whether workers have decoded all of these shards, and each is on a live worker or on this node.
+func (s *Store) AreKept(names []string) bool {
+	live := map[string]bool{}
+	if workers := s.conf.Workers(); workers != nil {
+		for _, w := range workers.Sample(math.MaxInt, "") {
+			live[w.Worker] = true
+		}
+	}
+	kept, others := s.partition(names, "")
+	return len(others) == 0 && !slices.ContainsFunc(kept, func(k blobstore.KeptShard) bool { return !live[k.Worker] && !s.Blobs.HasFile(k.File) })
+}
+
+// LostWith returns the kept shards of a job that this node should decode again, now that a worker cannot find the one
+// with the given name. The result is empty if this node has that shard.
+//
+// Each repair has to go through all data files, so there should be few repairs. The first one covers all shards of the
+// same worker. If there is another loss, the second one covers all remaining shards.
+func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost []blobstore.File, err error) {
+	list, err := s.Blobs.FetchList(ctx, j.Shards, s.sources(nil), 0)
+	if err != nil {
+		return nil, err
+	}
+	has := func(k blobstore.KeptShard) bool { return s.Blobs.HasFile(k.File) }
+	i := slices.IndexFunc(list.Kept, func(k blobstore.KeptShard) bool { return k.SHA256 == name })
+	if i < 0 || has(list.Kept[i]) {
+		return nil, nil
+	}
+
+	isRepeated := slices.ContainsFunc(list.Kept, has)
+	for _, k := range list.Kept {
+		if !has(k) && (isRepeated || k.Worker == list.Kept[i].Worker) {
+			lost = append(lost, k.File)
+		}
+	}
+	return lost, nil
+}
+
+// copyKept fetches the kept shards of a job from the workers. It is called for a job that reads its files
+// in place. Such a job must not depend on those files, because they may change or exist on one machine only.
+//
+// All workers send at once, so that each of them gives up only a small part of its link while it trains.
+func (d *data) copyKept(ctx context.Context, n need) error {
+	list, err := d.Blobs.FetchList(ctx, n.root, nil, 0)
+	if err != nil {
+		return err
+	}
+	byWorker := map[[2]string][]blobstore.File{}
+	for _, k := range list.Kept {
+		worker := [2]string{k.Worker, k.Address}
+		byWorker[worker] = append(byWorker[worker], k.File)
+	}
+
+	var g errgroup.Group
+	for worker, files := range byWorker {
+		from := d.sources(append([]cluster.Member{{Worker: worker[0], Address: worker[1]}}, n.workers...))
+		g.Go(func() error { return d.Blobs.FetchFiles(ctx, d.Blobs.Missing(files), from) })
+	}
+	return g.Wait()
+}
