@@ -131,6 +131,18 @@ func TestGainsIncludeStartAndDelivery(t *testing.T) {
 	}
 }
 
+func TestOnlyTheDeltaIsDelivered(t *testing.T) {
+	c, profiles := simulated(t, "0.11", 0)
+	c.DeltaBytes = 1e6
+	all, err := c.simulate(profiles, timing{ModelBytes: 20e6}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if onLink := all[1].ends - all[0].ends; math.Abs(onLink-21) > 0.1 {
+		t.Errorf("the link takes %g s, want 20 s for the pretrained model and 1 s for the delta", onLink)
+	}
+}
+
 // An epoch computes for 100 s, and its shards need 300 s of the coordinator's link.
 func TestWorkersWaitForShards(t *testing.T) {
 	for version, want := range map[string]float64{"0.10": 200 + 50, "0.11": 200} {

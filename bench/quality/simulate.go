@@ -30,6 +30,9 @@ type subject struct {
 type comparison struct {
 	subject
 	Title string `json:"title"`
+	// DeltaBytes is the size of the trained weights, if most weights are frozen. The workers then deliver only those,
+	// because the coordinator has the pretrained model. It is 0 if they deliver the whole model.
+	DeltaBytes float64 `json:"delta_bytes,omitempty"`
 	// Rows holds the job without a plan, followed by its plan for each version and cluster.
 	Rows   []planRow `json:"rows"`
 	Commit string    `json:"commit"`
@@ -87,6 +90,9 @@ func (s size) clusters() (all []target) {
 // setup of each row of the comparison.
 func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, setups []bench.Setup, err error) {
 	c = comparison{subject: subject{p.key(), p.cores}, Title: p.title, Commit: m.commit}
+	if plan := p.one.Plan; 2*plan.Trained() <= plan.Parameters() {
+		c.DeltaBytes = 4 * float64(plan.Trained())
+	}
 	add := func(version string, to target, j *prepare.Job) {
 		row, s := p.describe(j), setupOf(j, machinesOf(j), p.cores, version)
 		row.Version, row.Machines, row.BitsPerSecond, row.Kind = version, max(to.machines, 1), to.rate, kindOfStep(s)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (c comparison) simulate(profiles []storedProfile, local timing, spread floa
 			continue
 		}
 		link := cost.Link{BitsPerSecond: r.BitsPerSecond, Latency: job.DefaultLatency}
-		o := outcome{planRow: r, workers: p.Workers, ends: r.startAndDelivery(local, p.Workers, c.Cores, link)}
+		o := outcome{planRow: r, workers: p.Workers, ends: c.startAndDelivery(r, local, p.Workers, link)}
 		if o.Simulation, err = p.Simulate(r.Length, link, spread); err != nil {
 			return nil, err
 		}
@@ -61,20 +62,22 @@ func (c comparison) simulate(profiles []storedProfile, local timing, spread floa
 
 // startAndDelivery extrapolates the time before and after the training from local, which was measured on two cores
 // without a link.
-func (r planRow) startAndDelivery(local timing, workers, cores int, link cost.Link) float64 {
+func (c comparison) startAndDelivery(r planRow, local timing, workers int, link cost.Link) float64 {
 	// Encoding the data uses all cores. Hashing and storing the pretrained model uses only one core. Its time per byte
 	// was measured by submitting the LoRA job, whose data are too small to affect that measurement.
 	const timedCores, secondsPerModelByte = 2, 2.7e-9
-	encoding := float64(local.DataFactor*local.Submit) * timedCores / float64(cores)
+	encoding := float64(local.DataFactor*local.Submit) * timedCores / float64(c.Cores)
 	serial := float64(secondsPerModelByte*local.ModelBytes) + local.Start + local.Delivery
 	if r.Machines == 1 {
 		return encoding + serial
 	}
 
 	// Idle workers encode the records, and send them to the coordinator over its link. The workers then form a chain
-	// that forwards the pretrained model while it arrives, so its time counts once. The trained model is as large.
+	// that forwards the pretrained model while it arrives, so its time counts once. The trained model is as large,
+	// unless only its delta is delivered.
 	encoding = max(encoding, (r.EpochBytes+r.HeldOutBytes)/(goodput*link.BitsPerSecond/8))
-	return encoding + serial + cost.Job{FirstBytes: 2*local.ModelBytes + r.FirstBytes}.Start(workers, link)
+	delivered := cmp.Or(c.DeltaBytes, local.ModelBytes)
+	return encoding + serial + cost.Job{FirstBytes: local.ModelBytes + r.FirstBytes + delivered}.Start(workers, link)
 }
 
 // waitForShards returns the time in which the workers wait for records, because the coordinator's link cannot send them
