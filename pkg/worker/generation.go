@@ -96,12 +96,12 @@ type generation struct {
 // When the job is done or a mismatch has been found, run stays in the ring until softStop is cancelled, so that slower
 // neighbors can finish their last all-reduce.
 func (g *generation) run(hardStop, softStop context.Context) error {
-	stopReading := g.readAhead(softStop)
+	endReading := g.readAhead(softStop)
 	g.reporter.work.pause()
 	connected := g.tcp.connecting(g.task.job)
 	r, leave, err := g.connect(softStop, g.assignment, g.rank)
 	connected()
-	stopReading()
+	endReading(err == nil)
 	g.reporter.work.resume()
 	if err != nil {
 		return broken(g.members, err)
@@ -128,16 +128,26 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 
 // readAhead starts downloading the first shards of a new job, so that they arrive while the ranks are still connecting.
 // It does so by opening a temporary batch loader. The returned function closes that loader, but downloads that have
-// started continue.
-func (g *generation) readAhead(ctx context.Context) (stop func()) {
+// started continue. Its argument is true if the ring has connected.
+//
+// If the job balances its load, every rank needs the shards of all lanes for the first step. The returned function then
+// waits for this rank's own shards. Once the ranks have compared their states, each can therefore fetch the other shards
+// from their ranks, and the coordinator sends the dataset once instead of once for each rank.
+func (g *generation) readAhead(ctx context.Context) (end func(connected bool)) {
 	if g.task.begin == nil || g.task.feed != nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
-		return func() {}
+		return func(bool) {}
 	}
+	// Ignore all errors here: training will read the data again and report them.
 	first, err := g.task.train(ctx, g.lanes(), position{})
 	if err != nil {
-		return func() {} // Ignore the error: training will open the data again and report it.
+		return func(bool) {}
 	}
-	return first.Close
+	return func(connected bool) {
+		if connected && g.task.movable != nil {
+			_, _ = first.Next(ctx)
+		}
+		first.Close()
+	}
 }
 
 func (g *generation) work(hardStop, softStop context.Context) error {

@@ -73,8 +73,8 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 }
 
 // sources returns the machines in the order in which to ask them for a file: a few workers, then the coordinators, and
-// then the remaining workers. first is the maximum number of workers that precede the coordinators. The workers that
-// compute one of the given lanes are likely to have the file, so they come before the other workers.
+// then the remaining workers. The workers that compute one of the given lanes are likely to have the file, so all of
+// them come first. Other workers precede the coordinators only until there are as many as the first argument says.
 //
 // Workers that accept no incoming connections always come after the coordinators, because a coordinator might have to
 // relay their traffic anyway.
@@ -96,7 +96,7 @@ func (m *machines) sources(first int, lanes ...int32) []blobstore.Source {
 		}
 	}
 	peers, n := append(likely, others...), 0
-	for n < min(first, len(peers)) && peers[n].Origin == "" {
+	for n < min(max(first, len(likely)), len(peers)) && peers[n].Origin == "" {
 		n++
 	}
 	return m.dialLocked(slices.Concat(peers[:n], coordinators, peers[n:]))

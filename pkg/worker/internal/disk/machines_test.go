@@ -41,14 +41,14 @@ func TestTheWorkerOfALaneIsAskedFirst(t *testing.T) {
 		{[]int32{31}, nil},
 		{[]int32{17}, []string{"17"}},
 		{[]int32{5, 31, 17, 5}, []string{"17", "5"}},
-		{[]int32{1, 2, 3, 4, 5, 6}, nil},
+		{[]int32{1, 2, 3, 4, 5, 6}, []string{"1", "2", "3", "4", "5", "6"}},
 	} {
 		var order []string
 		for _, s := range m.sources(firstPeers, c.lanes...) {
 			order = append(order, s.Address)
 		}
-		// Whatever the lanes, every other machine is asked once, and the coordinator after only a few workers.
-		if len(order) != workers || order[firstPeers] != "coordinator" || order[workers-1] != "31" || slices.Contains(order, "0") {
+		// Whatever the lanes, every other machine is asked once, and the coordinator right after the likely ones or a few others.
+		if len(order) != workers || order[max(firstPeers, len(c.first))] != "coordinator" || order[workers-1] != "31" || slices.Contains(order, "0") {
 			t.Errorf("lanes %v: %v", c.lanes, order)
 		}
 		if first := slices.Sorted(slices.Values(order[:len(c.first)])); !slices.Equal(first, c.first) {
