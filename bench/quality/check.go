@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
@@ -123,7 +122,7 @@ func simulateTwo(ctx context.Context, j *prepare.Job, bitsPerSecond, spread floa
 	var twins errgroup.Group
 	for i := range profiles {
 		twins.Go(func() (err error) {
-			profiles[i], err = bench.Measure(ctx, setupOf(j, checkedWorkers, 1, defaults.Newest.Release()), profiledSteps)
+			profiles[i], err = bench.Measure(ctx, setupOf(j, checkedWorkers, 1), profiledSteps)
 			return err
 		})
 	}

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // daemons holds the coordinator and worker processes on a test bed. They use TLS, and only the coordinator's machine
@@ -100,4 +102,36 @@ func (d *daemons) start(ctx context.Context, host int, args ...string) error {
 // client returns a lockstep client command that runs on the coordinator's machine, with the user's certificate.
 func (d *daemons) client(ctx context.Context, args ...string) *exec.Cmd {
 	return d.command(ctx, d.workers(), "me", append(args, "--coordinators", d.address(d.workers())+port)...)
+}
+
+// submit submits a job for all workers, and returns its id. It uploads the files, because the workers would otherwise
+// read them from the disk that all machines of the test bed share.
+func (d *daemons) submit(ctx context.Context, j *prepare.Job) (id string, err error) {
+	if err := os.WriteFile(d.path("job.yaml"), j.Spec.Canonical(), 0o644); err != nil {
+		return "", err
+	}
+	out, err := output(d.client(ctx, "submit", d.path("job.yaml"), "--data-root", j.Root, "--upload", "always", "--json",
+		"--set", fmt.Sprint("workers.min=", d.workers())))
+	if err != nil {
+		return "", err
+	}
+	var submitted struct{ Job string }
+	err = json.Unmarshal(out, &submitted)
+	return submitted.Job, err
+}
+
+// await waits until a job has succeeded, and returns the SHA-256 of its model.
+func (d *daemons) await(ctx context.Context, id string) (sha256 string, err error) {
+	out, err := output(d.client(ctx, "watch", id, "--json", "--reconnect-timeout", "1m"))
+	if err != nil {
+		return "", err
+	}
+	var last struct {
+		Job struct {
+			SHA256 string `json:"weights_sha256"`
+		}
+	}
+	out = bytes.TrimSpace(out)
+	err = json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &last)
+	return last.Job.SHA256, err
 }

@@ -37,10 +37,11 @@ const (
 // writeData writes the texts, the photos, the chats and the language model into the folder of the datasets.
 func (o options) writeData(context.Context) error {
 	random, splits := rand.New(rand.NewPCG(1, 1)), filepath.Join(o.data, "splits")
+	tinyLlama := randommodel.Llama{Vocabulary: 32000, Width: 2048, Inner: 5632, Layers: 22, Heads: 32, KVHeads: 4}
 	return errors.Join(
 		writeTexts(random, filepath.Join(o.data, "ag-news/test.csv"), filepath.Join(splits, "long-texts/texts.csv")),
-		writePhotos(random, filepath.Join(splits, "photos/train")),
-		writeChats(random, filepath.Join(splits, "chats")),
+		writePhotos(random, filepath.Join(splits, "photos/train"), photoNames, photoClasses),
+		writeChats(random, filepath.Join(splits, "chats"), chats, tinyLlama),
 	)
 }
 
@@ -76,33 +77,41 @@ func writeTexts(random *rand.Rand, news, file string) error {
 	return errors.Join(csv.NewWriter(&table).WriteAll(rows), writeFile(file, table.Bytes()))
 }
 
-// writePhotos writes one JPEG file of waves and noise for each class, and gives it many names with hard links.
-func writePhotos(random *rand.Rand, dir string) error {
+// writePhotos writes JPEG files of waves and noise, with a folder for each class. Only the given number of them are
+// distinct, and the other names are hard links.
+func writePhotos(random *rand.Rand, dir string, names, distinct int) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
+	distinct /= photoClasses
 	for class := range photoClasses {
-		photo := image.NewRGBA(image.Rect(0, 0, photoWidth, photoHeight))
-		for i := range photo.Pix {
+		// The distinct photos of a class are cut from one scene, each one row further down.
+		scene := image.NewRGBA(image.Rect(0, 0, photoWidth, photoHeight+distinct-1))
+		for i := range scene.Pix {
 			x, y, channel := i/4%photoWidth, i/4/photoWidth, i%4
-			photo.Pix[i] = uint8(112 + float64(90*math.Sin(float64(x*(class+1)+y*(channel+1))/60)) + float64(32*random.Float64()))
+			scene.Pix[i] = uint8(112 + float64(90*math.Sin(float64(x*(class+1)+y*(channel+1))/60)) + float64(32*random.Float64()))
 		}
 
-		var file bytes.Buffer
 		name := func(i int) string { return filepath.Join(dir, fmt.Sprint("class", class), fmt.Sprint(i, ".jpg")) }
-		err := errors.Join(jpeg.Encode(&file, photo, &jpeg.Options{Quality: 90}), writeFile(name(0), file.Bytes()))
-		for i := 1; i < photoNames/photoClasses && err == nil; i++ {
-			err = os.Link(name(0), name(i))
-		}
-		if err != nil {
-			return err
+		for i := range names / photoClasses {
+			var err error
+			if i < distinct {
+				var file bytes.Buffer
+				photo := scene.SubImage(image.Rect(0, i, photoWidth, i+photoHeight))
+				err = errors.Join(jpeg.Encode(&file, photo, &jpeg.Options{Quality: 90}), writeFile(name(i), file.Bytes()))
+			} else {
+				err = os.Link(name(0), name(i))
+			}
+			if err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// writeChats writes chats of random words, and a model with random weights and the shape of TinyLlama 1.1B.
-func writeChats(random *rand.Rand, dir string) error {
+// writeChats writes chats of random words, and a model with random weights and the given shape.
+func writeChats(random *rand.Rand, dir string, chats int, model randommodel.Llama) error {
 	message := func() string {
 		words := make([]string, randomLength(random, tokensPerMessage))
 		for i := range words {
@@ -115,7 +124,6 @@ func writeChats(random *rand.Rand, dir string) error {
 		lines = fmt.Appendf(lines, `{"messages": [{"role": "user", "content": %q}, {"role": "assistant", "content": %q}]}`+"\n", message(), message())
 	}
 
-	model := randommodel.Llama{Vocabulary: 32000, Width: 2048, Inner: 5632, Layers: 22, Heads: 32, KVHeads: 4}
 	return errors.Join(
 		writeFile(filepath.Join(dir, "chats.jsonl"), lines),
 		writeFile(filepath.Join(dir, "model/chat_template.jinja"), []byte(chatTemplate)),

@@ -9,6 +9,7 @@
 //	quality plans     plans the jobs for the simulated clusters
 //	quality profile   measures a step of the jobs and of their plans
 //	quality check     compares the simulation with two real workers; needs root
+//	quality traffic   compares the simulated bytes on the coordinator's link with real ones; needs root
 //	quality ends      times job startup and model delivery on an emulated cluster; needs root
 //	quality compare   times steps on an emulated cluster, against DistributedDataParallel; needs root
 //	quality report    simulates the profiled jobs on their clusters, and prints the tables
@@ -57,7 +58,7 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
 	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulated plans are kept")
-	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large and night jobs; plans and profile take several, such as 0.10,0.11")
+	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large and night jobs; plans and profile take several, such as 0.11,0.12")
 	flag.IntVar(&o.steps, "steps", 3, "profile: the number of timed steps after the first")
 	flag.StringVar(&o.profiles, "profiles", "bench/results/profiles.jsonl", "file in which the measured steps are kept")
 	flag.Float64Var(&o.spread, "spread", -1, "check and report: the relative standard deviation of a rank's time; if negative, that of the kept checks")
@@ -80,11 +81,11 @@ func main() {
 	each := func(measure func(*matrix, context.Context, plans)) func(context.Context) error {
 		return func(ctx context.Context) error { return o.measureAll(ctx, measure) }
 	}
-	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report, "data": o.writeData,
+	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report, "data": o.writeData, "traffic": o.checkTraffic,
 		"plans": each((*matrix).storePlans), "profile": each((*matrix).profile), "check": each((*matrix).check), "ends": each((*matrix).ends), "compare": each((*matrix).compare)}
 	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | data | plans | profile | check | ends | compare | report")
+		log.Fatal("usage: quality [flags] train | data | plans | profile | check | traffic | ends | compare | report")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)
@@ -101,8 +102,11 @@ func selected(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
 }
 
+// newestVersion returns the last of the versions that the flag lists.
+func (o options) newestVersion() string { return o.version[strings.LastIndex(o.version, ",")+1:] }
+
 func (o options) chosenSize() (size, error) {
-	newest := o.version[strings.LastIndex(o.version, ",")+1:]
+	newest := o.newestVersion()
 	for _, s := range append(sizes(), largeSize(newest, o.cores), nightSize(newest)) {
 		if s.name == o.size {
 			return s, nil

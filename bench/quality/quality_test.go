@@ -101,24 +101,28 @@ func simulated(t *testing.T, version string, epochBytes float64) (comparison, []
 	return c, profiles
 }
 
+// measured returns timings that hold the given start and delivery of the simulated task.
+func measured(local timing) *timings {
+	local.cell = cell{Job: "q", Program: localEnds, Workers: 1}
+	return &timings{all: []timing{local}}
+}
+
 func TestGainsIncludeStartAndDelivery(t *testing.T) {
 	c, profiles := simulated(t, "0.11", 0)
-	var kept timings
-	if writeReport(io.Discard, []comparison{c}, profiles, &kept, 0) == nil {
+	if writeReport(io.Discard, []comparison{c}, profiles, &timings{}, 0) == nil {
 		t.Error("a plan has a gain without its start and delivery")
 	}
-	local := timing{cell: cell{Job: "q", Program: localEnds, Workers: 1}, Submit: 1, DataFactor: 10, Start: 20, Delivery: 30, ModelBytes: 20e6}
-	kept.put(local)
-	if writeReport(io.Discard, []comparison{c}, profiles[1:], &kept, 0) == nil {
+	kept := measured(timing{Submit: 1, DataFactor: 10, Start: 20, Delivery: 30, ModelBytes: 20e6})
+	if writeReport(io.Discard, []comparison{c}, profiles[1:], kept, 0) == nil {
 		t.Error("a plan has a gain without the profile of one machine")
 	}
 
 	// Both take 60 s to start and deliver, and the cluster sends the model twice at 1 MB/s.
 	var page bytes.Buffer
-	if err := writeReport(&page, []comparison{c}, profiles, &kept, 0); err != nil || !strings.Contains(page.String(), "| 100.1 | 400 | **6.15** |") {
+	if err := writeReport(&page, []comparison{c}, profiles, kept, 0); err != nil || !strings.Contains(page.String(), "| 100.0 | 400 | **6.15** |") {
 		t.Errorf("got\n%s%v", &page, err)
 	}
-	all, err := c.simulate(profiles, local, 0)
+	all, err := c.simulate(profiles, kept, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,24 +135,48 @@ func TestGainsIncludeStartAndDelivery(t *testing.T) {
 	}
 }
 
-func TestOnlyTheDeltaIsDelivered(t *testing.T) {
-	c, profiles := simulated(t, "0.11", 0)
-	c.DeltaBytes = 1e6
-	all, err := c.simulate(profiles, timing{ModelBytes: 20e6}, 0)
-	if err != nil {
-		t.Fatal(err)
+// The link carries 1 MB/s, and an epoch computes for 100 s on eight workers.
+func TestTimeOnTheCoordinatorsLink(t *testing.T) {
+	photos := func(c *comparison) {
+		c.Format, c.InputBytes = "images", 100e6
+		c.Rows[1].EpochBytes, c.Rows[1].FirstBytes = 300e6, 16e6
 	}
-	if onLink := all[1].ends - all[0].ends; math.Abs(onLink-21) > 0.1 {
-		t.Errorf("the link takes %g s, want 20 s for the pretrained model and 1 s for the delta", onLink)
+	for _, test := range []struct {
+		name, version string
+		change        func(*comparison)
+		local         timing
+		ends, data    float64
+	}{
+		{"only the delta is delivered", "0.11", func(c *comparison) { c.DeltaBytes = 1e6 }, timing{ModelBytes: 20e6}, 20 + 1, 0},
+		{"the model is stored while it arrives", "0.11", func(*comparison) {}, timing{ModelBytes: 20e6, Start: 5, Download: 3}, 17 + 20, 0},
+		{"photos return to the coordinator", "0.11", photos, timing{}, 300 + 16, 284 - 100},
+		{"workers keep photos", "0.12", photos, timing{}, 100 + 8, 0},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c, profiles := simulated(t, test.version, 0)
+			test.change(&c)
+			all, err := c.simulate(profiles, measured(test.local), 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if ends := all[1].ends - all[0].ends; math.Abs(ends-test.ends) > 0.1 {
+				t.Errorf("the link adds %g s to start and delivery, want %g s", ends, test.ends)
+			}
+			if math.Abs(all[1].data-test.data) > 0.1 {
+				t.Errorf("the workers wait %g s for shards, want %g s", all[1].data, test.data)
+			}
+		})
 	}
 }
 
-// An epoch computes for 100 s, and its shards need 300 s of the coordinator's link.
-func TestWorkersWaitForShards(t *testing.T) {
-	for version, want := range map[string]float64{"0.10": 200 + 50, "0.11": 200} {
-		c, profiles := simulated(t, version, 300e6)
-		if all, err := c.simulate(profiles, timing{}, 0); err != nil || all[0].data != 0 || math.Abs(all[1].data-want) > 1e-3 {
-			t.Errorf("version %s: %+v, %v; want %g s", version, all, err, want)
+func TestEachReleaseHasItsOwnStartAndDelivery(t *testing.T) {
+	var kept timings
+	for i, release := range []string{"0.11", "0.12"} {
+		kept.put(timing{cell: cell{Job: "q", Program: localEnds, Workers: 1, Release: release}, Start: float64(i)})
+	}
+	for release, want := range map[string]float64{"0.11": 0, "0.12": 1, "": 1} {
+		if got, found := kept.localEnds("q", release); !found || got.Start != want {
+			t.Errorf("release %q starts in %g s, want %g s", release, got.Start, want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
-	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // The test bed runs in slow motion, and its links are slowed to match. Only the training steps use all cores of a real
@@ -23,9 +21,16 @@ import (
 //	| submit | start, as on one core | steps, as on all cores | delivery, as on one core |
 //	  none    ^ queued                ^ every worker computes  ^ every worker has committed the last step
 
+// downloadedFraction is the fraction of a pretrained model after which its download counts as complete. A few bytes
+// travel before the polling begins.
+const downloadedFraction = 0.98
+
 // run holds the timestamps and counters of one short job on the emulated cluster.
 type run struct {
 	submitted, queued, computing, committed, succeeded time.Time
+	// downloaded is the time at which the coordinator had sent the pretrained model, whose size is modelBytes.
+	downloaded time.Time
+	modelBytes float64
 
 	// sent[w][n] is the number of bytes that worker w had sent when it committed step n, or 0 if polling missed that
 	// step.
@@ -37,25 +42,26 @@ type run struct {
 func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *timing) error {
 	d, err := startDaemons(ctx, b, program)
 	if err == nil {
-		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.short.Spec.Canonical(), 0o644), b.slowLinks(1))
+		err = b.slowLinks(1)
 	}
 	if err != nil {
 		return err
 	}
-	r := &run{submitted: time.Now()}
-	out, err := output(d.client(ctx, "submit", b.path("job.yaml"), "--data-root", s.short.Root, "--json", "--set", fmt.Sprint("workers.min=", b.workers())))
+	r := &run{}
+	if r.modelBytes, err = modelBytes(s.short); err != nil {
+		return err
+	}
+
+	r.submitted = time.Now()
+	id, err := d.submit(ctx, s.short)
 	r.queued = time.Now()
-	if err != nil {
+	if err = errors.Join(err, b.throttle()); err != nil {
 		return err
 	}
-	var submitted struct{ Job string }
-	if err := errors.Join(b.throttle(), json.Unmarshal(out, &submitted)); err != nil {
+	if err := r.watch(ctx, d, id, s); err != nil {
 		return err
 	}
-	if err := r.watch(ctx, d, submitted.Job, s); err != nil {
-		return err
-	}
-	if _, err := output(d.client(ctx, "trace", submitted.Job, "--out", b.path("trace.json"))); err != nil {
+	if _, err := output(d.client(ctx, "trace", id, "--out", b.path("trace.json"))); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(b.path("trace.json"))
@@ -69,25 +75,11 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	if err := r.measure(tr, s, b.dilation(1), t); err != nil || t.Program != localEnds {
 		return err
 	}
-	return r.measureParts(s.short, t)
-}
 
-// measureParts adds to t the parts from which the start and delivery on a cluster are extrapolated.
-func (r *run) measureParts(j *prepare.Job, t *timing) error {
-	t.Submit = r.queued.Sub(r.submitted).Seconds()
+	// These are the parts from which the start and delivery on a cluster are extrapolated.
+	t.Submit, t.ModelBytes = r.queued.Sub(r.submitted).Seconds(), r.modelBytes
 	t.Start -= t.Submit
-
-	files, err := prepare.ModelFiles(j.Spec, j.Root)
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		info, err := os.Stat(file)
-		if err != nil {
-			return err
-		}
-		t.ModelBytes += float64(info.Size())
-	}
+	t.Download = max(r.downloaded.Sub(r.queued).Seconds(), 0)
 	return nil
 }
 
@@ -96,21 +88,10 @@ func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) erro
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
 	go func() { polled <- r.poll(watching, d, s.short.Spec.Steps, s.cores) }()
-	out, err := output(d.client(ctx, "watch", job, "--json", "--reconnect-timeout", "1m"))
-	r.succeeded = time.Now()
+	sha256, err := d.await(ctx, job)
+	r.sha256, r.succeeded = sha256, time.Now()
 	ended()
-	if err = errors.Join(err, <-polled); err != nil {
-		return err
-	}
-	var last struct {
-		Job struct {
-			SHA256 string `json:"weights_sha256"`
-		}
-	}
-	out = bytes.TrimSpace(out)
-	err = json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &last)
-	r.sha256 = last.Job.SHA256
-	return err
+	return errors.Join(err, <-polled)
 }
 
 // poll follows the workers' audit logs until every worker has committed the given number of steps. It sets the link
@@ -120,8 +101,15 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 	for range sizes {
 		r.sent = append(r.sent, make([]float64, steps+1))
 	}
+	coordinator := d.pids[d.workers()]
+	before, _, err := netns.Counters(coordinator)
 	for last := false; err == nil && !last; time.Sleep(10 * time.Millisecond) {
 		last = ctx.Err() != nil
+		// If the counter cannot be read, it counts as 0, and the coordinator's death fails the run anyway.
+		if sent, _, _ := netns.Counters(coordinator); r.downloaded.IsZero() && sent-before >= downloadedFraction*r.modelBytes {
+			r.downloaded = time.Now()
+		}
+
 		computing, committed := true, true
 		for w := range sizes {
 			if info, missing := os.Stat(d.audit(w)); missing == nil && info.Size() > sizes[w] {

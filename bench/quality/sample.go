@@ -54,10 +54,10 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job
 	return s, s.countTokens(ctx, steps)
 }
 
-// shortened returns the job setting that reduces a test or validation split to 64 records. It returns nil if the split
-// is missing or already that small.
+// shortened returns the job setting that reduces a test or validation split to a few records. It returns nil if the
+// split is missing or already that small.
 func shortened(path string, files dataset.Files, split *prepare.Split) []job.Setting {
-	const records = 64
+	const records = 4
 	switch {
 	case split == nil || split.Manifest.Records <= records:
 		return nil

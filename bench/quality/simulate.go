@@ -6,15 +6,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"log"
+	"maps"
 	"math"
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 )
 
 // memoryPerCore is the memory of a simulated machine, in bytes for each of its cores.
@@ -33,6 +36,9 @@ type comparison struct {
 	// DeltaBytes is the size of the trained weights, if most weights are frozen. The workers then deliver only those,
 	// because the coordinator has the pretrained model. It is 0 if they deliver the whole model.
 	DeltaBytes float64 `json:"delta_bytes,omitempty"`
+	// InputBytes is the size of the data files, and Format is the job's data.format.
+	InputBytes float64 `json:"input_bytes,omitempty"`
+	Format     string  `json:"format"`
 	// Rows holds the job without a plan, followed by its plan for each version and cluster.
 	Rows   []planRow `json:"rows"`
 	Commit string    `json:"commit"`
@@ -89,12 +95,12 @@ func (s size) clusters() (all []target) {
 // compareVersions plans the task for each cluster with each of the versions that the flag lists. It also returns the
 // setup of each row of the comparison.
 func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, setups []bench.Setup, err error) {
-	c = comparison{subject: subject{p.key(), p.cores}, Title: p.title, Commit: m.commit}
-	if plan := p.one.Plan; 2*plan.Trained() <= plan.Parameters() {
-		c.DeltaBytes = 4 * float64(plan.Trained())
+	if c, err = p.newComparison(ctx, p.one); err != nil {
+		return c, nil, err
 	}
+	c.subject, c.Commit = subject{p.key(), p.cores}, m.commit
 	add := func(version string, to target, j *prepare.Job) {
-		row, s := p.describe(j), setupOf(j, machinesOf(j), p.cores, version)
+		row, s := p.describe(j), setupOf(j, machinesOf(j), p.cores)
 		row.Version, row.Machines, row.BitsPerSecond, row.Kind = version, max(to.machines, 1), to.rate, kindOfStep(s)
 		c.Rows, setups = append(c.Rows, row), append(setups, s)
 		log.Printf("%s, version %q, %.0f Gbit/s: %s; %s", p.title, version, to.rate/1e9, row.Plan, row.Kind)
@@ -115,21 +121,48 @@ func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, se
 	return c, setups, nil
 }
 
-// before011 reports whether a version is older than 0.11. The simulation gives each version the workers of its release.
-func before011(version string) bool {
-	i := slices.Index(defaults.Releases(), version)
-	return 0 <= i && i < slices.Index(defaults.Releases(), "0.11")
+// newComparison returns a comparison without rows, which holds the sizes that all plans of the task share. j is one of
+// those plans.
+func (t task) newComparison(ctx context.Context, j *prepare.Job) (comparison, error) {
+	c := comparison{Title: t.title, Format: j.Spec.Data.Format}
+	if 2*j.Plan.Trained() <= j.Plan.Parameters() {
+		c.DeltaBytes = 4 * float64(j.Plan.Trained())
+	}
+
+	files, err := jobfile.LocalFiles(ctx, j.Spec, j.Root)
+	if err != nil {
+		return c, err
+	}
+	bytes, err := sizeOf(slices.Values(files.Paths()))
+	c.InputBytes = t.dataFactor() * bytes
+	return c, err
 }
 
-// setupOf returns the setup of a job on workers of the given release.
-func setupOf(j *prepare.Job, workers, cores int, release string) bench.Setup {
+// modelBytes returns the size of the files of a job's pretrained model.
+func modelBytes(j *prepare.Job) (float64, error) {
+	files, err := prepare.ModelFiles(j.Spec, j.Root)
+	if err != nil {
+		return 0, err
+	}
+	return sizeOf(maps.Values(files))
+}
+
+func sizeOf(files iter.Seq[string]) (bytes float64, err error) {
+	for file := range files {
+		info, err := os.Stat(file)
+		if err != nil {
+			return 0, err
+		}
+		bytes += float64(info.Size())
+	}
+	return bytes, nil
+}
+
+// setupOf returns the setup of a job on the given number of workers.
+func setupOf(j *prepare.Job, workers, cores int) bench.Setup {
 	lanes := (j.Spec.Lanes + workers - 1) / workers
 	worker := prepare.Worker{Lanes: lanes, Threads: cores, Memory: float64(cores) * memoryPerCore}
-	s := bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: j.RowsOn(worker)}
-	if before011(release) {
-		s.Rows = j.Rows(lanes)
-	}
-	return s
+	return bench.Setup{Job: j, Workers: workers, Cores: cores, Rows: j.RowsOn(worker)}
 }
 
 // kindOfStep describes the settings that decide what a worker computes in a step.

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +20,6 @@ import (
 
 // This file computes the time of whole jobs from the stored profiles and timings. It measures nothing.
 
-// goodput is the fraction of a link's bytes that is not protocol overhead.
-const goodput = 0.95
-
 // outcome holds the simulated times of a plan on its cluster, in seconds.
 type outcome struct {
 	planRow
@@ -36,8 +32,8 @@ type outcome struct {
 
 func (o outcome) seconds() float64 { return o.ends + o.data + o.Seconds() }
 
-// simulate computes the outcome of each row that has a profile. local holds the start and delivery of the task on one machine.
-func (c comparison) simulate(profiles []storedProfile, local timing, spread float64) (all []outcome, err error) {
+// simulate computes the outcome of each row that has a profile.
+func (c comparison) simulate(profiles []storedProfile, kept *timings, spread float64) (all []outcome, err error) {
 	for _, r := range c.Rows {
 		p, found := findProfile(profiles, c.subject, r.Kind)
 		if !found && r.Machines == 1 {
@@ -47,13 +43,18 @@ func (c comparison) simulate(profiles []storedProfile, local timing, spread floa
 			log.Printf("%s is left out for version %s, because it has no profile for %s; run quality profile", c.Title, r.Version, r.Kind)
 			continue
 		}
+		local, found := kept.localEnds(c.Task, r.Version)
+		if !found {
+			return nil, fmt.Errorf("%s has no start and delivery; run quality ends", c.Title)
+		}
+
 		link := cost.Link{BitsPerSecond: r.BitsPerSecond, Latency: job.DefaultLatency}
 		o := outcome{planRow: r, workers: p.Workers, ends: c.startAndDelivery(r, local, p.Workers, link)}
 		if o.Simulation, err = p.Simulate(r.Length, link, spread); err != nil {
 			return nil, err
 		}
 		if r.Machines > 1 {
-			o.data = o.waitForShards(goodput * link.BitsPerSecond / 8)
+			o.data = o.waitForShards(c.traffic(r, local.ModelBytes), goodput*link.BitsPerSecond/8)
 		}
 		all = append(all, o)
 	}
@@ -63,47 +64,37 @@ func (c comparison) simulate(profiles []storedProfile, local timing, spread floa
 // startAndDelivery extrapolates the time before and after the training from local, which was measured on two cores
 // without a link.
 func (c comparison) startAndDelivery(r planRow, local timing, workers int, link cost.Link) float64 {
-	// Encoding the data uses all cores. Hashing and storing the pretrained model uses only one core. Its time per byte
-	// was measured by submitting the LoRA job, whose data are too small to affect that measurement.
-	const timedCores, secondsPerModelByte = 2, 2.7e-9
-	encoding := float64(local.DataFactor*local.Submit) * timedCores / float64(c.Cores)
-	serial := float64(secondsPerModelByte*local.ModelBytes) + local.Start + local.Delivery
+	// Encoding the data uses all cores of one machine. Everything else counts as serial.
+	const timedCores = 2
+	encoding := float64(max(local.Submit-local.submitModel, 0)*local.DataFactor) * timedCores / float64(c.Cores)
+	serial := local.submitModel + local.Start + local.Delivery
 	if r.Machines == 1 {
 		return encoding + serial
 	}
 
-	// Idle workers encode the records, and send them to the coordinator over its link. The workers then form a chain
-	// that forwards the pretrained model while it arrives, so its time counts once. The trained model is as large,
-	// unless only its delta is delivered.
-	encoding = max(encoding, (r.EpochBytes+r.HeldOutBytes)/(goodput*link.BitsPerSecond/8))
-	delivered := cmp.Or(c.DeltaBytes, local.ModelBytes)
-	return encoding + serial + cost.Job{FirstBytes: local.ModelBytes + r.FirstBytes + delivered}.Start(workers, link)
+	// The data files go out while the encoded records come in, and the link carries both directions at once.
+	t, rate := c.traffic(r, local.ModelBytes), goodput*link.BitsPerSecond/8
+	encoding = max(encoding, t.inputs/rate, t.encoded/rate)
+
+	// A worker hashes and stores the pretrained model while it arrives, so only the slower of the two counts.
+	download := max(t.model/rate-local.Download, 0)
+
+	// Shards that workers keep arrive over each worker's own link. In the first step a worker also verifies its
+	// neighbor's records, and the holders are random, so the busiest one sends about twice as much as the average.
+	first := t.first
+	if c.workersKeepShards(r) {
+		const verified, collisions = 2, 2
+		first = verified * collisions * r.FirstBytes / float64(workers)
+	}
+	return encoding + serial + download + cost.Job{FirstBytes: first + t.delivered}.Start(workers, link)
 }
 
 // waitForShards returns the time in which the workers wait for records, because the coordinator's link cannot send them
 // as fast as the workers compute. rate is that link's bytes per second.
-//
-// In the first epoch all shards come from the coordinator. Every later epoch gives each shard to a random worker again.
-// Since release 0.11, that worker fetches it from the one that had it in the first epoch. Before, the coordinator sent
-// it again unless that worker or one of three random others had it in an earlier epoch.
-func (o outcome) waitForShards(rate float64) (waiting float64) {
-	var missed float64 // missed is the chance that the workers who are asked did not have a shard in a given epoch.
-	if before011(o.Version) {
-		const asked = 1 + 3
-		missed = max(1-asked/float64(o.workers), 0)
-	}
-	epochSeconds := float64(o.Steps) * o.Step / o.Epochs
-	for epoch := 0.0; epoch < o.Epochs; epoch++ {
-		part := min(o.Epochs-epoch, 1)
-		bytes := float64(part * o.EpochBytes * math.Pow(missed, epoch))
-		if epoch == 0 {
-			bytes -= o.FirstBytes // These count as part of the start.
-		}
-		waiting += max(bytes/rate-float64(part*epochSeconds), 0)
-	}
-
-	// The held-out records are sent once, for their first evaluation.
-	return waiting + max(o.HeldOutBytes/rate-o.Evaluation/math.Ceil(o.Epochs+1), 0)
+func (o outcome) waitForShards(t traffic, rate float64) float64 {
+	firstEpoch := float64(o.Steps) * o.Step / max(o.Epochs, 1)
+	firstEvaluation := o.Evaluation / math.Ceil(o.Epochs+1)
+	return max(t.rest/rate-firstEpoch, 0) + max(t.heldOut/rate-firstEvaluation, 0)
 }
 
 // report simulates the latest comparison of each task, and prints the speed-ups and the causes of the lost time.
@@ -129,11 +120,7 @@ func writeReport(w io.Writer, all []comparison, profiles []storedProfile, kept *
 
 	var speedups, losses string
 	for _, c := range all {
-		local, found := kept.best(c.Task, localEnds, 1)
-		if !found {
-			return fmt.Errorf("%s has no start and delivery; run quality ends", c.Title)
-		}
-		outcomes, err := c.simulate(profiles, local, spread)
+		outcomes, err := c.simulate(profiles, kept, spread)
 		if err != nil {
 			return err
 		}

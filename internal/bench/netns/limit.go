@@ -37,15 +37,25 @@ func (n *Network) Limit(rate float64) (err error) {
 // Sent returns the number of bytes sent by the host on which the given process runs. It includes the framing overhead
 // of the Ethernet link that [Network.Limit] emulates.
 func Sent(pid int) (float64, error) {
-	const column = 8
+	sent, _, err := Counters(pid)
+	return sent / goodput, err
+}
+
+// Counters returns the bytes that have left and reached the host on which the given process runs, as the kernel counts
+// them. They do not include traffic within the host.
+func Counters(pid int) (sent, received float64, err error) {
+	const receivedColumn, sentColumn = 0, 8
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
 	_, counters, _ := strings.Cut(string(text), Interface+":")
 	fields := strings.Fields(counters)
-	if len(fields) <= column {
-		return 0, errors.Join(fmt.Errorf("process %d has no counters of %s", pid, Interface), err)
+	if len(fields) <= sentColumn {
+		return 0, 0, errors.Join(fmt.Errorf("process %d has no counters of %s", pid, Interface), err)
 	}
-	bytes, err := strconv.ParseFloat(fields[column], 64)
-	return bytes / goodput, err
+	if sent, err = strconv.ParseFloat(fields[sentColumn], 64); err != nil {
+		return 0, 0, err
+	}
+	received, err = strconv.ParseFloat(fields[receivedColumn], 64)
+	return sent, received, err
 }
 
 // Group is a control group that limits the CPU time of a host's processes, in cgroup v1 or v2.
