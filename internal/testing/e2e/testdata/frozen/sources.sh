@@ -276,3 +276,6 @@ short average-precision "data: {$flats, train: flats.csv, target: sold, missing:
 	'loss: {cross_entropy: {class_weights: balanced}}' 'metrics: [average_precision]' 'early_stop: {metric: average_precision}'
 short spearman "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, validation: {fraction: 0.2}}" "$mlp" 'optimizer: adam' \
 	'loss: mse' 'metrics: [spearman]' 'early_stop: {metric: spearman}'
+
+# Release 0.12 chooses the thresholds of labels.
+freeze auto-label-thresholds 'data: {train: flats.xlsx, target: extras}' 'model: auto' 'epochs: 2'
