@@ -162,7 +162,7 @@ func (f *Folder) describeHead(task any) error {
 	if saved == nil || err != nil {
 		return err
 	}
-	for _, key := range []string{"architectures", "id2label", "label2id", "num_labels", "problem_type", "sentence_transformers"} {
+	for _, key := range []string{"architectures", "id2label", "label2id", "num_labels", "problem_type", "label_thresholds", "sentence_transformers"} {
 		delete(f.Config, key)
 		if saved[key] != nil {
 			f.Config[key] = saved[key]

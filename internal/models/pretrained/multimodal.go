@@ -24,7 +24,7 @@ func textModel(c Config) (text Config, leftOut []string) {
 	inner, _ := c["text_config"].(map[string]any)
 	maps.Copy(text, inner)
 	// These keys describe the whole model, so they apply to the text model too.
-	for _, key := range strings.Fields(`architectures tie_word_embeddings quantization_config auto_map id2label label2id problem_type
+	for _, key := range strings.Fields(`architectures tie_word_embeddings quantization_config auto_map id2label label2id problem_type label_thresholds
 		bos_token_id eos_token_id pad_token_id`) {
 		if c[key] != nil {
 			text[key] = c[key]

@@ -12,7 +12,7 @@ import (
 const (
 	// descriptiveKeys describe where the model comes from and what its outputs are called.
 	descriptiveKeys = `model_type architectures architecture transformers_version transformers.js_config finetuning_task name_or_path
-		tokenizer_class id2label label2id label_names label_descriptions num_labels num_classes problem_type unsloth_version unsloth_fixed`
+		tokenizer_class id2label label2id label_names label_descriptions num_labels num_classes problem_type label_thresholds unsloth_version unsloth_fixed`
 	// runtimeKeys control how transformers initializes, stores and runs the model.
 	runtimeKeys = `initializer_range dtype torch_dtype use_bfloat16 use_cache gradient_checkpointing output_attentions output_hidden_states
 		output_past return_dict torchscript tf_legacy_loss chunk_size_feed_forward attn_implementation tie_word_embeddings tie_encoder_decoder`
