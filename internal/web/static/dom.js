@@ -27,6 +27,12 @@ export function number(v) {
   return String(Number(v.toPrecision(4)));
 }
 
+// datum formats a value of the user's data, or a prediction of one, as a file would hold it: 2007, 23393689 or 0.123457.
+export function datum(v) {
+  if (!Number.isFinite(v)) return '–';
+  return String(Math.abs(v) >= 1e5 ? Math.round(v) : Number(v.toPrecision(6)));
+}
+
 // short formats a number for an axis: 120k, 1.5M.
 export function short(v) {
   const size = Math.abs(v);
