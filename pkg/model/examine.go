@@ -54,6 +54,9 @@ type Examination struct {
 	// Points holds up to 1000 (target, prediction) pairs, if the target is a single number. They are a deterministic
 	// sample of all examined records, and include the worst predictions.
 	Points [][2]float64 `json:"points,omitempty"`
+	// Quantile is the level of the quantile that counts as the prediction, if the model predicts quantiles. It is the
+	// level nearest to the median.
+	Quantile float64 `json:"quantile,omitempty"`
 	// Wrong is the number of examined records whose class, set of labels or number differs from the prediction.
 	Wrong int64 `json:"wrong,omitempty"`
 	// Worst holds the worst predictions, the worst first. These are the most confident mistakes of a classifier, and the

@@ -49,6 +49,9 @@ func (m *Model) newReviews(n int) (reviews []*review) {
 			continue
 		}
 		whole := review{head: h, found: Examination{Output: h.Name}, worst: worstCases{limit: n}}
+		if len(h.Quantiles) > 0 {
+			whole.found.Quantile = nearestToMedian(h.Quantiles)
+		}
 		whole.fit = slices.DeleteFunc(slices.Clone(m.parts.Data.Fit.Target), func(c shard.Column) bool {
 			return c.Type != "number" || !slices.Contains(h.Columns, c.Name)
 		})
@@ -206,11 +209,15 @@ func (h *head) estimates(o OutputPrediction) (values []float64) {
 	if o.Quantiles == nil {
 		return o.Values
 	}
-	median := slices.MinFunc(o.Quantiles, func(a, b float64) int { return cmp.Compare(math.Abs(a-0.5), math.Abs(b-0.5)) })
+	median := nearestToMedian(o.Quantiles)
 	for group := range slices.Chunk(o.Values, len(o.Quantiles)) {
 		values = append(values, group[slices.Index(o.Quantiles, median)])
 	}
 	return values
+}
+
+func nearestToMedian(levels []float64) float64 {
+	return slices.MinFunc(levels, func(a, b float64) int { return cmp.Compare(math.Abs(a-0.5), math.Abs(b-0.5)) })
 }
 
 // finite returns a pointer to v, or nil if JSON cannot represent v.

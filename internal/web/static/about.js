@@ -1,5 +1,5 @@
 // What a run trains: its network, layer by layer, and what is in its data.
-import { count, h, number } from './dom.js';
+import { count, datum, h, number } from './dom.js';
 
 // about returns the sections for the description of a job, none if there is none.
 export function about(a) {
@@ -26,11 +26,14 @@ function data(d) {
     h('table', { className: 'pairs' }, ...parts.map(([name, p]) => h('tr', {}, h('th', { scope: 'row' }, name), h('td', { className: 'number' }, count(p.records)), h('td', {}, p.file)))),
     ...(d.baselines ?? (d.baseline ? [d.baseline] : [])).map((b) => h('p', { className: 'dim' },
       `Always answering ${b.answer}${b.target ? ` for ${b.target}` : ''} gives ${b.metric} ${number(b.value)}.`)),
-    ...[...left, ...(d.warnings ?? []).map((w) => w.message)].map((text) => h('p', { className: 'warning' }, text)),
+    ...[...left, ...(d.warnings ?? []).map(warning)].map((text) => h('p', { className: 'warning' }, text)),
     d.train.classes && classes(parts),
     d.train.columns && columns(d.train.columns),
   ].filter(Boolean);
 }
+
+// warning formats a warning about the data as the terminal does. Its message may rely on the field and the file as its subject.
+const warning = (w) => [w.field, w.file, w.line && `line ${w.line}`, w.message].filter(Boolean).join(': ');
 
 // classes shows how many records of each class there are, as bars.
 function classes(parts) {
@@ -42,7 +45,7 @@ function classes(parts) {
 
 function columns(list) {
   const values = (c) => (c.low === undefined ? (c.words ?? []).slice(0, 4).map((w) => w.name).join(', ') + (c.different > 4 ? `, … (${count(c.different)})` : '')
-    : `${number(c.low)} to ${number(c.high)}${c.unit ? ` ${c.unit}` : ''}, mean ${number(c.mean)}`);
+    : `${datum(c.low)} to ${datum(c.high)}${c.unit ? ` ${c.unit}` : ''}, mean ${datum(c.mean)}`);
   return h('div', { className: 'wide tall' }, h('table', { className: 'plain dense' }, h('thead', {}, h('tr', {}, h('th', {}, 'Column'), h('th', {}, 'Type'), h('th', { className: 'number' }, 'Missing'), h('th', {}, 'Values'))),
     h('tbody', {}, ...list.map((c) => h('tr', {}, h('td', {}, c.name || '–'), h('td', {}, c.role || c.type), h('td', { className: 'number' }, c.missing ? count(c.missing) : '–'), h('td', { className: 'clip' }, values(c) || '–'))))));
 }
