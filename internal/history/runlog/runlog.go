@@ -4,9 +4,11 @@ package runlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -15,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -133,6 +136,32 @@ func (k *Log) Interrupt(ctx context.Context, c *client.Client, j *pb.Job) {
 		j.State, j.Reason, j.EndedAt = pb.JobState_JOB_STATE_RUNNING, "", nil
 	}
 	k.End(ctx, c, j, "")
+}
+
+// AdviseIfKilled records how to continue the training if this process is killed.
+func (k *Log) AdviseIfKilled(advice string) {
+	if k.Recorder != nil {
+		k.Recorder.AdviseIfKilled(advice)
+	}
+}
+
+// Explain copies the error with which a command ends into the run with the given id, so that the web UI shows the same
+// cause and advice as the terminal. The run must have ended. Explain does nothing if the error is nil or the id is empty.
+func (f Folder) Explain(id string, failure error) {
+	s, ok, _ := f.Store() // If there is no store, Keep has warned already.
+	if !ok || id == "" || failure == nil {
+		return
+	}
+
+	const stopped = "the command was interrupted by Ctrl-C or another signal"
+	cause, advice := usererr.Split(failure)
+	if interruption, ok := errors.AsType[usererr.Interruption](failure); ok {
+		cause, advice = stopped, interruption.Error()
+	} else if errors.Is(failure, context.Canceled) {
+		cause = stopped
+	}
+	// Ignore the error: the run may have been removed because it never got a job, and the user sees the failure anyway.
+	_ = s.Explain(id, cause, strings.ReplaceAll(advice, "\n  ", "\n"))
 }
 
 // End finishes the run. It records the job's final state, its event log and the path of its model.

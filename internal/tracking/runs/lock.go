@@ -59,12 +59,11 @@ func (s Store) markIfAbandoned(r *Run) *Run {
 		return r
 	}
 	over := *r
-	over.interrupt()
+	if s.Recording != nil {
+		over.interrupt("the coordinator stopped recording this run before the training had ended")
+	} else {
+		over.interrupt("the command was killed, or its machine went down, before the training had ended")
+		over.logCause()
+	}
 	return &over
-}
-
-// interrupt marks an unfinished run as interrupted at the time of its last update.
-func (r *Run) interrupt() {
-	at := r.UpdatedAt
-	r.Job.State, r.Job.EndedAt = interrupted, &at
 }

@@ -50,9 +50,6 @@ type Recorder struct {
 	closed  time.Time         // when Close was called; zero until then
 }
 
-// interrupted is the state of a run whose recorder was closed, or killed, before the job ended.
-const interrupted = "interrupted"
-
 // Continue resumes recording the run with the given ID, or begins it if it does not exist.
 func (s Store) Continue(id string) (*Recorder, error) {
 	r, err := s.open(id)
@@ -211,7 +208,7 @@ func (rec *Recorder) Close(events []*pb.Event, model string) error {
 	if rec.job == nil && rec.run.Job.State == "" {
 		return errors.Join(rec.lock.Close(), os.RemoveAll(rec.dir))
 	}
-	rec.run.Model = model
+	rec.run.Model, rec.run.Advice = model, ""
 	rec.Log(events)
 	now := time.Now()
 	rec.closed = now
@@ -259,7 +256,7 @@ func (rec *Recorder) write(now time.Time) error {
 	}
 	rec.run.UpdatedAt = now.UTC()
 	if !rec.closed.IsZero() && !rec.run.Ended() {
-		rec.run.interrupt()
+		rec.run.interrupt("the command ended before the training did")
 	}
 
 	// The epochs go into a file of their own, so run.json omits them.

@@ -30,6 +30,8 @@ type Run struct {
 	Trial *Trial `json:"trial,omitempty"`
 	// Model is the path of the model file, or "" if there is none.
 	Model string `json:"model,omitempty"`
+	// Advice tells the user how to continue the training if it has not succeeded. It is empty if that is unknown.
+	Advice string `json:"advice,omitempty"`
 	// DataRoot is set if the model's error analysis was not computed when training ended. The web UI then computes it
 	// on demand from the data in this directory.
 	DataRoot string `json:"data_root,omitempty"`

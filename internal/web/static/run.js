@@ -1,7 +1,7 @@
 // The page of one run.
 import { about } from './about.js';
 import { ask } from './data.js';
-import { ago, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
+import { ago, count, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
 import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
@@ -19,7 +19,9 @@ export class RunPage {
     this.model = h('div');
     this.events = new Events();
     this.facts = h('div');
-    this.element = h('article', { className: 'page' }, h('header', { className: 'run' }, this.head, this.buttons), this.panels.element, h('div', { className: 'facts' }, this.model, this.facts));
+    const below = h('div', {}, this.panels.element, h('div', { className: 'facts' }, this.model, this.facts));
+    this.parts = [this.buttons, below];
+    this.element = h('article', { className: 'page' }, h('header', { className: 'run' }, this.head, this.buttons), below);
   }
 
   close() { this.panels.close(); }
@@ -50,9 +52,16 @@ export class RunPage {
     this.model.replaceChildren(...(note ? [h('p', { className: 'empty' }, note)] : examination(found.examination)), ...about(found.about));
   }
 
+  // showOnly replaces the run with a message.
+  showOnly(message) {
+    this.shown = undefined;
+    this.head.replaceChildren(message);
+    for (const part of this.parts) part.hidden = true;
+  }
+
   async update() {
     if (justSubmitted(this.id) && !this.runs.known.has(this.id)) {
-      this.head.replaceChildren(h('p', { className: 'empty' }, `${this.id} was submitted…`));
+      this.showOnly(h('p', { className: 'empty' }, `${this.id} was submitted…`));
       return;
     }
 
@@ -60,6 +69,7 @@ export class RunPage {
       const found = await this.runs.detail(this.id);
       if (found === this.shown) return;
       this.shown = found;
+      for (const part of this.parts) part.hidden = false;
       this.head.replaceChildren(...heading(found));
       this.panels.show([{ run: found, label: found.id }]);
       // What the user may have focused or selected is replaced only if it differs.
@@ -67,7 +77,9 @@ export class RunPage {
       replace(this.facts, `${found.run.events?.length} ${found.run.events?.at(-1)?.at} ${found.run.model} ${found.summary.workers}`, () => facts(found, this.events));
       await this.describe(ended(found.summary) ? found.summary.updated_at : 'goes on');
     } catch (error) {
-      if (!this.shown) this.head.replaceChildren(h('p', { className: 'empty' }, error.message));
+      if (this.shown && error.status !== 404) return;
+      const text = error.status === 404 ? `There is no run ${this.id}. It may have been deleted.` : error.message;
+      this.showOnly(h('p', { className: 'empty' }, `${text} `, h('a', { href: '#/' }, 'Show all runs')));
     }
   }
 }
@@ -115,19 +127,37 @@ function steering(found, runs) {
     !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];
 }
 
-function heading({ summary: s, run }) {
+function heading({ summary: s, run, steps }) {
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
     `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
   return [
-    h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error ? h('span', { className: 'dim' }, s.reason) : null),
+    h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error && s.state !== 'interrupted' ? h('span', { className: 'dim' }, s.reason) : null),
     bar || null,
     run.job.error ? h('pre', { className: 'error' }, run.job.error) : null,
+    s.state === 'interrupted' && s.reason ? h('pre', { className: 'error' }, s.reason) : null,
+    ended(s) && s.state !== 'succeeded' ? stopLine(s, steps.at(-1), run.advice) : null,
     ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),
     h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, metricText(m.value(s))))),
       s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
       h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, ago(s.submitted_at)))),
+    keptLine(run, s),
     startLine(run),
   ].filter(Boolean);
+}
+
+// stopLine says how far an unfinished run got, and repeats the command's advice on how to continue it.
+function stopLine(s, step, advice) {
+  const epoch = Math.min(Math.ceil(step / s.steps_per_epoch), s.epochs);
+  const far = step ? `The last recorded step is ${count(step)}, in epoch ${epoch} of ${s.epochs}.` : 'No step was recorded.';
+  return h('div', { className: 'stop' }, far, advice && h('pre', {}, advice));
+}
+
+// keptLine explains the results if they are not those at the end of the curves.
+function keptLine({ job: { history }, result }, s) {
+  const last = history?.at(-1);
+  if (!last || !(result?.epoch >= 0 && result.epoch < last.epoch)) return null;
+  const why = s.state === 'succeeded' && !result.refit_steps ? 'the best one, whose weights the model has kept' : ended(s) ? 'the best one' : 'the best one so far';
+  return h('p', { className: 'dim kept' }, `These results are from epoch ${result.epoch + 1}, ${why}. The curves go on to epoch ${last.epoch + 1}.`);
 }
 
 // startLine shows the evaluation of the start weights, if the run has one.

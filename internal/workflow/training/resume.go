@@ -257,6 +257,16 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	return fmt.Sprintf("step %d of %d is saved in %s\n  %s", r.kept.Step(), r.kept.Steps, r.kept.Dir(), next)
 }
 
+// adviceIfKilled returns advice on how to resume the training if this process is killed. Unlike the advice of close,
+// it must hold for any step.
+func (r *Resumption) adviceIfKilled(warn io.Writer) string {
+	advice := pipe.Phrase(warn, "the same command", "the same call") + " continues from the newest checkpoint, if one was saved"
+	if r.Fresh {
+		return pipe.Phrase(warn, "without --fresh, ", "without fresh=True, ") + advice
+	}
+	return advice
+}
+
 // drainOnInterrupt runs the given function, which watches the job, and handles an interruption gracefully. If the first
 // context is cancelled or a client callback fails, the workers first finish their step and save a checkpoint. Only then
 // is the job cancelled, so that the watching function sees every step.

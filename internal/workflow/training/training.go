@@ -76,6 +76,7 @@ type Training struct {
 	Linked  func(Link)
 
 	began time.Time
+	runID string // runID is the training's entry in the run history. It is empty until that entry exists.
 	// origin describes what a model file with the default name is made from. It is nil if the user has set Out.
 	origin *outfile.Origin
 }
@@ -109,7 +110,9 @@ func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root
 
 // Run trains the job that Read has returned, and writes its model. If the job fails, or is interrupted and
 // can be continued, it returns a result along with the error.
-func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*Result, error) {
+func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (_ *Result, err error) {
+	defer func() { t.Runs.Explain(t.runID, err) }()
+
 	root := request.GetDataRoot()
 	if t.Out == "" {
 		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
@@ -219,6 +222,10 @@ func (t *Training) train(ctx context.Context, given *jobfile.Job, request *pb.Su
 	spec, root := given.Spec, given.Root
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		runLog := t.record(spec.Name)
+		t.runID = runLog.ID()
+		if t.Resume.kept != nil {
+			runLog.AdviseIfKilled(t.Resume.adviceIfKilled(t.On.Log))
+		}
 		j, err = t.follow(ctx, running, c, given, request, runLog)
 		// After an interruption, the finished model may be the only copy of the last steps, so keep it.
 		if ctx.Err() != nil {
