@@ -102,9 +102,9 @@ function example(c, predicted) {
     c.fields ? fields(c.fields) : null);
 }
 
-// fields shows a row of a table; that of a single column is a text.
+// fields shows a row of a table. A single text needs no column name, but a single number does.
 function fields(list) {
-  if (list.length === 1) return h('p', {}, list[0].value);
+  if (list.length === 1 && Number.isNaN(Number(list[0].value))) return h('p', {}, list[0].value);
   return h('dl', {}, ...list.map((f) => h('div', {}, h('dt', {}, f.name), h('dd', {}, f.value || '–'))));
 }
 

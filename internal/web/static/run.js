@@ -148,7 +148,7 @@ function heading({ summary: s, run, steps }) {
 // stopLine says how far an unfinished run got, and repeats the command's advice on how to continue it.
 function stopLine(s, step, advice) {
   const epoch = Math.min(Math.ceil(step / s.steps_per_epoch), s.epochs);
-  const far = step ? `The last recorded step is ${count(step)}, in epoch ${epoch} of ${s.epochs}.` : 'No step was recorded.';
+  const far = step ? `The curves end at step ${count(step)}, in epoch ${count(epoch)} of ${count(s.epochs)}.` : 'No step was recorded.';
   return h('div', { className: 'stop' }, far, advice && h('pre', {}, advice));
 }
 
