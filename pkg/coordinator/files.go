@@ -28,7 +28,7 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 		ID: conf.ID, Address: conf.Advertise, Dir: conf.DataDir, Limit: conf.SentData, Faults: conf.Faults, Log: c.log,
 		Prepared: conf.preparedDir(), KeepPrepared: conf.DataCache != "", SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace,
 		Read: c.fsm.Read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
-		HandOver: c.handOverForSpace, Temporary: conf.BaseInPlace || conf.Siblings != nil,
+		HandOver: c.handOverForSpace,
 		Workers: func() filestore.Workers {
 			if l := c.leading.Load(); l != nil {
 				return fileHolders{l.sessions}

@@ -22,7 +22,7 @@ func (c *Coordinator) newChecker() *jobcheck.Checker {
 	return jobcheck.New(jobcheck.Config{
 		ID: conf.ID, Listen: conf.Listen, Advertise: conf.Advertise, Threads: conf.Threads, SubmitTimeout: conf.SubmitTimeout,
 		SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace, Cache: conf.preparedDir(), Parallel: conf.Children.Parallel,
-		SelfTest: conf.selfTest, LocalFiles: c.filesFor,
+		Temporary: conf.BaseInPlace || conf.Siblings != nil, SelfTest: conf.selfTest, LocalFiles: c.filesFor,
 		Intake: c.intake, Files: c.files, State: c.fsm, Log: c.log, DialWorker: c.connTo, CanQueue: c.canQueue, Status: c.toStatus,
 		Workers: func() jobcheck.Workers {
 			if l := c.leading.Load(); l != nil {

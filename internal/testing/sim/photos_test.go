@@ -243,18 +243,15 @@ func TestKeptPhotos(t *testing.T) {
 		})
 	})
 
-	t.Run("files that were read in place may disappear", func(t *testing.T) {
-		withPhotos(t, site{coordinators: 1, workers: 4}, func(s *scenario) {
-			id, _ := s.submitPhotos(s.dir, "workers.min=5", "lanes=8")
-			s.await("the coordinator's copy", func() bool { return s.shardsIn("c", "sent/files") == photos })
+	// On a real cluster, one machine often has the files, the leader and a worker, and so loses all three at once.
+	t.Run("files that were read in place may disappear as soon as the job is queued", func(t *testing.T) {
+		withPhotos(t, site{coordinators: 3, workers: 4}, func(s *scenario) {
+			id, _ := s.submitPhotos(s.dir)
 			s.check(os.RemoveAll(filepath.Join(s.dir, "photos")))
+			s.kill(fault{who: s.leaderID()})
 			s.loseWorkers()
-			s.addWorkers(5)
-			s.succeeds(id)
-
-			time.Sleep(3 * time.Second)
-			s.check(s.client.Delete(s.t.Context(), id))
-			s.await("the deletion of the copy", func() bool { return s.shardsIn("c", "sent/files") == 0 })
+			s.addWorkers(2)
+			s.trainsTo(id, want)
 		})
 	})
 

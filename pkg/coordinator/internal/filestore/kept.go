@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -17,8 +15,8 @@ import (
 // kept shards, and only the list is replicated. The job is durable all the same, because every coordinator has its
 // upload, and can decode a lost shard again (see jobcheck.Checker.Remake).
 //
-// A coordinator gets a kept shard if it decodes the shard again, or if the job has no upload (see data.copyKept). Such
-// a copy is only a cache, so it may be evicted at any time.
+// A coordinator has a kept shard only if it has decoded that shard again. Such a copy is only a cache, so it may be
+// evicted at any time.
 
 // maxKept limits the memory of keptShards. It is enough for 16 TB of shards.
 const maxKept = 1 << 18
@@ -97,27 +95,4 @@ func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost
 		}
 	}
 	return lost, nil
-}
-
-// copyKept fetches the kept shards of a job from the workers. It is called for a job that reads its files
-// in place. Such a job must not depend on those files, because they may change or exist on one machine only.
-//
-// All workers send at once, so that each of them gives up only a small part of its link while it trains.
-func (d *data) copyKept(ctx context.Context, n need) error {
-	list, err := d.Blobs.FetchList(ctx, n.root, nil, 0)
-	if err != nil {
-		return err
-	}
-	byWorker := map[[2]string][]blobstore.File{}
-	for _, k := range list.Kept {
-		worker := [2]string{k.Worker, k.Address}
-		byWorker[worker] = append(byWorker[worker], k.File)
-	}
-
-	var g errgroup.Group
-	for worker, files := range byWorker {
-		from := d.sources(append([]cluster.Member{{Worker: worker[0], Address: worker[1]}}, n.workers...))
-		g.Go(func() error { return d.Blobs.FetchFiles(ctx, d.Blobs.Missing(files), from) })
-	}
-	return g.Wait()
 }

@@ -84,10 +84,8 @@ type Config struct {
 	// BaseInPlace lets this node read pretrained base weights from their original location instead of from a stored
 	// copy.
 	BaseInPlace bool
-	// Temporary means that the cluster lasts only as long as one command, whose data files stay in place meanwhile.
-	Temporary bool
-	Faults    machine.Faults
-	Log       *zap.Logger
+	Faults      machine.Faults
+	Log         *zap.Logger
 
 	Read       func(func(*cluster.State)) // Read calls a function with the replicated state, which is valid only during that call.
 	Propose    func(cluster.Op) (string, error)

@@ -58,9 +58,7 @@ type attempt struct {
 type need struct {
 	root   string // root is the id of the file list.
 	shards bool   // shards is true for prepared data, which can be rebuilt.
-	// inPlace is true for the shards of a job that reads its data files in place, instead of from an upload.
-	inPlace bool
-	ref     string // ref identifies the named dataset and its version. It is "" for other data.
+	ref    string // ref identifies the named dataset and its version. It is "" for other data.
 	// job is the job or search that needs the data. It is "" if the data are kept only because they are a named
 	// dataset.
 	job     string
@@ -78,7 +76,7 @@ func (d *data) needs() (all []need) {
 			all = append(all, need{root: j.DataRoot, ref: j.Data, job: j.ID, workers: j.Members})
 		}
 		if j.Shards != "" && !j.Phase.Ended() {
-			all = append(all, need{root: j.Shards, shards: true, inPlace: !blobstore.IsID(j.DataRoot), job: j.ID, workers: j.Members})
+			all = append(all, need{root: j.Shards, shards: true, job: j.ID, workers: j.Members})
 		}
 	}
 	for _, h := range state.Searches() {
@@ -201,9 +199,6 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		}
 		return blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	})
-	if err == nil && n.inPlace && !d.conf.Temporary {
-		err = d.copyKept(ctx, n)
-	}
 	if err == nil {
 		// Release the upload's space reservation. From now on, the reference in the replicated state protects the
 		// files.

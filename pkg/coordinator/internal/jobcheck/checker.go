@@ -68,6 +68,8 @@ type Config struct {
 	SubmitTimeout            time.Duration
 	SharedCache, BaseInPlace bool
 
+	// Temporary means that the cluster lasts only as long as one command, whose data files stay in place meanwhile.
+	Temporary bool
 	// Cache is the directory for prepared datasets.
 	Cache string
 	// Parallel is the maximum number of jobs whose data are prepared at the same time. See intake.Queue.Slots.

@@ -69,6 +69,12 @@ func (c *Checker) checkWhenAllowed(ctx context.Context, r *pb.SubmitRequest, hea
 func (c *Checker) checkFiles(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*intake.Checked, error) {
 	defer c.Files.PreparingIn(ctx)()
 	pool := c.NewEncoders(ctx, required)
+	// A shard may stay on one worker only if it can be decoded again. That is not certain for files that are read in
+	// place: they may exist on this machine only, and the user may change them as soon as the job is queued.
+	if workers := c.Workers(); workers != nil && !c.SharedCache && (!files.Local || c.Temporary) {
+		pool.AllowKeeping(c.Files, workers.Keepers)
+	}
+
 	checked, err := c.Intake.Check(intake.WithWorkers(ctx, pool), intake.Request{Job: r, Files: files, Cache: c.Cache, Threads: c.Threads,
 		Cluster: c.available(ctx, r, required)})
 	if notes := pool.Close(); err == nil {
@@ -87,11 +93,7 @@ func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Po
 		}
 		return nil
 	}
-	pool := encoders.NewPool(ctx, free, c.DialWorker, c.Log)
-	if workers := c.Workers(); workers != nil && !c.SharedCache {
-		pool.AllowKeeping(c.Files, workers.Keepers)
-	}
-	return pool
+	return encoders.NewPool(ctx, free, c.DialWorker, c.Log)
 }
 
 // receiveSent validates a job whose files are in the blob store. dataset is the reference of the named dataset that the
