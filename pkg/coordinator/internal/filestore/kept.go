@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -76,7 +77,8 @@ func (s *Store) AreKept(names []string) bool {
 // with the given name. The result is empty if this node has that shard.
 //
 // Each repair has to go through all data files, so there should be few repairs. The first one covers all shards of the
-// same worker. If there is another loss, the second one covers all remaining shards.
+// same worker. If there is another loss, the second one covers all remaining shards. A repair takes at most half of the
+// available disk space, so that the next one does not evict its shards before the workers have fetched them.
 func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost []blobstore.File, err error) {
 	list, err := s.Blobs.FetchList(ctx, j.Shards, s.sources(nil), 0)
 	if err != nil {
@@ -88,10 +90,16 @@ func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost
 		return nil, nil
 	}
 
+	wanted, room := list.Kept[i], s.Blobs.Room()
+	if wanted.Size > room {
+		return nil, fmt.Errorf("%w: coordinator %s has no space to decode a lost shard again. %s", blobstore.ErrFull, s.conf.ID, s.whatToDelete())
+	}
+
 	isRepeated := slices.ContainsFunc(list.Kept, has)
+	lost, room = []blobstore.File{wanted.File}, room/2-wanted.Size
 	for _, k := range list.Kept {
-		if !has(k) && (isRepeated || k.Worker == list.Kept[i].Worker) {
-			lost = append(lost, k.File)
+		if k != wanted && k.Size <= room && !has(k) && (isRepeated || k.Worker == wanted.Worker) {
+			lost, room = append(lost, k.File), room-k.Size
 		}
 	}
 	return lost, nil

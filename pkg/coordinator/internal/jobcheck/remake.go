@@ -53,8 +53,14 @@ func (c *Checker) remake(ctx context.Context, j *cluster.Job, lost []blobstore.F
 	// of that time are served, so no other file can leak.
 	task := intake.LostShards{Names: map[string]bool{}, Spec: j.Spec, Train: j.TrainManifest, Test: j.TestManifest, Validation: j.ValidationManifest,
 		Root: j.DataRoot, Files: c.LocalFiles(secure.Admin), Cache: c.Cache, Threads: c.Threads}
+
+	// The cache may still have shards from a repair that was interrupted, or whose copies have been evicted.
+	defer c.Files.Preparing()()
+	cache := datacache.Dir(c.Cache)
 	for _, f := range lost {
-		task.Names[f.SHA256] = true
+		if name := []string{f.SHA256}; cache.DropDamaged(ctx, name) || !cache.HasShards(name) {
+			task.Names[f.SHA256] = true
+		}
 	}
 
 	if blobstore.IsID(j.DataRoot) {
@@ -69,7 +75,6 @@ func (c *Checker) remake(ctx context.Context, j *cluster.Job, lost []blobstore.F
 		task.Root, task.Files = tree.Root, intake.Files{Tree: tree.Dir(), List: tree.List}
 	}
 
-	defer c.Files.Preparing()()
 	if err := c.Intake.Remake(ctx, task); err != nil {
 		// A damaged file may be the cause. It is dropped now, so that the next call fetches an intact copy.
 		if blobstore.IsID(j.DataRoot) {
@@ -78,5 +83,5 @@ func (c *Checker) remake(ctx context.Context, j *cluster.Job, lost []blobstore.F
 		return err
 	}
 	defer c.Files.Blobs.Hold(lost...)()
-	return c.Files.Blobs.AdoptAll(ctx, lost, datacache.Dir(c.Cache).ShardPath)
+	return c.Files.Blobs.AdoptAll(ctx, lost, cache.ShardPath)
 }
