@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 
 	"golang.org/x/sync/errgroup"
@@ -16,7 +17,10 @@ import (
 func (o *Images) hashFiles(ctx context.Context, e *core.Env, s core.Split, chosen []bool, content *partition.Content) error {
 	hashes := make([]uint64, len(chosen))
 	hash := func(f File) error {
-		bytes, _ := f.Read() // Ignore the error: it is reported when the image is decoded.
+		bytes, err := f.Read()
+		if err != nil { // The next read might succeed, and the image would then silently be in another split.
+			return f.bad(s, err, "%v", err)
+		}
 		hashes[f.number] = stats.Fingerprint(bytes)
 		return nil
 	}
@@ -35,7 +39,7 @@ func (o *Images) hashFiles(ctx context.Context, e *core.Env, s core.Split, chose
 		}
 		return ctx.Err()
 	})
-	_ = readers.Wait() // The readers return no errors.
+	err = cmp.Or(readers.Wait(), err)
 
 	for number, hash := range hashes {
 		content.SetHash(int64(number), hash)
