@@ -105,8 +105,10 @@ func (s *Store) Drop(id string) error {
 		return err
 	}
 	files := l.files()
-	for _, k := range l.Kept {
-		files = append(files, k.File)
+	if !IsID(id) { // A user writes the list of an upload, and must not delete other files by calling them kept shards.
+		for _, k := range l.Kept {
+			files = append(files, k.File)
+		}
 	}
 	list, err := ListFile(id)
 	return errors.Join(err, s.remove(s.unadmitted(append(files, list))))

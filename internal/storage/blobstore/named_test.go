@@ -109,3 +109,24 @@ func TestLost(t *testing.T) {
 		t.Error("other errors changed")
 	}
 }
+
+func TestDroppingAnUploadLeavesTheShardsThatItNames(t *testing.T) {
+	s := newStore(t, 0)
+	other, release, err := putShard(t, s, 10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+	shards, err := s.Files(other)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	upload, err := s.putList(t.Context(), &List{Root: "/", Kept: []KeptShard{{File: shards[0]}}})
+	if err := errors.Join(err, s.Drop(upload)); err != nil {
+		t.Fatal(err)
+	}
+	if !s.HasFile(shards[0]) {
+		t.Error("the shard of another job was deleted")
+	}
+}
