@@ -137,7 +137,29 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 	if c.Source == survey.OneMachine {
 		return notes
 	}
-	return append(notes, j.timeNotes(r.plan, c, s)...)
+	return append(notes, j.withPlanVersion(given).timeNotes(r.plan, c, s)...)
+}
+
+// withPlanVersion returns the job with the version of the defaults that it would get if the user added a "scale"
+// section. A complete job without a version counts as one of an old release, but only until it asks for a plan. Advice
+// from that release's planner would therefore describe a plan that the user never gets.
+func (j *Fitted) withPlanVersion(given *job.Spec) *Fitted {
+	if given.Scale != nil {
+		return j
+	}
+	asking := *given
+	asking.Scale = &job.Scale{}
+	record := defaults.Of(j.Spec)
+	if markOf(&asking).Version == record.Version {
+		return j
+	}
+
+	record.Mark = markOf(&asking)
+	newer, err := j.Fit(draft.WithRecord(j.Spec, record), j.Data)
+	if err != nil { // The notes are only advice, so they must not make a valid job fail.
+		return j
+	}
+	return newer
 }
 
 // differenceNotes returns a note if the job's "scale" section does not match the real cluster. The last argument is the

@@ -146,3 +146,22 @@ func TestClusterNotesPromiseNoPlanBelowWorkersMin(t *testing.T) {
 		}
 	}
 }
+
+// A complete job without a version counts as one of release 0.7, but gets the newest planner once it asks for a plan.
+func TestClusterNotesUseThePlannerThatTheJobWouldGet(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	workers := &survey.Cluster{Memory: make([]int64, 8), Cores: 1, BitsPerSecond: 1e9, Source: survey.Probed}
+	notes := func(sets ...string) string {
+		spec := decode(t, tunedLayers, append(sets, "epochs=2000", "precision=float32")...)
+		return strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
+	}
+
+	got, newest, old := notes(), notes(`version="0.12"`), notes(`version="0.7"`)
+	if got != newest {
+		t.Errorf("without a version, the notes are\n%s\nwant\n%s", got, newest)
+	}
+	if old == newest {
+		t.Errorf("a job that states version 0.7 gets the notes of the newest planner: %s", old)
+	}
+}
