@@ -61,7 +61,6 @@ stands beside it, with some answers that changed.`
 // NewEval returns the `lockstep eval` command.
 func NewEval(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
-	var labels string
 	var asJSON bool
 	var corpus cliflag.Corpus
 	var answers model.Scoring
@@ -80,7 +79,7 @@ func NewEval(r job.Reader) *cobra.Command {
 			if err := u.checkRecords(cmd); err != nil {
 				return err
 			}
-			if labels != "" && u.records == "" {
+			if u.labels != "" && u.records == "" {
 				return usererr.Usage(errors.New("--labels names the labels of --records, which is missing"))
 			}
 			if err := list.check(asJSON, corpus.Dir); err != nil {
@@ -94,14 +93,14 @@ func NewEval(r job.Reader) *cobra.Command {
 			if corpus.Dir != "" {
 				return u.evalCorpus(cmd, &corpus, asJSON)
 			}
-			return u.eval(cmd, labels, answers, &list, asJSON)
+			return u.eval(cmd, answers, &list, asJSON)
 		},
 	}
 	u.addFlags(cmd)
 	u.addColumns(cmd, true)
 	u.addThreshold(cmd)
 	cmd.Flags().StringVar(&u.records, "records", "", "file of new records with their targets")
-	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
+	cmd.Flags().StringVar(&u.labels, "labels", "", "file of the labels, if --records is an IDX file")
 	corpus.Add(cmd.Flags())
 	addScoring(cmd, &answers)
 	list.addFlags(cmd)
@@ -110,7 +109,7 @@ func NewEval(r job.Reader) *cobra.Command {
 }
 
 // eval evaluates the model on labelled records, and prints the results.
-func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring, list *errorList, asJSON bool) error {
+func (u *modelUse) eval(cmd *cobra.Command, scoring model.Scoring, list *errorList, asJSON bool) error {
 	if scoring.Records < 0 || scoring.MaxTokens < 0 {
 		return usererr.Usage(errors.New("--answers and --length are numbers of records and tokens; expected at least 0"))
 	}
@@ -119,7 +118,7 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 		return err
 	}
 	defer m.Close()
-	e, err := m.evaluate(cmd.Context(), labels)
+	e, err := m.evaluate(cmd.Context())
 	if err != nil {
 		return badData(err)
 	}
@@ -132,7 +131,7 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 		return badData(err)
 	}
 	warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
-	wrong, err := list.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m, labels)
+	wrong, err := list.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
 	if err != nil || list.replacesReport() {
 		return badData(err)
 	}
@@ -148,13 +147,9 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 }
 
 // evaluate evaluates the model on the file given by --records or, without that flag, on a split of the job's data.
-func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluation, err error) {
+func (o *opened) evaluate(ctx context.Context) (e *model.Evaluation, err error) {
 	if o.use.records != "" {
-		files := dataset.Files{Path: o.use.records}
-		if o.Job().Data.Format == "idx" {
-			files = dataset.Files{Images: o.use.records, Labels: labels}
-		}
-		return o.EvaluateFiles(ctx, files)
+		return o.EvaluateFiles(ctx, o.labelledFiles())
 	}
 	m, err := o.manifest()
 	if err != nil {
@@ -238,5 +233,13 @@ func (o *opened) labelledStream() (*dataset.Stream, error) {
 	if o.use.records == "" {
 		return o.stream()
 	}
-	return dataset.StreamLabelled(o.Job().Data, dataset.Files{Path: o.use.records}, o.Data())
+	return dataset.StreamLabelled(o.Job().Data, o.labelledFiles(), o.Data())
+}
+
+// labelledFiles returns the files that --records and --labels name.
+func (o *opened) labelledFiles() dataset.Files {
+	if o.Job().Data.Format == "idx" {
+		return dataset.Files{Images: o.use.records, Labels: o.use.labels}
+	}
+	return dataset.Files{Path: o.use.records}
 }

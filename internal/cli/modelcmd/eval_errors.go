@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// maxShownRecord is the number of columns of a line that `eval --errors` fills with a record. Files get all of it.
+// maxShownRecord is the width, in characters, at which the report cuts off a record. CSV and JSON have the whole record.
 const maxShownRecord = 300
 
 // errorList holds the flags with which `lockstep eval` lists a model's worst mistakes.
@@ -69,14 +69,11 @@ func (l *errorList) replacesReport() bool { return l.format != "" && l.out == ""
 
 // run finds the mistakes. If the flags name a format or a file, it writes the mistakes and returns nil. Otherwise it
 // returns them for the report.
-func (l *errorList) run(ctx context.Context, out, warn io.Writer, m *opened, labels string) (mistakes, error) {
+func (l *errorList) run(ctx context.Context, out, warn io.Writer, m *opened) (mistakes, error) {
 	if l.n == 0 {
 		return nil, nil
 	}
 	records, err := m.labelledStream()
-	if labels != "" {
-		records, err = m.StreamLabeled(model.Files{Images: m.use.records, Labels: labels})
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +130,9 @@ func (found mistakes) rows() (rows []answer.Row) {
 // fields returns the fields of the list. JSON nests a record's values in an object. A table gives each of them a
 // column, whose name gets the suffix _input if the list itself uses that name.
 func (found mistakes) fields(m *model.Model) (fields []answer.Field) {
-	rows := found.rows()
+	rows, taken := found.rows(), map[string]bool{}
 	add := func(name string, in answer.Form, value func(mistake) any) {
+		taken[name] = in != answer.JSON
 		f := answer.Field{Name: name, In: in, Value: func(r answer.Row) any { return value(r.Part.(mistake)) }}
 		// Leave out a field that no mistake has. Without any mistakes, the header shows all fields.
 		if len(rows) == 0 || slices.ContainsFunc(rows, func(r answer.Row) bool { return f.Value(r) != nil }) {
@@ -164,10 +162,9 @@ func (found mistakes) fields(m *model.Model) (fields []answer.Field) {
 		return answer.If(len(values) > 0, values)
 	})
 
-	taken := []string{"line", "file", "record", "output", "target", "predicted", "confidence", "difference"}
 	for i, column := range m.Data().Fit.Columns {
 		name := column.Name
-		if slices.Contains(taken, name) {
+		for taken[name] {
 			name += "_input"
 		}
 		add(name, answer.Table, func(c mistake) any {

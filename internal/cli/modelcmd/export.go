@@ -126,7 +126,7 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 }
 
 // thresholdsNote is printed when a multi-label classifier is exported.
-const thresholdsNote = "predict a label if its probability is above its threshold. A folder lists them as label_thresholds, and an ONNX file in its metadata as lockstep.thresholds."
+const thresholdsNote = "predict a label if its probability is above its threshold. A Hugging Face folder lists the thresholds as label_thresholds, and an ONNX file has them in its metadata as lockstep.thresholds."
 
 // int8Note is the first part of the note that is printed when an int8 model is exported. The second part comes from
 // Model.ExportDifference, which measures how much the export's results differ from the int8 model's.
@@ -135,7 +135,7 @@ const int8Note = "exports have the original weights, not int8 ones; other progra
 // exportFolder writes a Hugging Face folder.
 func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFaceOptions) (err error) {
 	if m.use.records != "" {
-		if o.Evaluation, err = m.evaluate(cmd.Context(), ""); err != nil {
+		if o.Evaluation, err = m.evaluate(cmd.Context()); err != nil {
 			return badData(err)
 		}
 	}

@@ -35,6 +35,7 @@ type modelUse struct {
 	job     jobfile.File
 	split   string           // split is "test", "validation" or "train". It is empty if the command never reads the job's data.
 	records string           // records is a file of new records to use instead of a split, or "-" for standard input. It may be empty.
+	labels  string           // labels is the file with the targets of the records, if those are an IDX file.
 	input   io.Reader        // standard input
 	stderr  func() io.Writer // stderr returns the writer for warnings.
 	outputs []outfile.Output // the files that the command writes
@@ -101,7 +102,7 @@ func (u *modelUse) options() model.Options {
 
 // addThreshold adds the flag for the decision thresholds of a binary or multi-label classifier.
 func (u *modelUse) addThreshold(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&u.threshold, "threshold", "", "probability from which labels, or the rarer of two classes, are predicted: auto (chosen in training), 0.2 or NAME=0.2")
+	cmd.Flags().StringVar(&u.threshold, "threshold", "", "probability that a label, or the rarer of two classes, needs to be predicted: auto (chosen in training), 0.2 or NAME=0.2")
 }
 
 // takeArgs stores the optional positional arguments MODEL and FILE. FILE is a shorthand for --records FILE.
