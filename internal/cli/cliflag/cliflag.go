@@ -43,8 +43,8 @@ func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
 // job is then derived from the data.
 const AutoHelp = `
 
-FILE may also be a table with --target, --anomalies, or --user and --item, or a
-folder with one subfolder of images per class, or with splits such as train and test.
+FILE may also be a table with --target, --anomalies, or --user and --item, or a folder
+with one subfolder of images or texts per class, or with splits such as train and test.
 Column types, splits, the model and its training are then chosen from the data.
 --model fine-tunes an encoder on them, or a language model on chats or text.
 ` + "`lockstep init`" + ` writes that job as a file.`

@@ -37,11 +37,11 @@ func NewInit(r job.Reader) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "init FILE",
-		Short: "Write a job file for a table, a folder of images or a file of chats",
+		Short: "Write a job file for a table, a folder of images or texts, or a file of chats",
 		Long: `Write the job that ` + "`lockstep train FILE`" + ` would run with the same flags, with
 comments, to edit. Unedited, it trains a bit-identical model. FILE is a table, a
-folder with one subfolder of images per class, the data of a language model with
---model, or a job file with model: auto.`,
+folder with one subfolder of images or texts per class, the data of a language
+model with --model, or a job file with model: auto.`,
 		Example: "  lockstep init train.csv --target price --test test.csv --out job.yaml\n  lockstep init photos --out job.yaml\n  lockstep init chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct",
 		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,7 +75,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 		return err
 	}
 	if !f.Completed && !f.IsData() {
-		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or model: auto", f.Path))
+		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or texts, or model: auto", f.Path))
 	}
 	if err := checkData(cmd.Context(), spec, root); err != nil {
 		return usererr.Usage(spec.Explain(err))
