@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"archive/tar"
 	"bytes"
 	"encoding/binary"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,8 +83,8 @@ func TestAFolderOfTextsTrainsTheModelOfItsTable(t *testing.T) {
 
 func TestPredictingTextFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
-	writeTexts(t, "mail", 24, "-1", "0", "1", "NA")
-	if got, want := trainTo(t, &jobfile.File{Path: "mail", Auto: &jobfile.Auto{}}), []string{"-1", "0", "1", "NA"}; !slices.Equal(got, want) {
+	writeTexts(t, "mail", 24, "-1", "0", "=1", "NA")
+	if got, want := trainTo(t, &jobfile.File{Path: "mail", Auto: &jobfile.Auto{}}), []string{"-1", "0", "=1", "NA"}; !slices.Equal(got, want) {
 		t.Fatalf("the classes are %q, want %q", got, want)
 	}
 	writeBelow(t, "new/a.txt", "w7 is the w7")
@@ -110,6 +113,19 @@ func TestPredictingTextFiles(t *testing.T) {
 	if _, err := typed(t, "eval", "m.safetensors", "new/later"); err == nil || !strings.Contains(err.Error(), "have no classes") {
 		t.Errorf("eval without class folders: %v", err)
 	}
+
+	// The mistakes name their files, and have no line numbers.
+	writeBelow(t, "marked/0/right.txt", "w5 is the w5")
+	writeBelow(t, "marked/=1/wrong.txt", "=w7 is\r\nthe w7\r\n")
+	for flags, want := range map[string]string{
+		"":             `1 of 2 records are wrong.*\nmarked/=1/wrong.txt  actual =1  predicted NA  \(.* %\)\n    =w7 is the w7\n$`,
+		"--format csv": `^file,target,predicted,confidence,text\nmarked/=1/wrong.txt,'=1,NA,[\d.]+,"'=w7 is\nthe w7"\n`,
+	} {
+		if out := typedLine(t, "eval m.safetensors marked --errors 5 "+flags); !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("--errors %s printed\n%s\nwant %s", flags, out, want)
+		}
+	}
+
 	if out := typedLine(t, "validate --resolved mail --model m.safetensors"); !strings.Contains(out, "weights: m.safetensors") {
 		t.Errorf("the model is not continued:\n%s", out)
 	}
@@ -128,7 +144,15 @@ func TestLayoutsOfTextFolders(t *testing.T) {
 		writeBelow(t, fmt.Sprintf("corpus/%s/%d.txt", []string{"train", "test"}[i%2], i), "once upon a time\n")
 	}
 
+	var archive bytes.Buffer
+	packer := tar.NewWriter(&archive)
+	if err := errors.Join(packer.AddFS(os.DirFS("books")), packer.Close()); err != nil {
+		t.Fatal(err)
+	}
+	write(t, "books.tar", archive.String())
+
 	for line, want := range map[string][]string{
+		"init books.tar":            {"unpack it"},
 		"data imdb":                 {"train for training, test for the test", "48 records", "16 records", "2 files without a class", "train/pos/scan.pdf"},
 		"init imdb --model bert":    {"text_files: true", "train: imdb/train", "test: imdb/test"},
 		"init books --model bert":   {"text_files: true", "label: category"},

@@ -55,6 +55,8 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	c.Images = f.HasClasses() || c.ImageParts
 	c.Tables = len(f.tables) > 0 && (h.Column || h.SetsTarget || !c.Images)
 	switch arrows := ofClass(f.unread, filekind.Arrow); {
+	case h.Texts && !c.Images && f.isArchive:
+		c.Err = errors.New("is an archive of text files, but only images are read from archives; unpack it, and name the folder instead")
 	case h.Texts && !c.Images:
 		c.Layout, _ = f.texts.classFolders()
 		c.Texts, c.Tables = true, false

@@ -29,6 +29,7 @@ type Folder struct {
 	root                                         string
 	tables, archives, unread, unknown, documents []string
 	texts                                        *textTree
+	isArchive                                    bool
 }
 
 // Read scans a directory or a tar archive and returns a summary of its contents.
@@ -37,8 +38,8 @@ func Read(ctx context.Context, name string) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{root: name, texts: new(textTree)}
-	if !info.IsDir() {
+	f := &Folder{root: name, texts: new(textTree), isArchive: !info.IsDir()}
+	if f.isArchive {
 		return f, f.addArchive(ctx, name)
 	}
 
@@ -94,7 +95,8 @@ func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 	})
 }
 
-// addArchive adds the images in a tar archive. Tables are ignored, because they cannot be read from an archive.
+// addArchive adds the images in a tar archive. Tables are ignored, because they cannot be read from an archive. Text
+// files cannot be read either, and are noted only so that the error can explain that.
 func (f *Folder) addArchive(ctx context.Context, name string) error {
 	file, err := os.Open(name)
 	if err != nil {
@@ -118,6 +120,9 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 
 		member := path.Clean(h.Name)
 		key := SampleKey(member)
+		if h.Typeflag != tar.TypeDir {
+			f.texts.add(member)
+		}
 		switch {
 		case h.Typeflag == tar.TypeDir:
 		case filekind.Is(member, filekind.Image):
