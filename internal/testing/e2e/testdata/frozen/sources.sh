@@ -279,3 +279,6 @@ short spearman "data: {$flats, train: flats.csv, target: rent, missing: mean, $h
 
 # Release 0.12 chooses the thresholds of labels.
 freeze auto-label-thresholds 'data: {train: flats.xlsx, target: extras}' 'model: auto' 'epochs: 2'
+
+# Release 0.12 reads a folder of text files for each class.
+short text-files "data: {format: table, train: mail, text_files: true, target: label, columns: {text: text, label: category}, missing_words: [''], $held}" 'model: auto'
