@@ -23,6 +23,16 @@ func (a *Flags) NamesModel() bool { return a.Model+a.Prompt+a.Answer != "" }
 // ContinuesModel reports whether --model names a model file, which brings its own network.
 func (a *Flags) ContinuesModel() bool { return isModelFile(a.Model) }
 
+// ModelJob returns a dummy job file that contains only the model that --model names, so that the model can be opened
+// before the real job is written.
+func (a *Flags) ModelJob() []byte {
+	text := []byte("name: model\ndata: {format: images, train: .}\n")
+	if a.ContinuesModel() {
+		return AppendField(text, "model", a.Model, true)
+	}
+	return AppendField(text, "model", map[string]string{"pretrained": a.Model}, true)
+}
+
 // Finetunes reports whether --model refers to a pretrained encoder that is to be fine-tuned inside an automatically
 // configured model.
 func (c *Command) Finetunes() bool {

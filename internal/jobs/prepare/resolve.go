@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -43,6 +44,17 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 // ModelKind returns the kind of a job's first pretrained model. It downloads only the configuration.
 func ModelKind(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (pretrained.Kind, error) {
 	return resolve.ModelKind(ctx, spec, root, resolve.Downloads(downloads))
+}
+
+// ModelClassifies reports whether a job's model can learn the classes of texts, and so is not a language model. The
+// model is the job's first pretrained model or, without one, the model file that the job continues.
+func ModelClassifies(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (bool, error) {
+	if len(spec.Pretrained) == 0 {
+		old, err := startmodel.Read(spec, root)
+		return old.Job == nil || old.Job.Data.Format == "csv", err
+	}
+	kind, err := ModelKind(ctx, spec, root, downloads)
+	return kind != pretrained.LanguageModel, err
 }
 
 // ModelFiles lists the files that must be uploaded to a cluster for a job that [Pin] has returned. These are the files

@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
-	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -46,30 +45,25 @@ func setsModelField(set string) bool {
 	return strings.HasPrefix(set, "model.") && !strings.HasPrefix(set, "model.auto") || strings.HasPrefix(set, "model[")
 }
 
-// bareModel returns a dummy job that contains only the pretrained model given by --model, with its overrides.
+// bareModel returns a dummy job that contains only the model given by --model, with the overrides of a pretrained model.
 func (f *File) bareModel() (*job.Spec, error) {
-	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) })
-	text := autojob.AppendField([]byte("name: model\ndata: {format: images, train: .}\n"), "model", map[string]string{"pretrained": f.Auto.Model}, true)
-	return f.Reader.Decode(f.Path, text, overrides)
+	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) || f.Auto.ContinuesModel() })
+	return f.Reader.Decode(f.Path, f.Auto.ModelJob(), overrides)
 }
 
 // modelClassifies reports whether --model is anything but a language model. It returns true for a model that cannot be
 // opened, and leaves the error to the later steps, which open the model again.
 func (f *File) modelClassifies(ctx context.Context) bool {
-	root, _ := f.Root()
-	if f.Auto.ContinuesModel() {
-		spec := new(job.Spec)
-		spec.Start.Weights = f.Auto.Model
-		old, _ := startmodel.Read(spec, root)
-		return old.Job == nil || old.Job.Data.Format == "csv"
-	}
-
 	bare, err := f.bareModel()
 	if err != nil {
 		return true
 	}
-	kind, err := f.modelKind(ctx, bare, root)
-	return err != nil || kind != pretrained.LanguageModel
+
+	root, _ := f.Root()
+	downloads, end := f.downloads()
+	defer end()
+	classifies, err := prepare.ModelClassifies(ctx, bare, root, downloads)
+	return classifies || err != nil
 }
 
 // completeWithModel fills in the settings of an automatic job that fine-tunes the pretrained model given by --model.
