@@ -39,3 +39,37 @@ func TestAutomaticJobsReportRankMetrics(t *testing.T) {
 		}
 	}
 }
+
+// The measured class must not depend on the evaluated records, in which the other class may be the rarer one.
+func TestAveragePrecisionMeasuresTheRareClassOfTraining(t *testing.T) {
+	root, table := t.TempDir(), "x,first,second\n"
+	for i := range 100 {
+		table += fmt.Sprintf("%d.5,%c,%c\n", i%7, "abbbbbbbbb"[i%10], "aaaaaaab"[i%8])
+	}
+	hubtest.Write(t, root, "t.csv", table)
+
+	for target, want := range map[string]string{"first": "0", "second": "1", "[first, second]": "01"} {
+		spec, err := job.Decode("job.yaml", []byte("name: j\ndata: {train: t.csv, target: "+target+"}\nmodel: auto\n"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j, err := prepare.Resolve(t.Context(), spec, root)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		metrics := j.Spec.Net.Metrics
+		for _, o := range j.Spec.Net.Outputs {
+			metrics = append(metrics, o.Metrics...)
+		}
+		var got string
+		for _, m := range metrics {
+			if m.Kind == "average_precision" {
+				got += fmt.Sprint(m.Fields["class"])
+			}
+		}
+		if got != want {
+			t.Errorf("target %s: the measured classes are %s, want %s", target, got, want)
+		}
+	}
+}

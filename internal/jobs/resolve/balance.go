@@ -24,16 +24,16 @@ func BalancedWeights(spec *job.Spec) []string {
 // balance replaces "class_weights: balanced" by the weights that scikit-learn computes for the training records. Each
 // class then has the same total weight, and the mean weight of a record is 1.
 func (r *resolver) balance(context.Context) (*job.Spec, error) {
-	d := r.draft()
+	d, classes := r.draft(), r.train.Classes
 	for _, path := range BalancedWeights(r.spec) {
-		if len(r.classes) == 0 {
+		if len(classes) == 0 {
 			return nil, r.spec.Explain(nn.Error{Path: path, Msg: "balanced needs a single target with one class for each record; give the weights instead, as in {spam: 5}"})
 		}
 
-		present := slices.DeleteFunc(slices.Clone(r.classes), func(c dataset.Count) bool { return c.Count == 0 })
+		present := slices.DeleteFunc(slices.Clone(classes), func(c dataset.Count) bool { return c.Count == 0 })
 		var inOrder list
 		byName := object{}
-		for _, c := range r.classes {
+		for _, c := range classes {
 			weight := 1.0 // The class may still occur in the held-out records.
 			if c.Count > 0 {
 				weight = float64(r.data.Train.Records) / float64(int64(len(present))*c.Count)
@@ -42,7 +42,7 @@ func (r *resolver) balance(context.Context) (*job.Spec, error) {
 		}
 
 		// Prefer names, which stay valid for a job that continues the model with more classes.
-		if len(r.data.Train.Fit.Classes) == len(r.classes) {
+		if len(r.data.Train.Fit.Classes) == len(classes) {
 			d.Replace(path, byName)
 		} else {
 			d.Replace(path, inOrder)

@@ -77,7 +77,7 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 
 	// Find the fields that must stay. Remove the default values from a copy of the job, and see which fields the stages
 	// fill in again.
-	trial := resolver{root: r.root, fit: r.fit, data: r.data}
+	trial := resolver{root: r.root, fit: r.fit, data: r.data, train: r.train}
 	if trial.spec, err = full.Normalized(isStated); err != nil {
 		return err
 	}

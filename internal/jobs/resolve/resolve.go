@@ -69,6 +69,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).preshuffle, defaults.Default, "the training records exceed a shuffle window"},
 		{(*resolver).objective, defaults.Default, "suits the kind of target"},
 		{(*resolver).balance, defaults.Default, "balanced: the inverse of each class's frequency in the training set"},
+		{(*resolver).rareClass, defaults.Default, "average_precision measures the class that is rarer in the training set"},
 		{(*resolver).size, defaults.Default, "suits the number of training records"},
 		{(*resolver).optimizer, defaults.Default, "usual for this kind of model"},
 		{(*resolver).length, defaults.Default, "suits the number of training records"},
@@ -98,7 +99,7 @@ type resolver struct {
 	table     *profile.Table    // inferred column types; set by the complete stage
 	start     *startmodel.Model // the model to continue from; set by the inherit stage
 	data      dataset.Manifests // the manifest of each dataset split; set by finish
-	classes   []dataset.Count   // the number of training records in each class; set by finish
+	train     *dataset.Part     // the summary of the training set; set by finish
 	prefix    finding.Prefix    // the tokens with which the training records begin; set by finish
 	unshared  string            // the warning that the job has no shared prefix; set by the sharedPrefix and plan stages
 	usual     draft.Training    // training defaults; set by the objective stage
@@ -257,7 +258,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 		return nil, err
 	}
 
-	r.data, r.classes = read.manifests, read.summary.Train.Classes
+	r.data, r.train = read.manifests, read.summary.Train
 	r.prefix = *finding.PrefixOf(read.summary.Train)
 	r.spec = recognizeByGroups(r.spec)
 
