@@ -113,6 +113,22 @@ func TestLabelsGetThresholds(t *testing.T) {
 	}
 }
 
+func TestContinuedLabelsKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	_, columns := labelTables(t)
+	_, first := train(t, lockstep.Job{File: columns, Target: "a,b,c", Set: []string{"epochs=1"}}, lockstep.Options{Workers: 1})
+	for _, start := range []string{"model=", "start.weights="} {
+		var hashes []string
+		for _, target := range []string{"a,b,c", "c,a,b"} {
+			r, _ := train(t, lockstep.Job{File: columns, Target: target, Set: []string{"epochs=1", start + first}}, lockstep.Options{Workers: 1})
+			hashes = append(hashes, r.SHA256)
+		}
+		if hashes[0] != hashes[1] {
+			t.Errorf("with %s, the model depends on the order in which the labels are named", start)
+		}
+	}
+}
+
 func TestLabelsOfVersion011KeepOneHalf(t *testing.T) {
 	t.Parallel()
 	lists, columns := labelTables(t)

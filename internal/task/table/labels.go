@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -16,23 +17,33 @@ import (
 
 // claimLabels makes a job a multi-label classification if it has several targets, and all are columns of 0 and 1. The
 // columns then form one vector under one loss, as a column of lists does. A job that has chosen its own outputs, another
-// loss, or types for the targets stays as it is.
+// loss, or types for the targets keeps them.
 func claimLabels(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	d := &draft.Draft{Spec: spec}
 	table, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || len(table.Targets) < 2 || !d.Defaults().JoinsLabelColumns || d.Has("outputs") {
 		return spec, nil
 	}
+
+	old, _ := startmodel.Read(spec, root) // Ignore the error: it is reported later, when the weights are loaded.
+	var oldTargets []string
+	if old.Job != nil {
+		oldTargets = draft.Texts(old.Job.Value("data.target"))
+	}
+	// Each unit of the start model's head stands for one label, so the columns must be in that model's order.
+	if !slices.Equal(table.Targets, oldTargets) && isPermutation(table.Targets, oldTargets) && isBinary(old.Job) && !defaults.Of(spec).Resolved {
+		d.Settings = append(d.Settings, old.Job.Copy("data.target"))
+	}
+
 	addsHead := slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Output == pretrained.Head })
 	isOpen := !d.Has("loss") && (spec.Auto != nil || addsHead) || spec.Auto != nil && isBinary(spec)
 	if !isOpen || slices.ContainsFunc(table.Targets, func(name string) bool { return table.Columns[name] != "" }) {
-		return spec, nil
+		return d.Apply()
 	}
 
 	// A job that continues a model with several targets must treat them as that model does.
-	old, _ := startmodel.Read(spec, root) // Ignore the error: it is reported later, when the weights are loaded.
 	loss := job.Setting{Path: "loss", Value: draft.BinaryLoss}
-	if old != nil && old.Job != nil && len(draft.Texts(old.Job.Value("data.target"))) > 1 {
+	if len(oldTargets) > 1 {
 		if !isBinary(old.Job) {
 			return spec, nil
 		}
@@ -41,7 +52,7 @@ func claimLabels(ctx context.Context, spec *job.Spec, root string) (*job.Spec, e
 
 	t, err := dataset.Profile(ctx, spec.Data, root)
 	if err != nil || slices.ContainsFunc(table.Targets, func(name string) bool { return !isIndicator(t.Column(name)) }) {
-		return spec, nil // The same error is reported when the data are read.
+		return d.Apply() // The same error is reported when the data are read.
 	}
 
 	given, _ := d.Value("data.columns").(object)
@@ -55,6 +66,10 @@ func claimLabels(ctx context.Context, spec *job.Spec, root string) (*job.Spec, e
 		d.Because("loss", "each target is a label, which a record has or lacks")
 	}
 	return d.Apply()
+}
+
+func isPermutation(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 func isBinary(spec *job.Spec) bool { return objective.BaseLoss(spec.Net.Loss) == draft.BinaryLoss }
