@@ -13,8 +13,8 @@ import (
 //
 // Intervals calibrates predicted quantiles, and Temperature calibrates class probabilities. Both apply to all
 // predictions. Threshold is a decision threshold, which applies only if Options.Threshold asks for it. Labels holds
-// the thresholds of a multi-label classifier, which apply by default. Refitted records whether
-// the weights were afterwards trained on the held-out records too.
+// the thresholds of a multi-label classifier, which apply by default. Refitted records whether the weights were
+// afterwards trained on the held-out records too.
 type HeldOut = heldout.Result
 
 // AutoThreshold is the value of Options.Threshold that selects the decision threshold which training chose.

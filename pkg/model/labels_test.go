@@ -85,4 +85,7 @@ func TestExportedFolderKeepsItsThresholds(t *testing.T) {
 	if diff := cmp.Diff([]Label{{"red", 0.25}, {"big", 1}}, again.Labels()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
+	if got := again.Outputs()[0].Labels; !slices.Equal(got, []string{"red", "big"}) {
+		t.Errorf("the output has the labels %q, so a table of predictions would not apply the thresholds", got)
+	}
 }

@@ -79,8 +79,9 @@ func newHeads(p Parts) []head {
 		}
 		if labels := h.labelNames(); labels != nil {
 			h.thresholds = slices.Repeat([]float64{0.5}, len(labels))
-			// Before release 0.12, whose jobs state tune_thresholds, columns of labels were written like plain numbers.
-			if p.Job != nil && p.Job.Has("tune_thresholds") {
+			// Older models print columns of labels like plain numbers, and must go on doing so. A model of release 0.12 or
+			// later has tune_thresholds in its job or, if it is an exported folder, thresholds in its configuration.
+			if p.Job != nil && p.Job.Has("tune_thresholds") || p.storedThresholds(labels) != nil {
 				h.Labels = labels
 			}
 		}

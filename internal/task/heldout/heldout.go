@@ -14,9 +14,9 @@
 // A study needs one more forward pass over the held-out records. Calibrating intervals needs about 400 counts for each
 // group of forecast steps, and thresholds need 2,000 for each label.
 //
-// Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start
-// weights, and 2e9 scalar multiply-adds. If only the head was trained, it needs one pass and no copy. These passes reuse
-// the outputs of frozen layers that training has cached.
+// Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start weights, and 2e9 scalar
+// multiply-adds. If only the head was trained, it needs one pass and no copy. These passes reuse the outputs of frozen
+// layers that training has cached.
 package heldout
 
 import (
