@@ -198,11 +198,22 @@ func predictionText(x model.Explanation) string {
 	if x.Of == "" {
 		return text + display.Number(p.Values[0])
 	}
+	if p.Class == "" { // A multi-label classifier predicts no single class.
+		return text + fmt.Sprintf("%s, explained for %s", labelsText(p.Labels), x.Of)
+	}
 	text += fmt.Sprintf("%s %.1f %%", p.Class, 100*p.Probability)
 	if x.Of != p.Class {
 		text += ", explained for " + x.Of
 	}
 	return text
+}
+
+func labelsText(labels []model.Class) string {
+	var texts []string
+	for _, l := range labels {
+		texts = append(texts, fmt.Sprintf("%s %.1f %%", l.Name, 100*l.Probability))
+	}
+	return cmp.Or(strings.Join(texts, ", "), "no label")
 }
 
 func newExplained(x model.Explanation, err error) explained {

@@ -16,3 +16,15 @@ func TestEffectsOfOrdinarySizeHaveNoExponent(t *testing.T) {
 		}
 	}
 }
+
+func TestExplanationShowsThePredictedLabels(t *testing.T) {
+	for want, labels := range map[string][]model.Class{
+		"joy 62.5 %, fear 25.0 %, explained for joy": {{Name: "joy", Probability: 0.625}, {Name: "fear", Probability: 0.25}},
+		"no label, explained for joy":                {},
+	} {
+		x := model.Explanation{Of: "joy", Prediction: model.Prediction{Labels: labels}}
+		if got := predictionText(x); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
