@@ -97,9 +97,9 @@ test-readme: # run the cluster transcript of README.md in network namespaces, be
 fuzz: # run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or name, FUZZFLAGS go to go test
 	.ci/fuzz $(FUZZFLAGS)
 
-browser: # test the web UI in Chromium (Debian: chromium)
+browser: # test the web UI in Chromium and Firefox (Debian: chromium firefox-esr)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -tags browser -count=1 -run Browser ./internal/web ./internal/workflow/serve
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -tags browser -count=1 -run Browser ./internal/web ./internal/workflow/serve ./internal/testing/e2e
 
 .PHONY: test-ollama
 test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be in PATH; trains it unless MODEL names its file
