@@ -29,7 +29,7 @@ help-all: ## list also the targets for benchmarks, long tests and releases
 build: ## build static binaries of lockstep, coordinator and worker in bin/
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
-dist: ## make archives, wheels and Debian packages for all platforms in dist/release (GNU tar, zip, dpkg-deb, python3-venv)
+dist: ## make archives, wheels and Debian packages for all platforms in dist/release (GNU tar, zip, dpkg-deb, Python 3.14)
 	deploy/dist.sh
 
 .PHONY: test-wheel same-hashes publish
@@ -44,10 +44,10 @@ publish: # publish dist/release and the image for the tag of this commit (gh, do
 	deploy/publish.sh
 
 .PHONY: docs check
-docs: ## build the manual as a site in dist/site, and check its links (python3-venv)
+docs: ## build the manual as a site in dist/site, and check its links (Python 3.14)
 	docs/site.sh
 
-check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
+check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, Python 3.14)
 	.ci/run format generated lint python docs
 	go test ./...
 
@@ -110,7 +110,7 @@ test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be i
 .PHONY: test-serve bench-serve
 test-serve: # test lockstep serve with tritonclient and openai, which it installs in VENV=dist/serve-venv
 	go build -o dist/lockstep ./cmd/lockstep
-	v=$(or $(VENV),dist/serve-venv) d=internal/workflow/serve/testdata/clients && { [ -x $$v/bin/pip ] || python3 -m venv $$v; } && \
+	v=$(or $(VENV),dist/serve-venv) d=internal/workflow/serve/testdata/clients && .ci/venv $$v && \
 		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
 		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
 

@@ -4,7 +4,7 @@
 #
 #	deploy/dist.sh [OS/ARCH…]     default: all platforms
 #
-# Needs GNU tar, zip, dpkg-deb and python3-venv. DEB_COMPRESSION=none saves most of the time.
+# Needs GNU tar, zip, dpkg-deb and Python 3.14 or newer. DEB_COMPRESSION=none saves most of the time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${VERSION:-$(deploy/version.sh)}

@@ -13,8 +13,8 @@ trap 'rm -rf "$work"' EXIT
 # The wheel names the version of its build backend, so that is pinned.
 backend=1.33.0
 venv=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep-dist/hatchling-$backend
+.ci/venv "$venv"
 if ! "$venv/bin/python" -c 'import hatchling.build' 2>/dev/null; then
-	python3 -m venv --clear "$venv"
 	"$venv/bin/pip" install -q --disable-pip-version-check "hatchling==$backend"
 fi
 

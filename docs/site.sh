@@ -6,8 +6,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 venv=${VENV:-dist/docs-venv}
+.ci/venv "$venv"
 if ! cmp -s docs/site/requirements.txt "$venv/requirements.txt"; then
-	python3 -m venv "$venv"
 	"$venv/bin/pip" install -q --disable-pip-version-check -r docs/site/requirements.txt
 	cp docs/site/requirements.txt "$venv"
 fi

@@ -48,7 +48,9 @@ jobs:
       - uses: actions/setup-go@v6
         with: { go-version: "1.26" }
       - uses: actions/setup-python@v6
-        with: { python-version: "3.11" }
+        with: { python-version-file: .python-version }
+      - uses: actions/setup-node@v6
+        with: { node-version: "26" }
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # tests create user namespaces
       - run: sudo env "PATH=$PATH" .ci/run ${TIER:+all} ${{ matrix.step }}
@@ -74,6 +76,8 @@ jobs:
         with: { fetch-depth: 0 } # the version comes from the tags
       - uses: actions/setup-go@v6
         with: { go-version: "1.26" }
+      - uses: actions/setup-python@v6
+        with: { python-version-file: .python-version }
       - run: make dist
       - uses: actions/upload-artifact@v4
         with: { name: release, path: dist/release, retention-days: 7, if-no-files-found: error }
@@ -89,7 +93,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
-        with: { python-version: "3.10" } # the oldest that the package supports
+        with: { python-version: "3.15" } # the job linux tests the oldest that the package supports
       - uses: actions/download-artifact@v5
         with: { name: release, path: dist/release }
       - run: make test-wheel PYTHON=python

@@ -3,7 +3,7 @@
 #
 #	docs/images/make.sh [runs] [cluster]     default: both
 #
-# Needs Chromium, npm and python3-venv, and takes about four minutes.
+# Needs Chromium, Node.js 26 and Python 3.14, and takes about four minutes.
 set -eu
 cd "$(dirname "$0")/../.."
 repository=$PWD tmp=$(mktemp -d) started=
@@ -58,7 +58,7 @@ END
 worker() { start "$1" worker --id "$1" --listen 127.0.0.1:0 --threads 1 --data-dir "$1"; }
 
 cluster() {
-	python3 -m venv venv
+	"$repository/.ci/venv" venv
 	venv/bin/pip install -q --disable-pip-version-check asciinema==2.4.0
 	npm install --silent --ignore-scripts --prefix npm svg-term-cli@2.1.1
 

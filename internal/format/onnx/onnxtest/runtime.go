@@ -57,7 +57,7 @@ func New(t *testing.T) *Runtime {
 	if _, err := os.Stat(filepath.Join(home, "node_modules", "onnxruntime-node")); err != nil {
 		tier.Missing(t, "onnxruntime is missing: npm install --prefix internal/format/onnx/onnxtest --ignore-scripts --no-package-lock")
 	}
-	return &Runtime{node: tier.Program(t, "node", "Debian: nodejs"), script: filepath.Join(home, "run.js"), dir: t.TempDir()}
+	return &Runtime{node: tier.Program(t, "node", "Node.js 26 or newer"), script: filepath.Join(home, "run.js"), dir: t.TempDir()}
 }
 
 // Numbers adds a test case for a network with a single float32 input.
