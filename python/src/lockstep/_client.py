@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Self
 
 from lockstep._connection import Connection, Deadline, StrPath, credentials
 from lockstep._files import Source
@@ -63,7 +63,7 @@ class Client:
     def __repr__(self) -> str:
         return f"Client({','.join(self._connection.addresses)!r})"
 
-    def __enter__(self) -> "Client":  # noqa: PYI034 - typing.Self needs Python 3.11
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:

@@ -6,7 +6,6 @@ import ssl
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import grpc
 from google.protobuf.message import Message
@@ -17,8 +16,6 @@ from lockstep._progress import say
 from lockstep.v1 import jobs_pb2
 
 StrPath = str | os.PathLike[str]
-T = TypeVar("T")
-M = TypeVar("M", bound=Message)
 
 _RETRY_PAUSE = 0.1  # seconds
 _OUTAGE_AFTER = 3  # seconds; most elections are shorter
@@ -65,15 +62,15 @@ class Endpoint:
     def __init__(self, channel: grpc.Channel, deadline: Deadline) -> None:
         self._channel, self._deadline = channel, deadline
 
-    def unary(self, method: str, request: Message, response: type[M]) -> M:
+    def unary[M: Message](self, method: str, request: Message, response: type[M]) -> M:
         call = self._channel.unary_unary(f"/lockstep.v1.{method}", _serialize, response.FromString)
         return call(request, timeout=self._deadline.remaining())
 
-    def send(self, method: str, requests: Iterator[Message], response: type[M]) -> M:
+    def send[M: Message](self, method: str, requests: Iterator[Message], response: type[M]) -> M:
         call = self._channel.stream_unary(f"/lockstep.v1.{method}", _serialize, response.FromString)
         return call(requests, timeout=self._deadline.remaining())
 
-    def receive(self, method: str, request: Message, response: type[M]) -> Iterator[M]:
+    def receive[M: Message](self, method: str, request: Message, response: type[M]) -> Iterator[M]:
         call = self._channel.unary_stream(f"/lockstep.v1.{method}", _serialize, response.FromString)
         stream = call(request, timeout=self._deadline.remaining())
         try:
@@ -122,7 +119,7 @@ class Connection:
             channel.close()
         self._private.close()
 
-    def sibling(self) -> "Connection":
+    def sibling(self) -> Connection:
         """Return a connection to the same cluster with channels of its own, which the caller must close."""
         other = Connection(self.addresses, self._tls, self.timeout, self._patience, self._remedy)
         other._current = self._current
@@ -143,7 +140,7 @@ class Connection:
                 raise
             raise Unreachable(f"{error}\nif the cluster is only down for a while, set reconnect_timeout to wait for it") from None
 
-    def call(
+    def call[M: Message](
         self, method: str, request: Message, response: type[M], deadline: Deadline | None = None, follows: str = "", *, submits: bool = False
     ) -> M:
         """Make a unary call that may be repeated."""
@@ -154,9 +151,9 @@ class Connection:
         (answer,) = self.retry(attempt, deadline or Deadline(self.timeout), follows, submits=submits)
         return answer
 
-    def retry(
+    def retry[T](
         self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline, follows: str = "", *, submits: bool = False
-    ) -> Generator[T, None, None]:
+    ) -> Generator[T]:
         """Yield the items of attempts until one ends without an error.
 
         It gives up once every coordinator has failed, and nothing was yielded for the time of patience. With follows, the id

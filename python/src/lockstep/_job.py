@@ -3,14 +3,15 @@
 import hashlib
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
-from datetime import timezone
+from datetime import UTC
 from pathlib import Path
 from typing import Any
 
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, FailedPrecondition, JobCancelled, JobFailed
+from lockstep._frames import DataFrame
 from lockstep._outfile import check_output, replacing
-from lockstep._predict import F, predict
+from lockstep._predict import predict
 from lockstep._progress import bytes_bar, log_steps, set_status, steps_bar
 from lockstep._remedy import spell
 from lockstep._scratch import scratch
@@ -53,7 +54,7 @@ class Job:
             yield list(endpoint.receive("Jobs/Logs", jobs_pb2.LogsRequest(job_id=self._reference), jobs_pb2.LogsResponse))
 
         (messages,) = self._connection.retry(attempt, Deadline(self._connection.timeout))
-        return [Event(e.at.ToDatetime(timezone.utc), e.node, e.message) for m in messages for e in m.events]
+        return [Event(e.at.ToDatetime(UTC), e.node, e.message) for m in messages for e in m.events]
 
     def cancel(self) -> Status:
         """End the job. Its workers save a checkpoint of the last step, for resume() and download(path, unfinished=True)."""
@@ -69,12 +70,12 @@ class Job:
         """Forget a job that has ended, with its checkpoints and its model."""
         self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self._reference), jobs_pb2.DeleteResponse)
 
-    def predict(self, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
+    def predict[F: DataFrame](self, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
         """Download the model of a succeeded job, and apply it to a DataFrame as lockstep.predict does."""
         with scratch() as folder:
             return predict(self.download(Path(folder, "model.safetensors")), records, overrides=overrides, **flags)
 
-    def watch(self, *, timeout: float | None = None) -> Generator[Update, None, None]:
+    def watch(self, *, timeout: float | None = None) -> Generator[Update]:
         """Yield an update at once and after each change, until the job has ended.
 
         No step is reported twice unless a rollback voided it. Steps that only a lost leader knew are missing.

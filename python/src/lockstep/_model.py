@@ -13,15 +13,16 @@ import weakref
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import Any, overload
+from typing import Any, Self, overload
 
 from lockstep._connection import StrPath
 from lockstep._errors import Error
+from lockstep._frames import DataFrame
 from lockstep._image_records import Images
 from lockstep._metadata import base_files, input_columns, reads_images
 from lockstep._outfile import check_output, replacing
 from lockstep._pipe import Child, Reply, call
-from lockstep._predict import F, apply, command, kept_columns
+from lockstep._predict import apply, command, kept_columns
 from lockstep._snapshot import Snapshot
 
 # The columns that the list of mistakes has before those of the records.
@@ -63,7 +64,7 @@ class Model:
     def __repr__(self) -> str:
         return f"Model({self._path!r})"
 
-    def __enter__(self) -> "Model":  # noqa: PYI034 - typing.Self needs Python 3.11
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -80,7 +81,7 @@ class Model:
             raise Error(f"the pickle holds only the path {self._path}, which now has another model; restore the file with the hash {self.weights_sha256}")
 
     @overload
-    def predict(self, records: F, **options: Any) -> F: ...
+    def predict[F: DataFrame](self, records: F, **options: Any) -> F: ...
     @overload
     def predict(self, records: Images, **options: Any) -> Any: ...
     def predict(

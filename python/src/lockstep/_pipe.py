@@ -61,7 +61,7 @@ class Reply:
                 self.error_kind = error["kind"]
                 self.error = self._shorten(f"{error['message']}\n  {error.get('remedy', '')}".strip())
 
-    def check(self) -> "Reply":
+    def check(self) -> Reply:
         """Raise the error, if there is one."""
         if self.error_kind:
             raise _EXCEPTIONS.get(self.error_kind, Error)(self.error)

@@ -4,7 +4,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
@@ -20,14 +20,12 @@ from lockstep._scratch import scratch
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
-F = TypeVar("F", bound=DataFrame)
-
 # Applies the model to a file of records, and keeps some of its columns.
 Run = Callable[[Path, list[str]], Reply]
 
 
 @overload
-def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F: ...
+def predict[F: DataFrame](model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F: ...
 @overload
 def predict(model: StrPath, records: Images, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> Any: ...
 def predict(model: StrPath, records: Any, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> Any:

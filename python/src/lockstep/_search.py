@@ -74,7 +74,7 @@ class Search:
         """Forget a search that has ended, with the jobs and models of its trials."""
         self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self._reference), jobs_pb2.DeleteResponse)
 
-    def watch(self, *, timeout: float | None = None) -> Generator[SearchStatus, None, None]:
+    def watch(self, *, timeout: float | None = None) -> Generator[SearchStatus]:
         """Yield the status at once and after each change, until the search has ended."""
         request = searches_pb2.WatchSearchRequest(search_id=self._reference)
 

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from lockstep._announcement import Announcement, withdraw
 from lockstep._connection import Connection, Deadline, StrPath
@@ -18,8 +18,6 @@ from lockstep._scratch import scratch
 from lockstep._spec import Encoder
 from lockstep._upload import Upload
 from lockstep.v1 import jobs_pb2
-
-A = TypeVar("A")
 
 # How often files are sent again, because the coordinator that had them was lost.
 _RESENDS = 3
@@ -38,7 +36,7 @@ class Submission:
     deadline: Deadline
     progress: bool | None
 
-    def send(
+    def send[A](
         self,
         connection: Connection,
         call: Callable[[jobs_pb2.SubmitRequest], A],
@@ -76,7 +74,7 @@ class Submission:
                 withdraw(connection, request, only_upload=not isinstance(error, (KeyboardInterrupt, DeadlineExceeded)))
             raise
 
-    def _with_files(
+    def _with_files[A](
         self,
         connection: Connection,
         call: Callable[[jobs_pb2.SubmitRequest], A],

@@ -42,7 +42,7 @@ class Signals(Dataset):
 class Script:
     """Its callbacks get the number of the epoch, or of every fourth step."""
 
-    def __init__(self, recipe: Callable[["Script"], None]) -> None:
+    def __init__(self, recipe: Callable[[Script], None]) -> None:
         torch.manual_seed(0)
         random.seed(0)
         body = nn.Sequential(nn.Conv1d(2, 4, 3, bias=False), nn.BatchNorm1d(4), nn.Tanh(), nn.AdaptiveAvgPool1d(1), nn.Flatten())

@@ -79,7 +79,7 @@ class Script:
         torch.save([part.state_dict() for part in self.parts], file)
         return file.getvalue()
 
-    def loop(self, epochs: int) -> "Script":
+    def loop(self, epochs: int) -> Script:
         for x, y in self.batches * epochs:
             self.optimizer.zero_grad()
             F.mse_loss(self.module(x), y).backward()
@@ -91,7 +91,7 @@ class Script:
         more |= {"optimizer": self.optimizer, "scheduler": self.scheduler, "scheduler_step": "batch"}
         return lockstep.torch.fit(self.module, self.batches, loss=F.mse_loss, epochs=epochs, **more)
 
-    def assert_equals(self, other: "Script") -> None:
+    def assert_equals(self, other: Script) -> None:
         ours, theirs = self.optimizer.state_dict(), other.optimizer.state_dict()
         torch.testing.assert_close(self.module.state_dict(), other.module.state_dict(), atol=2e-5, rtol=0)
         torch.testing.assert_close(ours["state"], theirs["state"], atol=1e-6, rtol=1e-3)

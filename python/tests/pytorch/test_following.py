@@ -170,7 +170,7 @@ def test_a_few_corrected_labels_are_followed() -> None:
 
 
 class OwnSwitch(nn.Sequential):
-    def train(self, mode: bool = True) -> "OwnSwitch":
+    def train(self, mode: bool = True) -> OwnSwitch:
         super().train(mode)
         self[0].train(mode)
         return self
@@ -357,7 +357,7 @@ class Thawing(nn.Module):
         super().__init__()
         self.body, self.frozen = Script(RECIPES["validation"]).module, True
 
-    def train(self, mode: bool = True) -> "Thawing":
+    def train(self, mode: bool = True) -> Thawing:
         super().train(mode)
         self.body.train(mode and not self.frozen)
         return self

@@ -46,7 +46,7 @@ def test_probe_sees_a_mask_rate_and_leaves_generators_alone() -> None:
     before = own.get_state(), torch.get_rng_state()
     assert trace(0.1).difference(trace(0.1)) is None
     assert "< rate" in trace(0.1).difference(trace(0.1001))
-    assert all(map(torch.equal, before, (own.get_state(), torch.get_rng_state())))
+    assert all(map(torch.equal, before, (own.get_state(), torch.get_rng_state()), strict=True))
 
 
 @pytest.mark.parametrize("method", ["item", "detach"])

@@ -45,7 +45,7 @@ def test_dropout_is_kept_and_gives_one_hash(name: str) -> None:
     lockstep.torch.fit(**fitted.arguments(), workers=1, out="fitted.safetensors")
     assert Path("saved.safetensors").read_bytes() == Path("fitted.safetensors").read_bytes()
     lockstep.torch.load(loaded.module, "saved.safetensors")
-    assert all(map(torch.equal, loaded.module.parameters(), fitted.module.parameters()))
+    assert all(map(torch.equal, loaded.module.parameters(), fitted.module.parameters(), strict=True))
     plain.train_eagerly()
     assert not torch.allclose(*(next(case.module.parameters()) for case in (plain, fitted)), atol=1e-5)
 
@@ -55,7 +55,7 @@ def test_cluster_gives_the_hash_of_this_machine(plain_cluster: Cluster) -> None:
     with plain_cluster.client() as client:
         remote = lockstep.torch.fit(**there.arguments(), cluster=client, overrides={"seed": 3})
     assert remote.weights_sha256 == lockstep.torch.fit(**here.arguments(), overrides={"seed": 3}).weights_sha256
-    assert all(map(torch.equal, here.module.state_dict().values(), there.module.state_dict().values()))
+    assert all(map(torch.equal, here.module.state_dict().values(), there.module.state_dict().values(), strict=True))
 
 
 class Siamese(nn.Module):

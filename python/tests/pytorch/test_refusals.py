@@ -124,7 +124,7 @@ def test_what_the_graph_does_not_show(parts: tuple[Any, ...], message: str) -> N
     before = [p.clone() for p in module.parameters()]
     with pytest.raises(lockstep.InvalidJob, match=message):
         saved(module, target=fractions())
-    assert all(map(torch.equal, before, module.parameters()))
+    assert all(map(torch.equal, before, module.parameters(), strict=True))
 
 
 def save(module: nn.Module, **arguments: Any) -> Path:

@@ -59,7 +59,7 @@ def test_wrapped_parts_get_their_weights() -> None:
         model = lockstep.torch.fit(module, [BATCH], loss=F.cross_entropy, optimizer=torch.optim.SGD(module.parameters()), epochs=1)
 
     lockstep.torch.load(never_compiled(loaded), model)
-    assert all(map(torch.equal, wrapped.parameters(), loaded.parameters()))
+    assert all(map(torch.equal, wrapped.parameters(), loaded.parameters(), strict=True))
 
 
 @pytest.mark.parametrize("device", ["cpu", "cuda"])

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import torch
 from torch import Tensor, nn
@@ -58,7 +58,7 @@ class Relay:
         self._modes, self._arguments = modes_of(self._call.module), self._call.arguments()
         self.script = Script(self.snapshot(), tensors)
 
-    def __enter__(self) -> "Relay":  # noqa: PYI034 - typing.Self needs Python 3.11
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exception: object, *_: object) -> None:

@@ -121,7 +121,7 @@ class File:
             file.seek(self._start + start)
             return torch.frombuffer(bytearray(file.read(end - start)), dtype=torch.float32).view(self.entries[name]["shape"])
 
-    def below(self, prefix: str) -> "File":
+    def below(self, prefix: str) -> File:
         """Return a view of the tensors whose names begin with a prefix, by the rest of their names."""
         view = copy.copy(self)
         view.entries = {name.removeprefix(prefix): entry for name, entry in self.entries.items() if name.startswith(prefix)}

@@ -195,7 +195,7 @@ class Elements(NamedTuple):
     writes: int = 0  # the version of a large tensor
 
     @classmethod
-    def of(cls, x: Any, limit: float = _MAX_COPIED) -> "Elements":
+    def of(cls, x: Any, limit: float = _MAX_COPIED) -> Elements:
         is_tensor = isinstance(x, Tensor)
         if is_tensor and (is_traced(x) or x.layout != torch.strided or x.device.type != "cpu" or nn.parameter.is_lazy(x)):
             return cls(None, False)
@@ -215,7 +215,7 @@ def same(a: Any, b: Any) -> bool:
         x, y = a.values, b.values
         return x is y or (a.writes == b.writes and x.shape == y.shape and bool(((x == y) | (x != x) & (y != y)).all()))  # noqa: PLR0124 - NaN
     if kind is tuple:
-        return len(a) == len(b) and (all(map(operator.is_, a, b)) or all(map(same, a, b)))
+        return len(a) == len(b) and (all(map(operator.is_, a, b, strict=True)) or all(map(same, a, b, strict=True)))
     return issubclass(kind, _SCALARS) and repr(a) == repr(b)
 
 

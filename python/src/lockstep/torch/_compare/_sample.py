@@ -46,7 +46,7 @@ class Sampler:
         """Return records with the padding that they have in the job."""
         if not self.short(records):
             return list(records)
-        return list(map(padded, records, self._data.train.shapes, self._data.padding))
+        return list(map(padded, records, self._data.train.shapes, self._data.padding, strict=True))
 
     def widened(self, records: Sequence[Tensor]) -> list[Tensor]:
         """Like in_job, with only a little of the padding if the comparison has the rest."""

@@ -24,7 +24,7 @@ _STATISTICS = ("running_mean", "running_var", "num_batches_tracked")  # the buff
 @dataclass(eq=False, repr=False)
 class _Node:
     what: str  # a leaf, or an operator with its numbers and the checksums of its constant tensors
-    inputs: Sequence["_Node"] = ()
+    inputs: Sequence[_Node] = ()
     call: Call | None = None
     from_data: bool = False  # it depends on the batch or the weights
     random: bool = False
@@ -105,7 +105,7 @@ class Trace:
         for call in self._calls:
             quote(call)
 
-    def difference(self, later: "Trace") -> str | None:
+    def difference(self, later: Trace) -> str | None:
         """Return None if a later call computes the same. Otherwise quote the first line that differs, if it is the user's."""
         old, new = self._loss, later._loss
         if old.digest == new.digest:

@@ -45,7 +45,7 @@ class Arrays:
         for file in self.files.values():
             file.write_bytes(bytes(_HEADER_BYTES))
 
-    def copied(self, folder: Path) -> "Arrays":
+    def copied(self, folder: Path) -> Arrays:
         """Return the records so far, with files of their own in a new folder."""
         other = copy.deepcopy(self)
         other.folder, other.files = folder, {name: folder / path.name for name, path in self.files.items()}
@@ -73,7 +73,7 @@ class Arrays:
                     f"{self.what}: a record from number {self.records} on has other shapes or types than the first; "
                     "pad sequences, and resize images"
                 )
-            self.shapes[i], array = tuple(map(max, self.shapes[i], x.shape[1:])), stored(x)
+            self.shapes[i], array = tuple(map(max, self.shapes[i], x.shape[1:], strict=True)), stored(x)
             with path.open("ab") as file:
                 array.tofile(file)
             if not x.is_floating_point():

@@ -73,7 +73,7 @@ class _Absent:
             raise AttributeError(name)
         self._refuse()
 
-    def to(self, *_: Any, **__: Any) -> "_Absent":
+    def to(self, *_: Any, **__: Any) -> _Absent:
         return self
 
     @classmethod
@@ -89,7 +89,7 @@ class _Absent:
 def same(a: Any, b: Any) -> bool:
     """Report whether two values are equal tensors, scalars or sequences of them."""
     if isinstance(a, list | tuple) and type(a) is type(b):
-        return len(a) == len(b) and all(map(same, a, b))
+        return len(a) == len(b) and all(map(same, a, b, strict=True))
     if isinstance(a, Tensor) and isinstance(b, Tensor):
         return a.shape == b.shape and a.layout == torch.strided and bool(((a == b) | (a.isnan() & b.isnan())).all())
     return type(a) is type(b) and isinstance(a, int | float | str | None) and a == b

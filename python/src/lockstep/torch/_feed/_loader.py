@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count, islice
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 import torch
@@ -28,7 +28,7 @@ from lockstep.torch._feed._collation import Collation, examine, worker_options
 from lockstep.torch._feed._layout import checksums, fields
 from lockstep.torch._feed._seeds import global_state
 
-Data: TypeAlias = Dataset[Any] | Iterable[Any]
+type Data = Dataset[Any] | Iterable[Any]
 
 _FIRST = 8  # records in the first chunk of a Dataset
 _RECORDS_AGAIN = 128  # the first records of a Dataset, which are read twice to notice a generator of its own

@@ -56,7 +56,7 @@ class Splits:
     layout: Layout
 
     def __init__(
-        self, folder: Path, training: Training, feeding: Feeding | None = None, check_early: "Callable[[FirstBatches], None] | None" = None
+        self, folder: Path, training: Training, feeding: Feeding | None = None, check_early: Callable[[FirstBatches], None] | None = None
     ) -> None:
         self._folder, self._training = folder, training
         self._check_early, self._began = check_early, time.monotonic()
@@ -407,7 +407,7 @@ class Splits:
         for split, arrays in self.arrays.items():
             if list(map(len, arrays.shapes)) != list(map(len, shapes)) or (not self.batched and arrays.shapes != shapes):
                 raise InvalidJob(f"{split}: its records have other shapes than those of data")
-            shapes = [tuple(map(max, a, b)) for a, b in zip(shapes, arrays.shapes, strict=True)]
+            shapes = [tuple(map(max, a, b, strict=True)) for a, b in zip(shapes, arrays.shapes, strict=True)]
         for arrays in self.arrays.values():
             self._check_space(arrays.growth(shapes))
             arrays.finish(shapes, self.padding)

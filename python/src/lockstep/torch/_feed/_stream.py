@@ -139,7 +139,7 @@ class Stream:
         self.state = other
         self._workers = {loader: swap_persistent_workers(loader, own) for loader, own in self._workers.items()}
 
-    def _read(self, first: int) -> Generator[Pieces, None, None]:
+    def _read(self, first: int) -> Generator[Pieces]:
         pending: Pieces = []
         self._starts.append((self.position, first, self._generators.get()))
         for number in count(first):

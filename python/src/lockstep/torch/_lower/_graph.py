@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from math import prod
 from operator import mul
-from typing import Any
+from typing import Any, Self
 
 import torch
 from torch import Tensor
@@ -31,7 +31,7 @@ class Layer:
     """An entry of a job's model or loss. The kinds input, output, target and records are what those read."""
 
     def __init__(
-        self, kind: str, inputs: Sequence["Layer"], out: Shape, tensors: dict[str, Part] | None = None, /, **fields: Any
+        self, kind: str, inputs: Sequence[Layer], out: Shape, tensors: dict[str, Part] | None = None, /, **fields: Any
     ) -> None:
         self.kind, self.inputs, self.shape, self.tensors, self.fields = kind, inputs, tuple(out) or (1,), tensors or {}, fields
         self.in_loss: bool = kind in ("output", "target", "records") or any(layer.in_loss for layer in inputs)
@@ -45,7 +45,7 @@ class Layer:
         return prod(self.shape)
 
     @property
-    def unshaped(self) -> "Layer":
+    def unshaped(self) -> Layer:
         return self.inputs[0] if self.kind == "reshape" else self
 
     @property
@@ -57,7 +57,7 @@ class Layer:
         """All that defines the layer, except its inputs."""
         return repr((self.kind, self.shape, self.fields, [part.name for part in self.tensors.values()]))
 
-    def reshaped(self, shape: Shape) -> "Layer":
+    def reshaped(self, shape: Shape) -> Layer:
         source, shape = self.unshaped, tuple(shape) or (1,)
         return source if shape == source.shape else Layer("reshape", [source], shape, shape=list(shape))
 
@@ -69,10 +69,10 @@ class Traced(Tensor):
     strides: tuple[int, ...]
     offset: int
 
-    def __new__(  # noqa: PYI034 - typing.Self needs Python 3.11
+    def __new__(
         cls, layer: Layer, shape: Shape, dtype: torch.dtype = torch.float32, strides: Shape | None = None, offset: int = 0
-    ) -> "Traced":
-        self: Traced = make_wrapper_subclass(cls, tuple(shape), dtype=dtype)
+    ) -> Self:
+        self: Self = make_wrapper_subclass(cls, tuple(shape), dtype=dtype)
         self.layer, self.offset = layer.unshaped, offset
         self.strides = dense_strides(shape) if strides is None else tuple(strides)
         return self
@@ -86,7 +86,7 @@ class Traced(Tensor):
     def __repr__(self) -> str:
         return f"Traced({self.layer.kind}, {list(self.shape)})"
 
-    def retyped(self, dtype: torch.dtype) -> "Traced":
+    def retyped(self, dtype: torch.dtype) -> Traced:
         """Return the same numbers with another type. The job computes all of them in float32."""
         return Traced(self.layer, self.shape, dtype, self.strides, self.offset)
 

@@ -156,5 +156,5 @@ class History:
 def _continued(present: Any, earlier: Any) -> Any:
     """Return the state of this call's callback, with the progress of the earlier call's. Several of one class have a list."""
     if isinstance(present, list):
-        return list(map(_continued, present, earlier)) if isinstance(earlier, list) and len(earlier) == len(present) else present
+        return list(map(_continued, present, earlier, strict=True)) if isinstance(earlier, list) and len(earlier) == len(present) else present
     return earlier | {"args": present.get("args", {})} if isinstance(earlier, dict) else present

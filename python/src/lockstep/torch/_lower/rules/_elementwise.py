@@ -5,14 +5,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import groupby
 from math import prod
-from typing import Any, TypeAlias
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from lockstep.torch._lower._graph import Layer, Traced, Unsupported, in_rows, inverse, stored, traced
 
-Operand: TypeAlias = Tensor | float
+type Operand = Tensor | float
 Axes = int | Sequence[int] | None
 
 _TAKE_VALUE = {"add", "subtract", "multiply", "divide", "maximum", "minimum", "greater", "equal"}
