@@ -6,7 +6,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-python=${PYTHON:-/usr/bin/python3}
+python=${PYTHON:-python3}
 versions=$("$python" -c 'import torch, torch.distributed as d; assert d.is_gloo_available(); print("PyTorch", torch.__version__)' 2>/dev/null) || {
 	echo "bench-gloo: skipped: no PyTorch with Gloo for $python (pip install torch, PYTHON=...)"
 	exit 0

@@ -21,7 +21,7 @@ import (
 func main() {
 	table.Main("All-reduce against Gloo", func(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		program := flags.String("lockstep", "", "the lockstep binary")
-		python := flags.String("python", "/usr/bin/python3", "a Python interpreter with PyTorch")
+		python := flags.String("python", "python3", "a Python interpreter with PyTorch")
 		runs := flags.Int("runs", 9, "number of runs; the table shows medians")
 		mib := flags.Int64("mib", 0, "measure only vectors of this many MiB; 0 means 4 KiB to 256 MiB")
 		return func(ctx context.Context, w io.Writer) error {

@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes contrastive.json: three steps of SGD on the contrastive loss in PyTorch, with hard
 negatives, record weights and equal texts. loss_contrastive_test.go reads it.
 
-Run: /usr/bin/python3 testdata/contrastive.py
+Run: python3 testdata/contrastive.py
 """
 
 import json

@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes golden/*.json: networks trained by PyTorch from reproducible weights
 and batches. golden_test.go trains the same networks and compares.
 
-Run: /usr/bin/python3 testdata/golden.py [--check] [name ...]   (Debian: python3-torch)
+Run: python3 testdata/golden.py [--check] [name ...]
 With --check nothing is written, but compared with what is there.
 
 Every number comes from noise(seed, i), a hash that the test repeats, so the

@@ -1,9 +1,9 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes golden/recipe_*.json: steps of recipes as PyTorch does them, for
 golden_test.go. What a recipe draws is drawn here by the same generator, written
 down anew: Philox4x32-10 and Box and Muller.
 
-Run: /usr/bin/python3 testdata/golden_recipes.py
+Run: python3 testdata/golden_recipes.py
 """
 import json
 import os

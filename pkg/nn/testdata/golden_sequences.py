@@ -1,9 +1,9 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes golden/ragged_*.json: networks over sequences of different lengths, which PyTorch
 computes with packed sequences, key padding masks, or record by record. golden_test.go gives
 them to lockstep both padded and packed.
 
-Run: /usr/bin/python3 testdata/golden_sequences.py [--check] [name ...]
+Run: python3 testdata/golden_sequences.py [--check] [name ...]
 """
 
 from collections.abc import Callable

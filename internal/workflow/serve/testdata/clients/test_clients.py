@@ -27,7 +27,7 @@ TOKEN = "0123456789abcdef"
 
 
 @contextmanager
-def serve(model: Path, *flags: object) -> Iterator[tuple[str, "subprocess.Popen[str]"]]:
+def serve(model: Path, *flags: object) -> Iterator[tuple[str, subprocess.Popen[str]]]:
     """Yields the address of a server and its process, which must exit with 0 after SIGTERM."""
     command = [LOCKSTEP, "serve", str(model), "--listen", "127.0.0.1:0", *map(str, flags)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
