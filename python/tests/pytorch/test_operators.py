@@ -226,6 +226,8 @@ MODULES: dict[str, Callable[[], tuple[Any, ...]]] = {
         lambda x, m: x[..., :3] * m((x[..., 0] > 0).cumsum(-1)),
         nn.Embedding(7, 3, padding_idx=1),
     ),
+    "embedding bags with padding": lambda: (lambda x, m: m((x[:, 0, 0] > 0) * 2 + (x[:, 1, 0] > 0)), nn.EmbeddingBag(4, 3, sparse=True, padding_idx=-1)),
+    "embedding bags with weights": lambda: (lambda x, m: m((x[:, 0, 0] > 0).long(), per_sample_weights=x[:, 1, 0]), nn.EmbeddingBag(2, 3, mode="sum")),
     "embedding by indexing": lambda: (lambda x, w: x * w[torch.tensor([0, -1, 2, 0, 1, 1])], matrix(3, 6)),
     "dropout at the default rate": lambda: (call, nn.Dropout()),
     "dot_product_attention of parameters": lambda: (lambda x, w: x + F.scaled_dot_product_attention(w, w, w), matrix(1, 6, 6)),

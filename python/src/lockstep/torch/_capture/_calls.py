@@ -38,6 +38,8 @@ def exportable(function: Callable[..., Any], args: tuple[Any, ...], options: dic
     if function is torch.lstm:  # PyTorch 2.12 traces the last states as (layers, 1, records, units)
         output, *states = function(*args, **options)
         return output, *(x.flatten(0, -3) if x.dim() == 4 else x for x in states)
+    if function is functional.embedding_bag and args[0].dim() == 2 and options["mode"] != "max":
+        return _of_padded_bags(args[0], args[1], options)
     classifies = function in (functional.cross_entropy, functional.nll_loss) and args[0].dim() == 2 and args[1].dim() == 1
     if classifies and free_unbacked_symbols(args[0]) and options["weight"] is None and not options.get("label_smoothing"):
         return _of_unknown_classes(args[0].log_softmax(1) if function is functional.cross_entropy else args[0], args[1], options)
@@ -56,3 +58,13 @@ def _of_unknown_classes(scores: Tensor, target: Tensor, options: dict[str, Any])
     counts = target != options["ignore_index"]
     each = torch.where(counts, -scores.gather(1, (target * counts)[:, None])[:, 0], 0.0)
     return {"none": each, "sum": each.sum(), "mean": each.sum() / counts.sum()}[options["reduction"]]
+
+
+def _of_padded_bags(ids: Tensor, table: Tensor, options: dict[str, Any]) -> Tensor:
+    """Compute embedding_bag for a row of ids in each record. PyTorch would join the rows of all records into one list."""
+    rows = functional.embedding(ids, table, **{name: options[name] for name in ("max_norm", "norm_type", "scale_grad_by_freq")})
+    padding = options["padding_idx"]
+    counts = (ids != (-1 if padding is None else padding % len(table))).float()
+    weights = counts if options["per_sample_weights"] is None else counts * options["per_sample_weights"]
+    total = (rows * weights[..., None]).sum(1)
+    return total if options["mode"] == "sum" else total / counts.sum(1, keepdim=True).clamp(min=1)
