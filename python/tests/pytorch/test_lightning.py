@@ -202,9 +202,63 @@ def test_settings(case: str) -> None:
     assert_same(*compare(**CASES[case]), "train_loss_step", "train_loss_epoch", "val_loss")
 
 
-@pytest.mark.parametrize(("kind", "records", "batches"), [(Classifier, 48, 2), (Summed, 44, 4)])
-def test_accumulation(kind: Any, records: int, batches: int) -> None:
-    assert_same(*compare(kind, accumulate_grad_batches=batches, data=lambda: [loader(records), validation()]), "val_loss")
+@pytest.mark.parametrize(
+    ("kind", "records", "options"),
+    [(Classifier, 48, {}), (Summed, 36, {}), (Classifier, 44, {"limit_train_batches": 4}), (Classifier, 44, {"max_steps": 2})],
+)
+def test_accumulation(kind: Any, records: int, options: dict[str, int]) -> None:
+    ours, theirs = compare(kind, accumulate_grad_batches=2, data=lambda: [loader(records), validation()], **options)
+    assert_same(ours, theirs, *(() if "max_steps" in options else ["val_loss"]))
+
+
+class FrozenStatistics(Classifier):
+    def __init__(self) -> None:
+        super().__init__()
+        self.net = nn.Sequential(nn.Linear(6, 8), nn.BatchNorm1d(8).eval(), nn.Linear(8, 3))
+
+
+class ThawedStatistics(FrozenStatistics):
+    def on_train_epoch_start(self) -> None:
+        self.net.train(self.current_epoch > 0)
+
+
+def test_accumulation_with_batch_norm_only_in_eval_mode() -> None:
+    assert_same(*compare(FrozenStatistics, accumulate_grad_batches=2, limit_train_batches=4), "val_loss")
+    with pytest.raises(lockstep.InvalidJob, match="batch normalization covers"):
+        lockstep.torch.fit(*build("ours", ThawedStatistics, accumulate_grad_batches=2, limit_train_batches=4), loader())
+
+
+def test_accumulation_refuses_an_ignored_label_after_the_sample_batches() -> None:
+    labels = Y.clone()
+    labels[-1] = -100
+    with pytest.raises(lockstep.InvalidJob, match="count unequally"):
+        lockstep.torch.fit(*build("ours", accumulate_grad_batches=2), DataLoader(TensorDataset(X, labels), 4))
+
+
+class Penalized(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        error = F.cross_entropy(self.net(batch[0]), batch[1])
+        self.log("error", error, on_step=False, on_epoch=True)
+        return error + self.current_epoch * self.net(batch[0]).square().mean()
+
+
+def test_a_part_of_the_loss_is_not_mistaken_for_all_of_it() -> None:
+    ours, theirs = compare(Penalized, max_epochs=2)
+    assert_same(ours, theirs, "val_loss")
+    assert rows(ours, "error")["1", "11"] == pytest.approx(F.cross_entropy(ours.lightning_module.net(X[:44]), Y[:44]).item())
+
+
+class OneAtATime(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        loss = (self.net(batch[0][0])[:1] - batch[1]) ** 2 / 10
+        self.log("train_loss", loss)
+        if batch[1] == 0:
+            self.log("first_class", loss)
+        return loss
+
+
+def test_a_step_that_works_only_for_one_record() -> None:
+    assert_same(*compare(OneAtATime, data=lambda: [DataLoader(TensorDataset(X[:5], Y[:5])), validation()]), "train_loss", "val_loss")
 
 
 def test_a_loss_that_follows_the_epoch() -> None:
@@ -241,8 +295,11 @@ class Measuring(Classifier):
         self.outputs.append(scores.argmax(1) == batch[1])
         return {"loss": loss, "correct": (scores.argmax(1) == batch[1]).sum().item()}
 
+    def loss_in(self, outputs: Any) -> float:
+        return outputs["loss"].item()
+
     def on_train_batch_end(self, outputs: Any, batch: Any, batch_idx: int) -> None:
-        self.losses.append(outputs["loss"].item())
+        self.losses.append(self.loss_in(outputs))
 
     def on_train_epoch_end(self) -> None:
         self.log("by_hand", torch.cat(self.outputs).float().mean())
@@ -322,6 +379,30 @@ class Decaying(pl.Callback):
         trainer.optimizers[0].param_groups[0]["lr"] *= 0.9
 
 
+class Shrinking(Classifier):
+    """Its hook seems to log, but the value comes from a method that changes the weights."""
+
+    def shrink(self) -> float:
+        self.net[0].weight.data *= 0.9
+        return 0.9
+
+    def on_train_batch_end(self, *_: Any) -> None:
+        self.log("factor", self.shrink())
+
+
+class Balanced(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return F.cross_entropy(self.net(batch[0]), batch[1], torch.tensor([1.0, 2.0, 5.0]))
+
+
+class Centered(Classifier):
+    """Its loss grows with the batch like a sum, but each term depends on the other records."""
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        scores = self.net(batch[0])
+        return (scores - scores.mean(0)).square().sum()
+
+
 def with_factor(factor: Callable[..., Any]) -> type:
     def training_step(self: Any, batch: Any, batch_idx: int) -> Any:
         scores = self.net(batch[0])
@@ -341,7 +422,15 @@ REFUSALS = {
     "64-true.*32-true": {"precision": "64-true"},
     "DDPStrategy.*lockstep run": {"devices": 2, "strategy": "ddp"},
     "remove reload_dataloaders": {"reload_dataloaders_every_n_epochs": 1},
-    "val_check_interval ends within an update": {"val_check_interval": 3, "accumulate_grad_batches": 2},
+    "val_check_interval ends within an update": {"val_check_interval": 3, "accumulate_grad_batches": 2, "limit_train_batches": 4},
+    "Shrinking.on_train_batch_end may change the training": {"kind": Shrinking},
+    "last update of each epoch is short.*limit_train_batches=4": {"accumulate_grad_batches": 2},
+    "last update of each epoch is short.*limit_train_batches=3": {"accumulate_grad_batches": 3, "limit_train_batches": 5},
+    "batch normalization covers each accumulated batch": {"kind": Pretrained, "accumulate_grad_batches": 2},
+    "affect each other": {"kind": Centered, "accumulate_grad_batches": 2},
+    "count unequally in the loss": {"kind": Balanced, "accumulate_grad_batches": 2, "limit_train_batches": 4},
+    'EarlyStopping monitors "train_acc"': {"kind": Measuring, "callbacks": lambda: [pl.callbacks.EarlyStopping("train_acc")]},
+    'ReduceLROnPlateau monitors "functional"': {"kind": type("Plateau", (Measuring,), {"schedulers": lambda _, x: [plateau(x) | {"monitor": "functional"}]})},
     "only one scheduler": {"kind": scheduled(lambda x: [{"scheduler": lr_scheduler.StepLR(x, 1), "interval": "step", "frequency": 2}])},
     "depends on a metric of torchmetrics": {"kind": with_factor(lambda _, __, correct: 2 if correct > 0.99 else 1)},
     "changes with the step": {"kind": with_factor(lambda module, *_: 2 if module.global_step > 5 else 1)},

@@ -114,7 +114,8 @@ def fit(
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
     trainer_loading, modes = flags.pop("_loading", None), flags.pop("_modes", None)
-    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, modes=modes)
+    check_network = flags.pop("_check_network", None)
+    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, modes=modes, check_network=check_network)
     training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None and modes is None else ()
     restore = snapshot(*training.splits.values())
     try:

@@ -99,6 +99,19 @@ class Job:
 
     def write(self, *, local: bool = False) -> None:
         """local means that the job may continue a checkpoint on this machine."""
+        self._singly_if_needed(partial(self._write_compared, local))
+
+    def _singly_if_needed(self, convert: Callable[[], None]) -> None:
+        """A step for batches of one record often works only for those, as with batch[0][0]. The job then applies it to each record."""
+        try:
+            return convert()
+        except InvalidJob:
+            if self._data.sizes() != [1]:
+                raise
+        self.step.singly = True
+        return convert()
+
+    def _write_compared(self, local: bool) -> None:
         training, data = self._training, self._data
         with self._calling_step():
             program = self._capture()
@@ -122,6 +135,9 @@ class Job:
 
     def check(self) -> None:
         """Raise what write would raise of the step and its operators, without the comparison. The step's variables stay as they are."""
+        self._singly_if_needed(self._check)
+
+    def _check(self) -> None:
         start = self.step.snapshot()
         try:
             with self._calling_step():
@@ -263,7 +279,8 @@ class Job:
             if self.modes != modes:  # training may have further branches
                 self._find_trained()
         try:
-            program = capture(self.step, self._sampler.in_job(self._sample), max(2, sizes[0]), fixed=len(sizes) == 1)
+            records = 1 if self.step.singly else max(2, sizes[0])
+            program = capture(self.step, self._sampler.in_job(self._sample), records, fixed=len(sizes) == 1)
         except DependsOnTensor as error:
             explain_branch(self.step, self._sample, self._tensors, error.line)
             raise
@@ -337,6 +354,8 @@ class Job:
                 raise InvalidJob("the output of the module does not depend on its inputs")
             if not (irregular := network.irregular()):
                 self._data.check_finite(network.arrays)
+                if self._training.check_network:
+                    self._training.check_network(network)
                 return network
             for weight in weights.values():
                 weight.whole, weight.calls = weight.whole or weight in irregular, 0

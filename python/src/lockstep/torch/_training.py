@@ -51,6 +51,7 @@ class Training:
     precision: Precision | None = None
     peak_rates: Sequence[float] = ()  # Schedule.peaks of the job before, if this one continues it
     modes: Mapping[nn.Module, bool] | None = None  # of the job before, with the changes of callbacks; or as Lightning has them
+    check_network: Callable[[Any], None] | None = None  # may refuse the Network of each job
     own_schedulers: Sequence[Any] = ()  # of the optimizer, which the callbacks may step
     seed: int | None = None  # of a further job, and its fields below start
     start: Mapping[str, int] = field(default_factory=dict)

@@ -211,3 +211,11 @@ class Records:
         if run and (stride % inner or at(y.shape[after], 1) * inner % stride):
             raise Mixing(node, f"{_MIXES}; to swap axes, use transpose")
         return stride // inner
+
+
+class SingleRecord(Records):
+    """Sorts the nodes of a graph that was captured for one record. It has no axis of the batch, and nothing can mix records."""
+
+    def _follow(self, node: Node) -> None:
+        if draws(node) or any(source in self for source in sources(node)):
+            self._runs[node] = 1

@@ -49,6 +49,7 @@ ONE_SIZE = "works only for one size of the batch, as with a number in place of x
 
 HOOK = "a hook for gradients, which workers cannot run; remove it. The job's optimizer has fields for clipping"
 
+_REDUCE = "return a mean or a sum"
 _REPLACED = (
     "the forward pass assigns to the attribute data of a parameter, as for a limit on its norm, but a job changes weights only by its optimizer; "
     "compute with a changed copy, such as w * (limit / w.norm(dim=1, keepdim=True)).clamp(max=1)"
@@ -84,6 +85,7 @@ class Step(nn.Module):
         self._names = {id(parameter): name for name, parameter in self.named_parameters()}
         self.autocasts = False  # some call has asked for less precision
         self.records: list[Variable] = []  # that each call changes, such as a running sum or a counter
+        self.singly = False  # each record is a batch of its own, and the loss of several is their mean
         self._keeps = False
 
     def roots(self) -> dict[str, Any]:
@@ -118,6 +120,9 @@ class Step(nn.Module):
         return bypassed(partial(setattr, self, "autocasts", True))
 
     def forward(self, *batch: Tensor) -> Tensor:
+        if self.singly and len(batch[0]) > 1:
+            return torch.stack([self(*(x[i : i + 1].clone() for x in batch)) for i in range(len(batch[0]))]).mean()
+
         # A capture replaces the parameters in their modules, but a function may hold the originals.
         present = dict(self.named_parameters(remove_duplicate=False))
         mode = _Annotating(batch, self.remedies, self.metrics, {key: present[name] for key, name in self._names.items()})
@@ -195,7 +200,7 @@ def _loss_in(result: Any) -> Tensor:
         scalars = [x for x in result if isinstance(x, Tensor) and not x.dim() and x.requires_grad]
         result = scalars[0] if len(scalars) == 1 else None
     if not isinstance(result, Tensor) or any(is_variable(length) or length != 1 for length in result.shape):
-        advice = remedy("give loss, or a step such as lambda batch: model(**batch).loss", trainer="let compute_loss return a mean or a sum")
+        advice = remedy("give loss, or a step such as lambda batch: model(**batch).loss", trainer=f"let compute_loss {_REDUCE}", lightning=f"let training_step {_REDUCE}")
         raise InvalidJob(f"the step must return one number, the loss; {advice}")
     return result
 
@@ -260,7 +265,7 @@ class _Annotating(TorchFunctionMode):
 
     def check_size(self) -> None:
         """End a capture in which the size of the batch has become a number."""
-        if self._remedies is not None and not all(map(is_variable, self._sizes)):
+        if self._remedies is not None and self._remedies.has_symbol and not all(map(is_variable, self._sizes)):
             self._remedies.escalate(self._calls)
             advice = "" if self._remedies.replaces else f"; the last batch is shorter, so {drop_last()}"
             raise InvalidJob(f"the module or the loss {ONE_SIZE}{advice}{self._line}")
@@ -311,7 +316,7 @@ def _working_sample(step: Step, sample: Callable[[int], list[Tensor]], count: in
 def capture(step: Step, like: Sequence[Tensor], records: int, fixed: bool = False) -> ExportedProgram:
     """Return a graph without mutations. The size of the batch is a symbol, but branches on it are those for this many records.
 
-    fixed means that all batches in training have that size.
+    fixed means that all batches in training have that size. The graph for one record has no symbol.
     """
     with Remedies(records, fixed) as remedies:
         step.remedies = remedies
@@ -345,7 +350,8 @@ def has_one_size(program: ExportedProgram) -> bool:
 def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
     try:
         with quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection(), without_stack_traces():
-            program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: Dim.DYNAMIC} for _ in batch),))
+            size = Dim.STATIC if step.singly else Dim.DYNAMIC
+            program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: size} for _ in batch),))
             return functionalized(program)
     except (InvalidJob, Repeat):
         raise

@@ -45,6 +45,7 @@ class Remedies(ExitStack):
     def __init__(self, records: int, fixed: bool) -> None:
         super().__init__()
         self._records, self._fixed = records, fixed
+        self.has_symbol = records > 1
         self.replaces = False
         self.pins: set[int] = set()  # the numbers of calls
 

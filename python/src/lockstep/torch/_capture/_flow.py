@@ -216,8 +216,8 @@ def _only_reports(node: ast.stmt) -> bool:
     return not any(isinstance(part, ast.Subscript) or getattr(part, "attr", "") == "data" for part in stored)
 
 
-def only_logs(source: ast.AST) -> bool:
-    """Report whether a function assigns only local variables, returns nothing, and calls for an effect only what reports."""
+def only_logs(source: ast.AST, *, may_return: bool) -> bool:
+    """Report whether a function assigns only local variables, and calls for an effect only what reports."""
     for node in ast.walk(source):
         match node:
             case ast.Expr(value=ast.Constant()):  # a docstring
@@ -228,7 +228,9 @@ def only_logs(source: ast.AST) -> bool:
                 return False
             case ast.Attribute(ctx=ast.Store() | ast.Del()) | ast.Subscript(ctx=ast.Store() | ast.Del()):
                 return False
-            case ast.Global() | ast.Nonlocal() | ast.Return(value=ast.expr()):
+            case ast.Global() | ast.Nonlocal():
+                return False
+            case ast.Return(value=ast.expr()) if not may_return:
                 return False
             case ast.AugAssign(target=target) if not _is_number(_name(target), source):  # a tensor would change in place
                 return False

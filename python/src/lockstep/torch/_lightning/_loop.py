@@ -7,6 +7,7 @@ import copy
 import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -20,9 +21,9 @@ from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._lightning import _review
+from lockstep.torch._lightning._accumulation import UNACCUMULATED, check_accumulation
 from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._step import Step
-from lockstep.torch._private import BatchNorm
 from lockstep.torch._remedies import for_trainer
 from lockstep.torch._trainer._review import length, package_of
 from lockstep.torch._training import adjusts, changed_fields
@@ -30,7 +31,6 @@ from lockstep.torch._training import adjusts, changed_fields
 _ARGUMENTS = ("model", "train_dataloaders", "val_dataloaders", "datamodule", "ckpt_path", "weights_only")  # of Trainer.fit
 _SAMPLES = 8  # batches on which the metrics of training_step are measured
 _ENDLESS = 1000  # epochs of one job, if the trainer has no limit
-_UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches that many times as large"
 
 
 def is_trainer(value: object) -> bool:
@@ -97,9 +97,11 @@ class _Loop:
         if not samples:
             raise InvalidJob("the training loader has no batches; check the dataset, and the loader's drop_last")
 
-        self._step = Step(trainer, samples[0])
-        self._check_accumulation(sizes)
+        self._sample = samples[0]
+        self._step = Step(trainer, self._sample)
+        self._check_network = partial(check_accumulation, trainer, self._step, sizes) if self._update_size else None
         if names := [name for name in self._step.logged if name not in self._step.loss_names]:
+            _review.check_monitors(trainer, names)
             say(f"lockstep: the workers report only the loss, so {len(samples)} sample batches are used to measure {', '.join(names)}")
 
         self._replay = Replay(trainer, self._step, samples, sizes)
@@ -107,21 +109,6 @@ class _Loop:
         while not self._replay.is_finished:
             self._train()
         raise StopIteration  # by which Lightning's loop ends
-
-    def _check_accumulation(self, sizes: tuple[int, int]) -> None:
-        """A job joins the batches of an update into one."""
-        trainer, batches = self._trainer, self._trainer.accumulate_grad_batches
-        if batches == 1:
-            return
-
-        if not getattr(trainer.train_dataloader, "batch_size", None):
-            raise InvalidJob(f"to accumulate batches, a job needs one DataLoader with a batch_size; {_UNACCUMULATED}")
-        if any(isinstance(m, BatchNorm) and m.training for m in trainer.lightning_module.modules()):
-            warn(f"batch norm covers the {batches} batches of accumulate_grad_batches at once, and needs the memory for them")
-        if not (self._step.is_mean or self._step.is_sum):
-            raise InvalidJob(f"the loss is neither a mean nor a sum over the records, and a job cannot accumulate such a loss; {_UNACCUMULATED}")
-        if self._step.is_mean and (sizes[0] != sizes[1] or trainer.num_training_batches % batches):
-            warn("the last update of each epoch is short, and the job takes one mean over its records, whereas Lightning weights each batch by 1 / accumulate_grad_batches")
 
     def _train(self) -> None:
         """Train to the end, or the rest of an epoch."""
@@ -150,6 +137,7 @@ class _Loop:
             batch_size=self._update_size,
             clip_norm=trainer.gradient_clip_val or None,
             _callbacks=self._callbacks(),
+            _check_network=self._check_network,
             _modes=modes_of(trainer.lightning_module),  # Lightning does not call train()
             **self._options,
         )
@@ -188,6 +176,7 @@ class _Loop:
             replay.skip(max([first, *((step - 1) // n * n for n in self._every)]), ends_pass=False)
 
         number = trainer.current_epoch
+        self._step.confirm_loss_names(self._sample)
         replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))
         if self._bar and getattr(self._bar, "is_enabled", True) and trainer.current_epoch > number and (metrics := trainer.progress_bar_metrics):
             say(f"Epoch {number}: {', '.join(f'{name}={value:.4g}' for name, value in metrics.items())}")
@@ -214,6 +203,8 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
     combined, loader = trainer.fit_loop._combined_loader, trainer.train_dataloader
     if any(isinstance(x, Iterator) for x in combined.flattened):
         raise InvalidJob("the training batches come from an iterator, but fit must read the first ones twice; put them into an IterableDataset")
+    if trainer.accumulate_grad_batches > 1 and not getattr(loader, "batch_size", None):
+        raise InvalidJob(f"to accumulate batches, a job needs one DataLoader with a batch_size; {UNACCUMULATED}")
 
     size = last = getattr(loader, "batch_size", None) or 1
     with suppress(TypeError, AttributeError):  # a stream has no length
@@ -254,7 +245,7 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
             continue
         steps, rest = divmod(batches, trainer.accumulate_grad_batches)
         if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
-            raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {_UNACCUMULATED}")
+            raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {UNACCUMULATED}")
 
         found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
         if found[-1] < steps:

@@ -4,13 +4,14 @@ import ast
 import inspect
 import sys
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._flow import only_logs
-from lockstep.torch._capture._variables import LIGHTNING
+from lockstep.torch._capture._variables import LIGHTNING, is_installed
 from lockstep.torch._trainer._review import ancestor, package_of
 from lockstep.torch._versions import OLDEST_LIGHTNING, minor
 
@@ -95,10 +96,23 @@ def check_hooks(trainer: Any) -> None:
 
     for owner, hook in _step_hooks(trainer):
         title = f"{type(owner).__name__}.{hook}"
-        if not _only_logs(getattr(owner, hook)):
+        if not _only_logs(getattr(owner, hook), module):
             raise InvalidJob(f"{title} may change the training in every step, but workers run no Python; let it only log, or {_BETWEEN_EPOCHS}")
         if hook not in _BATCH_HOOKS:
             warn(f"{title} is not called, because the gradients stay on the workers")
+
+
+def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
+    """Refuse decisions that rest on a metric of training_step which is measured only on sample batches."""
+    names = {name + suffix for name in sampled for suffix in ("", "_step", "_epoch")}
+    monitors = [(x, x.monitor) for x in trainer.callbacks if derives(x, "EarlyStopping", "ModelCheckpoint")]
+    monitors += [(x.scheduler, x.monitor) for x in trainer.lr_scheduler_configs if x.reduce_on_plateau]
+    for owner, name in monitors:
+        if name in names:
+            raise InvalidJob(
+                f'{type(owner).__name__} monitors "{name}" of training_step, but workers report only the loss; '
+                "monitor the loss that training_step returns, or a metric with a name of its own that validation_step logs"
+            )
 
 
 def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
@@ -110,8 +124,23 @@ def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
                 yield owner, hook
 
 
-def _only_logs(hook: Any) -> bool:
+def _only_logs(function: Any, module: Any, callers: tuple[Any, ...] = ()) -> bool:
+    """Judge a hook by its source, and by that of the script's own functions which it calls."""
     try:
-        return only_logs(ast.parse(textwrap.dedent(inspect.getsource(hook))))
+        source = ast.parse(textwrap.dedent(inspect.getsource(function)))
     except (OSError, TypeError, SyntaxError):  # the source is not available
         return False
+
+    # The first parameter of a method is its object. Any other may be the module.
+    names = function.__globals__ | dict.fromkeys(inspect.signature(function).parameters, module) | {"self": getattr(function, "__self__", None)}
+    called = [_resolved(node.func, names) for node in ast.walk(source) if isinstance(node, ast.Call)]
+    own = [x for x in called if (inspect.isfunction(x) or inspect.ismethod(x)) and not is_installed(x) and x not in (function, *callers)]
+    return only_logs(source, may_return=bool(callers)) and all(_only_logs(x, module, (*callers, function)) for x in own)
+
+
+def _resolved(node: ast.expr, names: Mapping[str, Any]) -> Any:
+    """Return the object that a dotted name such as self.ema.update stands for, or None."""
+    if isinstance(node, ast.Attribute):
+        with suppress(Exception):  # a property may need a running training
+            return getattr(_resolved(node.value, names), node.attr)
+    return names.get(node.id) if isinstance(node, ast.Name) else None

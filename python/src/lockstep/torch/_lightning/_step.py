@@ -21,6 +21,7 @@ from lockstep.torch._capture._lines import Call, quote, run_step, stack
 from lockstep.torch._capture._variables import Snapshot, is_installed
 from lockstep.torch._capture._wrappers import bypassed, replaced
 from lockstep.torch._compare._reference import WithoutRandomness, restored
+from lockstep.torch._feed._layout import Layout
 from lockstep.torch._lightning._review import derives, overrides
 from lockstep.torch._private import tree_map_only
 from lockstep.torch._trainer._loss import COPIES, copied, is_same
@@ -42,19 +43,30 @@ class Step:
 
         self.logged: dict[str, tuple[Any, dict[str, Any]]] = {}
         """The value and the options of each name that training_step logs."""
-        loss = self._trial(batch, self._note)
+        loss = self.trial(batch, self._note)
         self.loss_names = [name for name, (value, _) in self.logged.items() if _equals(value, loss)]
         self._check_metrics(batch, loss)
 
         self.is_mean = self.is_sum = False  # of the losses of the records; neither is true if the records affect each other
         with suppress(Exception):  # the module may need one batch size
-            larger = self._trial(copied(batch))
+            layout = Layout(batch, None)
+            larger = self.trial(layout.rebuild(copied(layout.flatten(batch, "data"))))
             self.is_mean, self.is_sum = is_same(larger, loss), bool(loss) and is_same(larger, COPIES * loss)
         self.factor = 1 / trainer.accumulate_grad_batches if self.is_sum else 1  # Lightning averages the losses of the batches
 
     def __call__(self, batch: Any) -> Tensor:
         loss = self._loss(batch, _ignore)
         return loss if self.factor == 1 else loss * self.factor
+
+    def confirm_loss_names(self, batch: Any) -> None:
+        """Forget the names whose values no longer equal the loss. A part of the loss equals it while the rest has the weight 0."""
+        if not self.loss_names:
+            return
+
+        values: dict[str, Any] = {}
+        loss = self.trial(batch, lambda name, value, *_, **__: values.update({name: value}))
+        if others := [name for name in self.loss_names if not _equals(values.get(name, loss), loss)]:
+            self.loss_names = [name for name in self.loss_names if name not in others]
 
     @contextmanager
     def advance_trainer(self, steps: int) -> Iterator[None]:
@@ -81,7 +93,7 @@ class Step:
             raise InvalidJob(f'training_step has returned {type(result).__name__}; let it return the loss of every batch, or a dict with the key "loss"')
         return loss
 
-    def _trial(self, batch: Any, log: Callable[..., None] | None = None) -> float:
+    def trial(self, batch: Any, log: Callable[..., None] | None = None) -> float:
         """Return the loss of a batch without randomness. The module's variables and buffers stay as they are."""
         module = self._module
         before = Snapshot({"step": {"module": module}}, [*module.parameters(), *module.buffers()])
@@ -104,7 +116,7 @@ class Step:
                 results[place] = tree_map_only(Tensor, partial(torch.full_like, fill_value=value, dtype=torch.float32), result)
                 other = loss
                 with suppress(Exception):  # an assertion may reject the value
-                    other = self._trial(batch)
+                    other = self.trial(batch)
                 results[place] = result
                 if not is_same(other, loss):
                     raise InvalidJob(

@@ -11,7 +11,7 @@ from torch.export.graph_signature import OutputKind
 from torch.fx import Node
 
 from lockstep._errors import InvalidJob
-from lockstep.torch._capture._batch import Records, Sizes, arguments, is_size, sources
+from lockstep.torch._capture._batch import Records, SingleRecord, Sizes, arguments, is_size, sources
 from lockstep.torch._capture._export import FunctionStep, Step, origin, refusal
 from lockstep.torch._capture._split import check_mixing, model_nodes, needed
 from lockstep.torch._feed._arrays import IGNORED, Arrays
@@ -43,6 +43,7 @@ class Lowered:
 
     loss: BuiltIn | Composed | Whole
     targets: list[str]
+    is_additive: bool  # the loss is the sum or the unweighted mean of one term for each record
 
 
 def lower(
@@ -69,21 +70,26 @@ def _traced(program: ExportedProgram, step: Step, weights: Mapping[int, Weight],
     inputs = [node for node in program.graph.find_nodes(op="placeholder") if node.name in program.graph_signature.user_inputs]
     with torch.inference_mode():  # in which their views are made
         values = _stored_values(program, step, weights)
-    records = Records(inputs, [node for node, x in values.items() if isinstance(x, Traced)], nodes)
+    records = (SingleRecord if step.singly else Records)(inputs, [node for node, x in values.items() if isinstance(x, Traced)], nodes)
     check_mixing(nodes, records)
-    if result not in records.mixed:
+    if result not in (records if step.singly else records.mixed):
         raise InvalidJob("the loss must return one number that depends on the records, such as a mean over the batch")
     with torch.inference_mode(), Lowering():
+        if step.singly:
+            run = _Run(records, data, values)
+            output = run.split(nodes, [result])
+            return Lowered(_linear(output, Total(run.values[result], 0), fused), run.targets, is_additive=True)
         with suppress(NotLinear):
             if all(cause.node in records.sums for cause in records.mixed.values()):
                 run = _Run(records, data, dict(values))
                 output = run.split(nodes, [result]) if isinstance(step, FunctionStep) else run.module_then_loss(nodes)
-                return Lowered(_linear(output, run.values[result], fused), run.targets)
+                total = run.values[result]
+                return Lowered(_linear(output, total, fused), run.targets, is_additive=total.divisor is None)
         for weight in weights.values():
             weight.calls = 0
         run, tail = _Run(records, data, values), Tail(result, records)
         output = run.split(nodes, tail.leaves)
-        return Lowered(tail.lower(output, run.values, sizes), run.targets)
+        return Lowered(tail.lower(output, run.values, sizes), run.targets, is_additive=False)
 
 
 def _linear(output: Layer, loss: Total, fused: bool) -> BuiltIn | Composed:

@@ -45,6 +45,10 @@ class Network:
         """The arrays of a batch whose values the job reads as they are."""
         self.mixes_records = isinstance(lowered.loss, Whole)
         """Whether the loss depends on which records share a batch."""
+        self.is_additive = lowered.is_additive
+        """Whether the loss is the sum or the unweighted mean of one term for each record."""
+        self.normalizes_batch = any(layer.kind == "batch_norm" and layer.fields.get("over") == "batch" for layer in self._layers)
+        """Whether a layer normalizes with the statistics of the batch."""
         self.batch_sizes = [n for n in lowered.loss.losses if n] if isinstance(lowered.loss, Whole) else []
         """The sizes of the batches for which the loss is defined, unless it is for all."""
         self._name_statistics()

@@ -66,10 +66,9 @@ class Schedule:
         self.peaks = [*peaks, *self._values[:, len(peaks) :, 0].max(axis=0).tolist()]  # a callback may have added groups
         self._first = [(x, _copied(x)) for x in (*self.optimizer.param_groups, *_attributes(self.scheduler))]
         if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
-            warn(
-                f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; "
-                "if your loop accumulated gradients, give the records of one update as batch_size="
-            )
+            joined = "if your loop accumulated gradients, give the records of one update as batch_size="
+            advice = remedy(joined, trainer=joined, lightning="to complete the schedule, give it trainer.estimated_stepping_batches")
+            warn(f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; {advice}")
 
     def of_group(self, group: int) -> Curve:
         """Return the rate and the momentum of a group in equal parts of the job. It needs a scheduler."""
