@@ -3,7 +3,7 @@
 # source; deploy/Dockerfile.binary makes the same image from a binary that
 # `make image` built on the host. The public root certificates are built into the
 # binary; to trust others instead, mount them and set SSL_CERT_FILE.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

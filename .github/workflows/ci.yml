@@ -46,7 +46,7 @@ jobs:
         with:
           fetch-depth: ${{ matrix.step == 'upgrade' && '0' || '1' }} # it builds the previous release
       - uses: actions/setup-go@v6
-        with: { go-version: "1.26" }
+        with: { go-version: "1.27" }
       - uses: actions/setup-python@v6
         with: { python-version-file: .python-version }
       - uses: actions/setup-node@v6
@@ -65,7 +65,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
-        with: { go-version: "1.26" }
+        with: { go-version: "1.27" }
       - run: make test
 
   dist:
@@ -75,7 +75,7 @@ jobs:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0 } # the version comes from the tags
       - uses: actions/setup-go@v6
-        with: { go-version: "1.26" }
+        with: { go-version: "1.27" }
       - uses: actions/setup-python@v6
         with: { python-version-file: .python-version }
       - run: make dist

@@ -16,8 +16,6 @@ import (
 	"unicode"
 )
 
-//go:generate go run ../../gen/unicodegen tables.go
-
 // IsLetter reports whether r is in the category L.
 func IsLetter(r rune) bool {
 	if r <= unicode.MaxLatin1 {

@@ -25,39 +25,25 @@ const (
 	NFKD = Form(norm.NFKD)
 )
 
-// newerTables is true if golang.org/x/text uses a later Unicode version than 15.0, so that newer characters must be
-// hidden from it.
-const newerTables = norm.Version != "15.0.0"
-
 // String returns the normalized text.
 func (f Form) String(s string) string {
-	if !newerTables {
-		return norm.Form(f).String(s)
-	}
 	return mapAssigned(norm.Form(f).String, s)
 }
 
 // Reader returns a reader of the normalized text. Invalid UTF-8 passes unchanged.
 func (f Form) Reader(r io.Reader) io.Reader {
-	if !newerTables {
-		return norm.Form(f).Reader(r)
-	}
 	return newFormReader(norm.Form(f), r)
 }
 
 // QuickCheck reports whether s is certainly normalized. A string that fails the check may still be normalized.
 func (f Form) QuickCheck(s string) bool {
-	if newerTables {
-		s = mask(s)
-	}
+	s = mask(s)
 	return norm.Form(f).QuickSpanString(s) == len(s)
 }
 
 // Segments yields the start and end of each part of s that can be normalized by itself, such as a letter with its accents.
 func (f Form) Segments(s string) iter.Seq2[int, int] {
-	if newerTables {
-		s = mask(s)
-	}
+	s = mask(s)
 	return func(yield func(start, end int) bool) {
 		for start := 0; start < len(s); {
 			_, size := utf8.DecodeRuneInString(s[start:])
@@ -71,17 +57,10 @@ func (f Form) Segments(s string) iter.Seq2[int, int] {
 }
 
 // FoldWidth maps full-width and half-width forms to the ordinary characters.
-func FoldWidth(s string) string { return mapWidth(width.Fold, s) }
+func FoldWidth(s string) string { return mapAssigned(width.Fold.String, s) }
 
 // Narrow maps characters to their narrow forms.
-func Narrow(s string) string { return mapWidth(width.Narrow, s) }
-
-func mapWidth(t width.Transformer, s string) string {
-	if !newerTables {
-		return t.String(s)
-	}
-	return mapAssigned(t.String, s)
-}
+func Narrow(s string) string { return mapAssigned(width.Narrow.String, s) }
 
 // cutUnassigned slices s around its first unassigned code point. Without one it returns s, "", "".
 func cutUnassigned(s string) (before, unassigned, after string) {

@@ -50,11 +50,6 @@ func Compile(pattern string) (*regexp.Regexp, error) {
 
 // MustCompile is Compile for a constant pattern. It panics if the pattern is invalid.
 func MustCompile(pattern string) *regexp.Regexp {
-	// Skip the expansion if the toolchain has the right tables, because it adds milliseconds to the program's startup.
-	if unicode.Version == "15.0.0" {
-		return regexp.MustCompile(pattern)
-	}
-
 	re, err := Compile(pattern)
 	if err != nil {
 		panic(err)

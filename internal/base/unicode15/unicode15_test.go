@@ -7,7 +7,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
-	"regexp/syntax"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,11 +16,7 @@ import (
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
-	"golang.org/x/text/width"
 )
-
-// sameTables says that the standard library can serve as the reference.
-const sameTables = unicode.Version == "15.0.0"
 
 func digest(s string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s))) }
 
@@ -66,39 +62,36 @@ func in(table *unicode.RangeTable) func(string) string {
 func TestAllCodePointsArePinned(t *testing.T) {
 	text := allCodePoints() + mixture()
 	for _, c := range []struct {
-		name, want     string
-		ours, standard func(string) string
+		name, want string
+		ours       func(string) string
 	}{
-		{"IsLetter", "9467324ffb356d20", keeping(IsLetter), keeping(unicode.IsLetter)},
-		{"IsUpper", "bba5fa912aed567c", keeping(IsUpper), keeping(unicode.IsUpper)},
-		{"IsLower", "b16f5e85f1dd11ce", keeping(IsLower), keeping(unicode.IsLower)},
-		{"IsTitle", "fabb3e205241fd09", keeping(IsTitle), keeping(unicode.IsTitle)},
-		{"IsDigit", "83a5de173180d25e", keeping(IsDigit), keeping(unicode.IsDigit)},
-		{"IsNumber", "a5668c1fd24b699e", keeping(IsNumber), keeping(unicode.IsNumber)},
-		{"IsMark", "539db0f71ee945ba", keeping(IsMark), keeping(unicode.IsMark)},
-		{"IsPunct", "723d718b3b5f8654", keeping(IsPunct), keeping(unicode.IsPunct)},
-		{"IsSymbol", "1e439a5f35c11d81", keeping(IsSymbol), keeping(unicode.IsSymbol)},
-		{"IsPrint", "f07a270aaf230ec4", keeping(IsPrint), keeping(unicode.IsPrint)},
-		{"Join_Control", "b8d0b3683f7dbf9b", in(Join_Control), in(unicode.Join_Control)},
-		{"Other_Alphabetic", "a0721589147f3be8", in(Other_Alphabetic), in(unicode.Other_Alphabetic)},
-		{"Other_Grapheme_Extend", "e5238b312fd97550", in(Other_Grapheme_Extend), in(unicode.Other_Grapheme_Extend)},
-		{"NFC", "406b4b01f56f4ac0", NFC.String, norm.NFC.String},
-		{"NFD", "bb582895d9d6c99c", NFD.String, norm.NFD.String},
-		{"NFKC", "93f36113dbd3dd72", NFKC.String, norm.NFKC.String},
-		{"NFKD", "6429d745a5e98eb4", NFKD.String, norm.NFKD.String},
-		{"ToLower", "7dfb93fed550a26f", ToLower, strings.ToLower},
-		{"ToUpper", "561feed94830f575", ToUpper, strings.ToUpper},
-		{"SimpleFold", "23c76b16d470bfc6", mapping(SimpleFold), mapping(unicode.SimpleFold)},
-		{"Quote", "4ac79b7d7f37b274", Quote, strconv.Quote},
-		{"FoldWidth", "e6b1e631f20021b1", FoldWidth, width.Fold.String},
-		{"Narrow", "6d5b8fb3c80e7232", Narrow, width.Narrow.String},
+		{"IsLetter", "9467324ffb356d20", keeping(IsLetter)},
+		{"IsUpper", "bba5fa912aed567c", keeping(IsUpper)},
+		{"IsLower", "b16f5e85f1dd11ce", keeping(IsLower)},
+		{"IsTitle", "fabb3e205241fd09", keeping(IsTitle)},
+		{"IsDigit", "83a5de173180d25e", keeping(IsDigit)},
+		{"IsNumber", "a5668c1fd24b699e", keeping(IsNumber)},
+		{"IsMark", "539db0f71ee945ba", keeping(IsMark)},
+		{"IsPunct", "723d718b3b5f8654", keeping(IsPunct)},
+		{"IsSymbol", "1e439a5f35c11d81", keeping(IsSymbol)},
+		{"IsPrint", "f07a270aaf230ec4", keeping(IsPrint)},
+		{"Join_Control", "b8d0b3683f7dbf9b", in(Join_Control)},
+		{"Other_Alphabetic", "a0721589147f3be8", in(Other_Alphabetic)},
+		{"Other_Grapheme_Extend", "e5238b312fd97550", in(Other_Grapheme_Extend)},
+		{"NFC", "406b4b01f56f4ac0", NFC.String},
+		{"NFD", "bb582895d9d6c99c", NFD.String},
+		{"NFKC", "93f36113dbd3dd72", NFKC.String},
+		{"NFKD", "6429d745a5e98eb4", NFKD.String},
+		{"ToLower", "7dfb93fed550a26f", ToLower},
+		{"ToUpper", "561feed94830f575", ToUpper},
+		{"SimpleFold", "23c76b16d470bfc6", mapping(SimpleFold)},
+		{"Quote", "4ac79b7d7f37b274", Quote},
+		{"FoldWidth", "e6b1e631f20021b1", FoldWidth},
+		{"Narrow", "6d5b8fb3c80e7232", Narrow},
 	} {
 		got := c.ours(text)
 		if digest(got) != c.want {
 			t.Errorf("%s has the digest %s, want %s", c.name, digest(got), c.want)
-		}
-		if sameTables && got != c.standard(text) {
-			t.Errorf("%s differs from Go 1.26", c.name)
 		}
 	}
 }
@@ -117,21 +110,13 @@ func TestSegmentsArePinned(t *testing.T) {
 	}
 }
 
-// Only a newer Go takes these paths by itself.
-func TestHidingUnassignedCodePoints(t *testing.T) {
+func TestReaderNormalizesLikeString(t *testing.T) {
 	text := mixture() + strings.Repeat("e\u0301各", 5000) + "\u0897"
 	for _, form := range []norm.Form{norm.NFC, norm.NFD, norm.NFKC, norm.NFKD} {
 		want := Form(form).String(text)
-		if mapAssigned(form.String, text) != want {
-			t.Errorf("form %d: the text differs if it is normalized run by run", form)
-		}
-
 		got, err := io.ReadAll(newFormReader(form, iotest.OneByteReader(strings.NewReader(text))))
 		if err != nil || string(got) != want {
 			t.Errorf("form %d: the stream differs, or failed: %v", form, err)
-		}
-		if !maps.Equal(maps.Collect(Form(form).Segments(mask(text))), maps.Collect(Form(form).Segments(text))) {
-			t.Errorf("form %d: the masked text has other segments", form)
 		}
 	}
 
@@ -159,7 +144,7 @@ func TestClassesArePinned(t *testing.T) {
 	names := slices.Concat(slices.Sorted(maps.Keys(unicode.Categories)), slices.Sorted(maps.Keys(unicode.CategoryAliases)), slices.Sorted(maps.Keys(unicode.Scripts)))
 	var found strings.Builder
 	for _, name := range names {
-		found.WriteString(expanded(t, `\p{`+name+`}`))
+		found.WriteString(expanded(`\p{` + name + `}`))
 	}
 
 	if got, want := digest(found.String()), "5a60fe82f71db264"; got != want {
@@ -168,32 +153,34 @@ func TestClassesArePinned(t *testing.T) {
 }
 
 func TestCompileKeepsTheSyntax(t *testing.T) {
+	// Later versions of Unicode classify these characters as version 15 does, so package regexp is the reference.
+	const text = "aé7 Z-z½ 漢字\r\n]3\u0301 x\u0301 [4] [\\pL5 \\pL ab! ,漢 1é2"
 	for _, pattern := range []string{
 		`a\pL+\PN`, `[^\r\n\p{L}\p{N}]`, `[a\P{Lu}]`, `[\PC]`, `\p{^Han}\P{^Han}`, `[\pN-z]`, `[]\pN]\pM`, `[^]\pN]`, `[[:alpha:]\pN]\pM`, `[[]\pN`,
 		`[\]\pN]`, `\[\pN\]`, `\\pL`, `\Q[\pL\E\pN`, `\Q\pL`, `\p{Any}\P{ASCII}\p{Assigned}`, `\p{lowercase letter}`, `(?i)\P{Lu}`,
 	} {
-		if expanded(t, pattern) == "" {
-			t.Errorf("%s is refused", pattern)
+		re, err := Compile(pattern)
+		if err != nil {
+			t.Errorf("%s is refused: %v", pattern, err)
+			continue
+		}
+		got, want := re.FindAllString(text, -1), regexp.MustCompile(pattern).FindAllString(text, -1)
+		if !slices.Equal(got, want) {
+			t.Errorf("%s matches %q, want %q", pattern, got, want)
 		}
 	}
 	for _, pattern := range []string{`\p`, `\p{L`, `[a-\pL]`, `\p{Garay}`, `(`} {
-		if expanded(t, pattern) != "" {
+		if expanded(pattern) != "" {
 			t.Errorf("%s is accepted", pattern)
 		}
 	}
 }
 
-// expanded returns the pattern that Compile makes, or "" after an error. It must mean what the original does in Go 1.26.
-func expanded(t *testing.T, pattern string) (result string) {
-	t.Helper()
-	var got *syntax.Regexp
-	if re, err := Compile(pattern); err == nil {
-		result = re.String()
-		got, _ = syntax.Parse(result, syntax.Perl)
+// expanded returns the pattern that Compile makes, or "" after an error.
+func expanded(pattern string) string {
+	re, err := Compile(pattern)
+	if err != nil {
+		return ""
 	}
-
-	if want, _ := syntax.Parse(pattern, syntax.Perl); sameTables && !got.Equal(want) {
-		t.Errorf("%s differs from Go 1.26", pattern)
-	}
-	return result
+	return re.String()
 }

@@ -67,7 +67,7 @@ func run(checks []check) error {
 		return nil
 	}
 	return fmt.Errorf("this build (%s) fails the self-test for %s, so its records and hashes may differ from those of other builds; "+
-		"install a released lockstep, or build it with Go 1.26 and the module versions of its go.mod", runtime.Version(), strings.Join(failed, ", "))
+		"install a released lockstep, or build it with Go 1.27 and the module versions of its go.mod", runtime.Version(), strings.Join(failed, ", "))
 }
 
 func (c check) answer() string {

@@ -22,7 +22,7 @@ func TestWrongAnswerIsNamed(t *testing.T) {
 		wrong[i].write = pixels("missing")
 
 		err := run(wrong)
-		if err == nil || !strings.Contains(err.Error(), "self-test for "+c.name+", so") || !strings.Contains(err.Error(), "build it with Go 1.26") {
+		if err == nil || !strings.Contains(err.Error(), "self-test for "+c.name+", so") || !strings.Contains(err.Error(), "build it with Go 1.27") {
 			t.Errorf("%s: got %v, want its name and the remedy", c.name, err)
 		}
 	}
