@@ -5,6 +5,7 @@ import (
 	"regexp/syntax"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 )
 
@@ -48,13 +49,16 @@ func Compile(pattern string) (*regexp.Regexp, error) {
 	}
 }
 
-// MustCompile is Compile for a constant pattern. It panics if the pattern is invalid.
-func MustCompile(pattern string) *regexp.Regexp {
-	re, err := Compile(pattern)
-	if err != nil {
-		panic(err)
-	}
-	return re
+// CompileOnce returns a function that compiles a constant pattern at its first call, and panics if the pattern is
+// invalid. Expanding the classes of all such patterns in advance would add milliseconds to the program's startup.
+func CompileOnce(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp {
+		re, err := Compile(pattern)
+		if err != nil {
+			panic(err)
+		}
+		return re
+	})
 }
 
 // expandClass returns the explicit character ranges for a Unicode class such as \pL or \P{^Han}, or "" if the class is

@@ -79,7 +79,7 @@ func measureOf(field string) (q quantity, ok bool) {
 		return quantity{unit: "s", seconds: seconds}, true
 	}
 	q = quantity{number: strings.TrimSpace(field[:end]), unit: strings.Join(strings.Fields(field[end:]), " ")}
-	if !unitPattern.MatchString(q.unit) || !IsMeasure(q.unit) || isOneOf(unicode15.ToLower(q.unit), "st nd rd th º ª") {
+	if !unitPattern().MatchString(q.unit) || !IsMeasure(q.unit) || isOneOf(unicode15.ToLower(q.unit), "st nd rd th º ª") {
 		return q, false
 	}
 	m, err := meaningsOf(q.number)
@@ -88,7 +88,7 @@ func measureOf(field string) (q quantity, ok bool) {
 }
 
 // unitPattern matches kg, °C, km/h, m², m3 and sq. ft.
-var unitPattern = unicode15.MustCompile(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
+var unitPattern = unicode15.CompileOnce(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
 
 // The method in converts the quantity to the given unit. It returns two possible values: one for a decimal point and
 // one for a decimal comma. Only units of time are converted. Any other mismatch of units gives ErrUnit.
@@ -153,11 +153,11 @@ func secondsOf(unit string) float64 {
 }
 
 // clockPattern matches 18:53, 0:16:35.5, 6:53 PM and 6pm.
-var clockPattern = unicode15.MustCompile(`^(-?)(\d{1,5})(?::([0-5]\d)(?::([0-5]\d))?(?:[.,](\d{1,9}))?)?\pZ?(?i:([ap])\.?m\.?|(uhr))?$`)
+var clockPattern = unicode15.CompileOnce(`^(-?)(\d{1,5})(?::([0-5]\d)(?::([0-5]\d))?(?:[.,](\d{1,9}))?)?\pZ?(?i:([ap])\.?m\.?|(uhr))?$`)
 
 // clock parses a time of day, or a duration in the same notation.
 func clock(field string) (q quantity, ok bool) {
-	m := clockPattern.FindStringSubmatch(field)
+	m := clockPattern().FindStringSubmatch(field)
 	if m == nil || m[3]+m[6] == "" {
 		return q, false
 	}
@@ -187,7 +187,7 @@ func clock(field string) (q quantity, ok bool) {
 // durationPart matches one part of a duration such as "1h 20m".
 var (
 	isoDuration  = regexp.MustCompile(`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
-	durationPart = unicode15.MustCompile(`^(\d+(?:\.\d+)?)\pZ?([A-Za-z]*)\.?,?\pZ?(?:and )?`)
+	durationPart = unicode15.CompileOnce(`^(\d+(?:\.\d+)?)\pZ?([A-Za-z]*)\.?,?\pZ?(?:and )?`)
 )
 
 // longDuration parses a duration into seconds. It accepts the formats of pandas and ISO 8601. It also accepts several
@@ -209,7 +209,7 @@ func longDuration(field string) (seconds float64, ok bool) {
 	}
 	parts, before := 0, 0.0
 	for ; field != ""; parts++ {
-		m := durationPart.FindStringSubmatch(field)
+		m := durationPart().FindStringSubmatch(field)
 		if m == nil {
 			return 0, false
 		}

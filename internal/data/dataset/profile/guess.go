@@ -114,14 +114,14 @@ func (c *column) seeVector(field string, row int64) {
 // These patterns match amounts with a currency that the number parser may not recognize. letteredShape allows any few
 // letters before the number. randShape matches the South African rand, whose symbol R also begins many codes.
 var (
-	letteredShape = unicode15.MustCompile(`^\pL{1,3}\.? ?[1-9]\d*$`)
+	letteredShape = unicode15.CompileOnce(`^\pL{1,3}\.? ?[1-9]\d*$`)
 	randShape     = regexp.MustCompile(`^R ?[1-9]\d*$`)
 )
 
 // mayBeAmounts reports whether a column that was read as codes, such as R709, might hold amounts of money instead.
 func (c *column) mayBeAmounts(out Column) bool {
 	return (out.Type == Category || out.Type == Ignore) && out.Distinct > fewValues && c.notNumbers.count > c.numbers.Present && !idName.MatchString(c.name) &&
-		(out.Distinct > MaxOneHot && c.fraction(randShape.MatchString) >= 0.9 || amountName.MatchString(c.name) && c.fraction(letteredShape.MatchString) >= 0.9)
+		(out.Distinct > MaxOneHot && c.fraction(randShape.MatchString) >= 0.9 || amountName.MatchString(c.name) && c.fraction(letteredShape().MatchString) >= 0.9)
 }
 
 // warnGuess adds a warning if the column's inferred type may be wrong, and reports whether it added one.

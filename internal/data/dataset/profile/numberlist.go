@@ -55,7 +55,7 @@ func (c *column) numberLists() *numberLists {
 	for _, v := range c.values {
 		if text := c.text(v); integersShape.MatchString(text) {
 			l.see(text, v.count)
-		} else if _, err := (&cell.Numbers{}).Read(text); !c.isMarker(v) && (err == nil || numberShape.MatchString(text)) {
+		} else if _, err := (&cell.Numbers{}).Read(text); !c.isMarker(v) && (err == nil || numberShape().MatchString(text)) {
 			l.onlyNumber += v.count
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // These patterns match values that were probably meant as dates or numbers, even if they cannot be parsed. numberShape
 // does not match letters followed by an integer, because that is more likely a code.
 var (
-	dateShape   = unicode15.MustCompile(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
-	numberShape = unicode15.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
+	dateShape   = unicode15.CompileOnce(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
+	numberShape = unicode15.CompileOnce(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
 )
 
 // warnUnread warns about a column in which most values look like numbers or dates, but which is not read as that type.
@@ -38,11 +38,11 @@ func (c *column) warnUnread(t *Table, out Column) {
 	case d.times.MayBeCodes():
 	case d.century && d.count >= minRows:
 		t.warn(c.name, "is not read as dates, as its years of two digits may be of either century; write them with four")
-	case d.mixed != "" && c.fraction(dateShape.MatchString) >= 0.5:
+	case d.mixed != "" && c.fraction(dateShape().MatchString) >= 0.5:
 		t.warn(c.name, "is not read as dates, as some begin with the day and some with the month, such as %q; write all like 2024-01-31", d.mixed)
-	case many && c.notDates.count > 0 && (c.fraction(dateShape.MatchString) >= 0.5 || !d.compact && 2*d.count >= c.present):
+	case many && c.notDates.count > 0 && (c.fraction(dateShape().MatchString) >= 0.5 || !d.compact && 2*d.count >= c.present):
 		t.warn(c.name, "is not read as dates, because of values such as %q; write all like 2024-01-31, or %s", c.notDates.examples[0], c.setting(out, Date, d.count))
-	case many && c.notNumbers.count > 0 && !c.code && (c.fraction(numberShape.MatchString) >= 0.5 || 2*c.numbers.Present >= c.present):
+	case many && c.notNumbers.count > 0 && !c.code && (c.fraction(numberShape().MatchString) >= 0.5 || 2*c.numbers.Present >= c.present):
 		t.warn(c.name, "is not read as numbers, because of values such as %q; write all like -1234.5 in one unit, or %s", c.notNumbers.examples[0], c.setting(out, Number, c.numbers.Present))
 	}
 }

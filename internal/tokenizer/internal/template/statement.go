@@ -16,7 +16,7 @@ const prefix = "__guard_"
 // These patterns recognize tags, statements and loops in the same way as the Jinja library's scanner and parser.
 var (
 	tagPattern       = regexp.MustCompile(strings.ReplaceAll(`(?s)\{#.*?#\}|\{\{BODY\}\}|\{%BODY%\}`, "BODY", `(?:'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|[^'"])*?`))
-	statementPattern = unicode15.MustCompile(`(?s)^([\pL_]*)(.*)$`)
+	statementPattern = unicode15.CompileOnce(`(?s)^([\pL_]*)(.*)$`)
 	loopPattern      = regexp.MustCompile(`(?s)^([\w\s,()]*?)\bin\b(.*)$`)
 )
 
@@ -79,7 +79,7 @@ func (r *rewriter) tag(tag string) (err error) {
 	begin := tag[:len(tag)-2-len(body)]
 	body = strings.TrimSuffix(body, "-")
 	end := tag[len(begin)+len(body):]
-	m := statementPattern.FindStringSubmatch(strings.TrimSpace(body))
+	m := statementPattern().FindStringSubmatch(strings.TrimSpace(body))
 	if raw := r.top().keyword == "raw"; tag[1] == '#' && !raw {
 		r.write(tag)
 		return nil

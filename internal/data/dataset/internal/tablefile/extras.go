@@ -23,7 +23,7 @@ var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(
 
 // queryFrame matches the decoration that psql and other database clients print around a query result: a horizontal
 // rule, or a row count such as "(3 rows)" in any language.
-var queryFrame = unicode15.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
+var queryFrame = unicode15.CompileOnce(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
 
 // findRemarks examines the first rows to find columns of free-text remarks that the job does not mention. It also
 // records the values of the last column, which help to recognize a remark appended to a row.

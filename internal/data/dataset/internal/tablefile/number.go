@@ -271,8 +271,8 @@ func (r *Row) Parse(at int, field string) (float64, error) {
 // These patterns recognize what a field contains if it is not a number, so that the error can suggest a remedy.
 var (
 	someDigit = regexp.MustCompile(`\d`)
-	someDate  = unicode15.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
-	withUnit  = unicode15.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
+	someDate  = unicode15.CompileOnce(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
+	withUnit  = unicode15.CompileOnce(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
 )
 
 // explain returns the part of an error message that describes why field is not a usable number, and how to fix that.
@@ -298,16 +298,16 @@ func (r *Row) explain(at int, field string, err error) string {
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:
 		return "is not a number; correct it"
-	case someDate.MatchString(field) && r.Options.Series && !r.Options.isTarget(name):
+	case someDate().MatchString(field) && r.Options.Series && !r.Options.isTarget(name):
 		return "is a date; use " + remedy.Set("data.time", name)
-	case someDate.MatchString(field) && !r.Options.isTarget(name):
+	case someDate().MatchString(field) && !r.Options.isTarget(name):
 		return "is a date; use " + remedy.Column(name, "date") + " (or ignore)"
 	case separator >= 0:
 		return "is not a number; use " + remedy.Set("data.separator", field[separator:separator+1]) + " if that is between the fields"
 	case r.Options.noNumber(field):
 		return "is not a number; if it means that there is none add it to data.missing_words"
-	case withUnit.MatchString(field):
-		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"
+	case withUnit().MatchString(field):
+		return "is a number with " + strconv.Quote(withUnit().FindStringSubmatch(field)[1]) + " behind it; write the number alone"
 	case r.Columns[at].Any() || someDigit.MatchString(field):
 		return "is not a number; correct it, or add it to data.missing_words"
 	case r.Options.isTarget(name):

@@ -78,7 +78,7 @@ func (r *Rows) skipNonRecord() bool {
 			// and the random split select the same records under all rules.
 			r.Number++
 		}
-	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
+	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame().MatchString(r.fields[0]):
 		r.skip(frame, r.line, 1)
 	case r.repeatsHeader(&r.readRow):
 		r.skip(headerAgain, r.line, 1)

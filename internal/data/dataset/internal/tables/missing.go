@@ -48,7 +48,7 @@ func targetWeight(rows *tablefile.Rows, at int, kind string, mask int) (float64,
 // A number with a unit is reported as invalid. A caller that knows the column's unit must check for that case itself.
 func IsInvalid(o *CSV, name, field string) bool {
 	switch {
-	case strings.HasPrefix(field, "#") && o.Missing != "error" && cellError.MatchString(field):
+	case strings.HasPrefix(field, "#") && o.Missing != "error" && cellError().MatchString(field):
 		return ColumnType(o, name) == core.ColNumber || ColumnType(o, name) == core.ColDate
 	case !slices.Contains(o.Coerce, name):
 		return false

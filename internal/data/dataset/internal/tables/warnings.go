@@ -146,7 +146,7 @@ func (w *warner) warnConstant() {
 }
 
 // cellError matches the error text that a spreadsheet shows for a failed formula, such as #DIV/0!.
-var cellError = unicode15.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
+var cellError = unicode15.CompileOnce(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 
 // warnWords warns about categories that are probably unintended: markers for missing values, spreadsheet errors, values
 // with control characters, and different spellings of one category.
@@ -163,7 +163,7 @@ func (w *warner) warnWords(col *csvColumn) {
 		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) {
 			w.warn("missing_words", "column %q: %q is %s of its own; add it to missing_words if it means that there is no value", col.Name, word, kind)
 		}
-		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
+		if cellError().MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
 			w.warn("columns."+col.Name, "%q is %s of its own; correct it in the file", wording.Clip(word), kind)
 		}
 		fold := strings.TrimRight(unicode15.ToLower(strings.Join(strings.Fields(word), " ")), ".")

@@ -58,13 +58,13 @@ func Clip(s string) string {
 // plainName matches the names that need no quotes in YAML. keyword matches the exceptions, which YAML would read as a
 // boolean or as null.
 var (
-	plainName = unicode15.MustCompile(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
+	plainName = unicode15.CompileOnce(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
 	keyword   = regexp.MustCompile(`(?i)^(true|false|null)$`)
 )
 
 // YAML formats a name for use in a job file, and quotes it if necessary.
 func YAML(name string) string {
-	if plainName.MatchString(name) && !keyword.MatchString(name) {
+	if plainName().MatchString(name) && !keyword.MatchString(name) {
 		return name
 	}
 	return strconv.Quote(name)
