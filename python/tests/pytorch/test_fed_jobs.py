@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from types import SimpleNamespace
@@ -278,14 +279,21 @@ def test_late_texts_that_are_more_and_longer_follow_the_loop() -> None:
     torch.testing.assert_close(got, nn.utils.parameters_to_vector(module.parameters()), atol=1e-3, rtol=0)
 
 
-@pytest.mark.parametrize("workers", [{}, {"num_workers": 1, "multiprocessing_context": "fork"}])
-def test_a_loader_that_calls_the_module_is_named(workers: dict[str, Any]) -> None:
-    def pseudo_labels(records: list[Tensor]) -> tuple[Tensor, Tensor]:
-        return torch.stack(records), module(torch.stack(records)).argmax(1)
+def pseudo_labels(teacher: nn.Module, _held: nn.Module | None, records: list[Tensor]) -> tuple[Tensor, Tensor]:
+    return torch.stack(records), teacher(torch.stack(records)).argmax(1)
 
+
+@pytest.mark.parametrize("workers", [{}, {"num_workers": 1}, {"num_workers": 1, "multiprocessing_context": "fork"}])
+def test_a_loader_that_calls_the_module_is_named(workers: dict[str, Any]) -> None:
     module = nn.Linear(3, 2)
     with pytest.warns(UserWarning, match="the loader calls the module"):
-        fit(D.DataLoader(X, 11, collate_fn=pseudo_labels, **workers), lambda: module, epochs=1, **LOCAL)
+        fit(D.DataLoader(X, 11, collate_fn=partial(pseudo_labels, module, None), **workers), lambda: module, epochs=1, **LOCAL)
+
+
+@pytest.mark.filterwarnings("error:the loader calls the module")
+def test_a_worker_may_hold_the_module_and_call_another() -> None:
+    module = nn.Linear(3, 2)
+    fit(D.DataLoader(X, 11, collate_fn=partial(pseudo_labels, nn.Linear(3, 2), module), num_workers=1), lambda: module, epochs=1, **LOCAL)
 
 
 def test_spawned_workers() -> None:

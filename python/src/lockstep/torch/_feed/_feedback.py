@@ -3,8 +3,12 @@
 import mmap
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from multiprocessing.reduction import ForkingPickler
+from typing import Any
 
-from torch import nn, optim
+import torch
+from torch import Tensor, nn, optim
+from torch.multiprocessing.reductions import reduce_tensor
 from torch.nn.modules.module import register_module_forward_pre_hook
 
 from lockstep._warnings import warn
@@ -29,10 +33,49 @@ def noticing_feedback(module: nn.Module, optimizer: optim.Optimizer) -> Iterator
         yield
         paused = False
 
-    with mmap.mmap(-1, 1) as called, register_module_forward_pre_hook(note):  # forked workers share that memory
+    # Forked workers inherit the hook, and share the mapped byte with this process.
+    with mmap.mmap(-1, 1) as called, register_module_forward_pre_hook(note), _watching_new_workers(trained) as called_there:
         yield unnoticed
-        if called[0]:
+        if called[0] or called_there:
             warn(
                 "the loader calls the module, which does not get the weights of each step, so the batches differ from those of your loop; "
                 f"move that computation into {remedy('step=', trainer='compute_loss')}, or {in_stages()}"
             )
+
+
+@contextmanager
+def _watching_new_workers(trained: set[int]) -> Iterator[Tensor]:
+    """Yield a flag that a worker sets when it calls a module with one of the trained parameters, which are given by their ids.
+
+    By default, workers are not forked, so they inherit no hook. They get the module by unpickling the dataset and the collate_fn.
+    Each trained parameter therefore takes a _Watcher along when it is pickled for a worker.
+    """
+    watcher = _Watcher()
+
+    def reduce(x: Tensor) -> Any:
+        return (watcher.rebuild, reduce_tensor(x)) if id(x) in trained else reduce_tensor(x)
+
+    ForkingPickler.register(nn.Parameter, reduce)
+    try:
+        yield watcher.called
+    finally:
+        ForkingPickler.register(nn.Parameter, reduce_tensor)
+
+
+class _Watcher:
+    """Watches the calls of modules in the worker that unpickles it."""
+
+    def __init__(self) -> None:
+        self.called = torch.tensor(False, device="cpu")  # PyTorch moves it to shared memory when it is pickled for a worker
+        self._trained: set[int] = set()  # the ids of the worker's parameters
+
+    def rebuild(self, build: Callable[..., Tensor], arguments: tuple[Any, ...]) -> Tensor:
+        if not self._trained:
+            register_module_forward_pre_hook(self._note)
+        x = build(*arguments)
+        self._trained.add(id(x))
+        return x
+
+    def _note(self, part: nn.Module, _: object) -> None:
+        if not self._trained.isdisjoint(map(id, part.parameters())):
+            self.called.fill_(True)
