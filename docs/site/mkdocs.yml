@@ -109,6 +109,7 @@ nav:
           - bench/results/mixed-precision.md
           - bench/results/default-models.md
           - bench/results/text-heads.md
+          - bench/results/multi-label.md
           - bench/results/serving.md
           - bench/results/recovery.md
           - bench/results/cluster-scaling.md

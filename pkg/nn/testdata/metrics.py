@@ -76,6 +76,7 @@ def case(x: Array, y: Array, classes: int, want: dict[str, float]) -> dict[str, 
 
 def main() -> None:
     cases = {}
+    y: np.ndarray  # the targets, with one or two axes
     for name, rate in (("rare class", 0.1), ("one class", 0)):
         y = (rng.random(ROWS) < rate).astype(int)
         x = coarse(rng.normal(size=ROWS) + 2 * y - 1)[:, None]
