@@ -1,3 +1,4 @@
+import multiprocessing
 import signal
 from collections.abc import Iterator
 from contextlib import closing
@@ -10,6 +11,10 @@ import lockstep
 
 # A shell starts its background jobs with Ctrl-C ignored. The tests that press it would then hang.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# The workers of a DataLoader are forked from a server, which imports a user's script once. Here the script is pytest, so each
+# worker would spend seconds on importing PyTorch.
+multiprocessing.set_forkserver_preload(["lockstep.torch"])
 
 
 @pytest.fixture(scope="session")
