@@ -137,7 +137,7 @@ class Training:
         """Name an override whose state one job cannot pass to the next."""
         return next(filter(_STATEFUL.match, self.changed()), None)
 
-    def continued(self, steps: int, per_epoch: int, seed: int, start: Mapping[str, int]) -> "Training":
+    def continued(self, steps: int, per_epoch: int, seed: int, start: Mapping[str, int]) -> Training:
         """Return the arguments for a job that continues this training."""
         overrides = {key: value for key, value in self.overrides.items() if not _OF_FIRST_JOB.match(key)}
         flags = dict(self.flags)

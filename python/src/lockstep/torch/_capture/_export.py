@@ -139,7 +139,7 @@ class Step(nn.Module):
         mode.check_size()
         return loss
 
-    def _compute(self, batch: Sequence[Tensor], mode: "_Annotating") -> Tensor:
+    def _compute(self, batch: Sequence[Tensor], mode: _Annotating) -> Tensor:
         mode.in_module = True
         output = self.module(*batch[:-1])
         mode.in_module = False
@@ -172,7 +172,7 @@ class FunctionStep(Step):
         super().__init__(module, outside(module, optimizer), optimizer)
         self.function, self._rebuild = function, rebuild
 
-    def _compute(self, batch: Sequence[Tensor], mode: "_Annotating") -> Tensor:
+    def _compute(self, batch: Sequence[Tensor], mode: _Annotating) -> Tensor:
         given = self._rebuild(batch)
         if self.function is not None:
             return _loss_in(self.function(given))
