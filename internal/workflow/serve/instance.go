@@ -64,6 +64,7 @@ func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images
 type input struct {
 	values []any
 	table  []byte // table is the text of a table, in CSV or JSON. It is nil if the records are given as Go values instead.
+	single bool   // single is true if the body is one JSON record instead of a list. Errors then give no record number.
 	keep   []string
 	data   *shard.Manifest // data, if not nil, overrides the model's own description of how to encode the values.
 }

@@ -44,9 +44,10 @@ func (s *Server) predict(c *call) error {
 	if layout.MaxTop > 0 && top > layout.MaxTop {
 		return badField("top", "is more than %s gives; expected 1 to %d", layout.Noun, layout.MaxTop)
 	}
+	single := false
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
 		input, err := c.model.parse(c.request.Header.Get("Content-Type"), c.body)
-		input.keep = keep
+		input.keep, single = keep, input.single
 		if err == nil {
 			err = c.model.checkKept(input)
 		}
@@ -55,6 +56,10 @@ func (s *Server) predict(c *call) error {
 	if err != nil {
 		return err
 	}
+	if single && len(r.errors) == 1 && r.errors[0] != nil {
+		r.errors[0].HasRecord = false
+	}
+
 	out, status := predictResponse{Model: s.conf.Name, SHA256: c.model.SHA256(), Predictions: make([]any, 0, len(r.predictions))}, http.StatusOK
 	out.Warnings = r.warnings("")
 	fields := answer.Only(answer.JSON, layout.Fields)
@@ -184,9 +189,13 @@ func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
 	}
 	records := make([]any, len(texts))
 	for i := 0; err == nil && i < len(texts); i++ {
-		records[i], err = in.record(fmt.Sprintf("record %d", i), texts[i])
+		field := "record"
+		if isArray {
+			field = fmt.Sprintf("record %d", i)
+		}
+		records[i], err = in.record(field, texts[i])
 	}
-	return input{values: records}, err
+	return input{values: records, single: !isArray}, err
 }
 
 // record validates the structure of one JSON record, and converts it to the form that dataset.Values accepts.

@@ -129,6 +129,7 @@ func TestBadRequestsNameTheField(t *testing.T) {
 		{table, "/predict", `[{"area": 1e999, "city": "Bern", "age": 1}]`, 422, `column \"area\"`},
 		{table, "/predict", "area,city,age\n1,Bern,1\n1,Oslo,1\n", 422, `line 3: column \"city\"`},
 		{table, "/predict", "area,city\n1,Bern\n", 422, `\"age\"`},
+		{table, "/predict", `{"area": "big", "city": "Bern", "age": 1}`, 422, `"error":"column \"area\"`},
 		{table, "/predict", `[[1, 2, 3]]`, 400, "record 0: expected an object with the columns area, city, age"},
 		{table, "/predict", `[{"area": 1,}]`, 400, "not valid JSON at byte 13"},
 		{table, "/predict", `{"area": 1} {}`, 400, "more than one"},

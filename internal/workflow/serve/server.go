@@ -119,7 +119,7 @@ func (s *Server) routes() (http.Handler, error) {
 	handle("POST", "/v1/completions", s.authenticate(s.admit(s.completions)))
 
 	page := web.Page(files)
-	for _, path := range []string{"{$}", "page.js", "page.css", "style.css", "dom.js", "icon.svg"} {
+	for _, path := range []string{"{$}", "page.js", "prediction.js", "page.css", "style.css", "dom.js", "icon.svg"} {
 		mux.Handle("GET /"+path, page)
 	}
 	return mux, nil

@@ -18,9 +18,10 @@ type signature struct {
 	kind    task.Input
 	columns []column
 	// optional lists the names of additional inputs that a request may include but does not have to.
-	optional []string
-	outputs  []model.Output
-	layout   answer.Layout // layout describes the fields of a prediction when the request sets no options.
+	optional   []string
+	outputs    []model.Output
+	thresholds []threshold
+	layout     answer.Layout // layout describes the fields of a prediction when the request sets no options.
 }
 
 // column is one input of a model.
@@ -38,6 +39,7 @@ func signatureOf(m *model.Model) signature {
 		return signature{kind: t.Reads}
 	}
 	s, columns := signature{kind: t.Reads, outputs: m.Outputs(), layout: tasks.Layout(m, answer.Request{New: true})}, m.Data().Fit.Columns
+	s.thresholds = thresholdsOf(m)
 	if t.Columns != nil {
 		columns = t.Columns(m)
 	}
@@ -83,12 +85,34 @@ func (s *signature) embeds() bool {
 func describe(c *call) error {
 	m := c.model
 	return c.reply(http.StatusOK, struct {
-		Model  string   `json:"model"`
-		SHA256 string   `json:"weights_sha256"`
-		Kind   string   `json:"kind"`
-		Chat   bool     `json:"chat,omitempty"`
-		Inputs []column `json:"inputs,omitempty"`
-	}{m.conf.Name, m.SHA256(), string(m.kind), m.Chats(), m.columns})
+		Model      string      `json:"model"`
+		SHA256     string      `json:"weights_sha256"`
+		Kind       string      `json:"kind"`
+		Chat       bool        `json:"chat,omitempty"`
+		Inputs     []column    `json:"inputs,omitempty"`
+		Thresholds []threshold `json:"thresholds,omitempty"`
+	}{m.conf.Name, m.SHA256(), string(m.kind), m.Chats(), m.columns, m.thresholds})
+}
+
+// threshold is the probability at which a classifier starts to predict a class or a label.
+type threshold struct {
+	Class       string  `json:"class"`
+	Probability float64 `json:"probability"`
+}
+
+// thresholdsOf returns the threshold of a binary classifier, or those of all labels of a multi-label classifier in the
+// order of its values. It returns nil for other models.
+func thresholdsOf(m *model.Model) (all []threshold) {
+	if len(m.Outputs()) != 1 {
+		return nil
+	}
+	if t := m.Threshold(); t != nil {
+		return []threshold{{t.Name, t.Probability}}
+	}
+	for _, label := range m.Labels() {
+		all = append(all, threshold{label.Name, label.Threshold})
+	}
+	return all
 }
 
 // checkModelPath is middleware that responds with 404 if the URL path specifies a different model name or version than

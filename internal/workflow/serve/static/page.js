@@ -1,13 +1,20 @@
 // The page to try a model: a form made from its inputs, or a chat.
-import { h, number } from './dom.js';
+import { datum, h } from './dom.js';
+import { forecast, output } from './prediction.js';
 
 const main = document.getElementById('main');
 let token = '';
+let model = null; // the server's latest description of its model
+
+// noAnswer rethrows the browser's error for a failed connection with its likely cause.
+function noAnswer(error) {
+  throw error.name === 'AbortError' ? error : new Error('The server does not answer. Check that `lockstep serve` is still running, and try again.');
+}
 
 // call sends a request and returns its response, or throws the server's error.
 async function call(path, body, signal) {
   const headers = token ? { Authorization: `Bearer ${token}` } : {};
-  const response = await fetch(path, { method: body === undefined ? 'GET' : 'POST', body, headers, signal });
+  const response = await fetch(path, { method: body === undefined ? 'GET' : 'POST', body, headers, signal }).catch(noAnswer);
   if (response.ok) return response;
   const { error } = await response.json().catch(() => ({ error: response.statusText }));
   throw Object.assign(new Error(error.message ?? error), { status: response.status });
@@ -24,6 +31,7 @@ function form(fields, action, submit, ...buttons) {
     if (button.disabled) return;
     button.disabled = true;
     message.replaceChildren();
+    document.getElementById('replaced')?.remove();
     try {
       await submit();
     } catch (error) {
@@ -43,7 +51,14 @@ const dataURL = (file) => new Promise((resolve, reject) => {
 function field({ name, type, categories, range, shape }, index) {
   if (shape) {
     const input = h('textarea', { name, rows: 3, required: true, placeholder: `a JSON list of ${shape.join(' × ')} numbers` });
-    return { name, read: () => JSON.parse(input.value), label: h('label', {}, name, input) };
+    const read = () => {
+      try {
+        return JSON.parse(input.value);
+      } catch {
+        throw new Error(`"${name}" must be ${input.placeholder}.`);
+      }
+    };
+    return { name, read, label: h('label', {}, name, input) };
   }
   if (type === 'image') {
     const preview = h('img', { alt: '', hidden: true });
@@ -55,61 +70,31 @@ function field({ name, type, categories, range, shape }, index) {
     const input = h('input', { type: 'file', accept: 'image/*', name, onchange });
     return { name, read, label: h('label', {}, name, input, preview) };
   }
-  const placeholder = range ? `${number(range[0])} to ${number(range[1])}` : { date: '2024-01-31' }[type];
+  const placeholder = range ? `${datum(range[0])} to ${datum(range[1])}` : { date: '2024-01-31' }[type];
   const input = type === 'text' ? h('textarea', { name, rows: 3 }) : h('input', { name, placeholder, autocomplete: 'off' });
   const choices = categories && h('datalist', { id: `choices-${index}` }, categories.map((value) => h('option', { value })));
   if (choices) input.setAttribute('list', choices.id);
   return { name, read: () => (input.value === '' ? null : input.value), label: h('label', {}, name, input, choices) };
 }
 
-function bars(classes) {
-  return h('table', { className: 'plain dense' }, classes.map((c) => {
-    const bar = h('i');
-    bar.style.setProperty('--part', c.probability);
-    return h('tr', {}, h('td', { className: 'clip' }, c.class), h('td', { className: 'number' }, `${(100 * c.probability).toFixed(1)} %`), h('td', { className: 'bar' }, bar));
-  }));
-}
-
-const table = (rows) => h('div', { className: 'tall' }, h('table', { className: 'plain dense' }, rows.map((row) => h('tr', {}, row.map((cell) => h('td', {}, cell))))));
-
-// forecast shows a row for each step of each series.
-const forecast = (steps) => table(steps.map((p) => [...Object.values(p.series ?? {}), p.time ?? `step ${p.step}`,
-  ...Object.entries(p.forecast ?? {}).map(([column, f]) => `${column} ${number(f.value)}${f.mean === undefined ? '' : `, mean ${number(f.mean)}`}`)]));
-
-// unusual returns the bar of a column that makes a row unusual.
-const unusual = ({ name, fraction, expected }) => ({ probability: fraction,
-  class: expected === undefined ? name : `${name}, expected ${typeof expected === 'number' ? number(expected) : expected}` });
-
-// output shows what one output predicts.
-function output(p) {
-  if (p.entities?.length === 0) return h('p', { className: 'value' }, 'no entity');
-  if (p.words) return bars((p.entities ?? p.words).map((s) => ({ class: `${s.text}: ${s.tag}`, probability: s.probability })));
-  if (p.items) return bars(p.items.map((i) => ({ class: i.item, probability: i.score })));
-  if (p.columns) return h('div', {}, h('p', { className: 'value' }, `score ${number(p.score)}`), bars(p.columns.map(unusual)));
-  if (p.classes) return bars(p.classes);
-  if (p.labels) return p.labels.length ? bars(p.labels) : h('p', { className: 'value' }, 'no label');
-  const values = p.values ?? [];
-  if (p.quantiles) return table(values.map((v, i) => [`quantile ${p.quantiles[i % p.quantiles.length]}`, number(v)]));
-  const more = values.length > 24 ? ` … (${values.length} numbers)` : '';
-  return h('p', { className: values.length > 4 ? '' : 'value' }, values.slice(0, 24).map(number).join(', ') + more);
-}
-
-function predictor(model) {
+function predictor() {
   const result = h('section', { id: 'result', className: 'card', 'aria-live': 'polite' });
   const rows = h('textarea', { name: 'rows', rows: 12, required: true, defaultValue: `${model.inputs.map((c) => c.name).join(',')}\n` });
   const fields = model.kind === 'series' ? [] : model.inputs.map(field);
   const body = async () => (model.kind === 'series' ? rows.value
-    : JSON.stringify([Object.fromEntries(await Promise.all(fields.map(async (f) => [f.name, await f.read()])))]));
+    : JSON.stringify(Object.fromEntries(await Promise.all(fields.map(async (f) => [f.name, await f.read()])))));
   const submit = async () => {
     result.replaceChildren();
+    if (await open()) return;
     const answer = await (await call('predict?top=5', await body())).json();
     const last = answer.predictions.at(-1);
     if (!last) throw new Error('There is no record to predict.');
     showHash(answer.weights_sha256);
     result.append(
-      ...Object.entries(last.outputs ?? { Prediction: last }).flatMap(([name, p]) => [h('h2', {}, name), p.forecast ? forecast(answer.predictions) : output(p)]),
+      ...Object.entries(last.outputs ?? { Prediction: last }).flatMap(([name, p]) => [h('h2', {}, name), p.forecast ? forecast(answer.predictions) : output(p, model.thresholds)]),
       ...(answer.warnings ?? []).map((text) => h('p', { className: 'warning' }, text)),
       h('details', {}, h('summary', {}, 'JSON'), h('pre', {}, JSON.stringify(answer, null, 2))));
+    result.scrollIntoView({ block: 'nearest' }); // A long form can fill the window.
   };
   return [form(model.kind === 'series' ? h('label', {}, 'Rows of the series, as CSV', rows) : fields.map((f) => f.label), 'Predict', submit), result];
 }
@@ -117,7 +102,8 @@ function predictor(model) {
 // events yields the server-sent events of a response.
 async function* events(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = '', part = await reader.read(); !part.done; part = await reader.read()) {
+  const read = () => reader.read().catch(noAnswer);
+  for (let rest = '', part = await read(); !part.done; part = await read()) {
     const all = (rest + part.value).split('\n\n');
     rest = all.pop();
     for (const event of all) if (event !== 'data: [DONE]') yield JSON.parse(event.slice('data: '.length));
@@ -125,7 +111,7 @@ async function* events(response) {
 }
 
 // writer is a chat, or for a model without a chat template a text that it continues.
-function writer(model) {
+function writer() {
   const result = h('section', { id: 'result', className: 'card', role: 'log' });
   const onkeydown = (event) => {
     if (event.key !== 'Enter' || event.shiftKey || event.isComposing || !model.chat) return;
@@ -138,6 +124,7 @@ function writer(model) {
   let messages = [];
   let running = new AbortController();
   const submit = async () => {
+    if (await open()) return;
     const question = { role: 'user', content: prompt.value };
     const request = { stream: true, temperature: Number(temperature.value), max_tokens: Number(length.value) };
     running = new AbortController();
@@ -173,13 +160,40 @@ function showHash(hash) {
 
 const show = (...cards) => main.replaceChildren(h('div', { className: 'stack' }, cards));
 
+// formKey is equal for models that have the same form.
+const formKey = (m) => JSON.stringify([m.kind, m.chat, m.inputs]);
+
+// open asks the server which model it has now, and shows the form for it unless that form is shown already. It reports
+// whether it has replaced the form. Fields that are in both forms keep what the user has entered.
 async function open() {
-  const model = await (await call('model')).json();
+  const latest = await (await call('model')).json();
+  const previous = model;
+  model = latest;
   document.title = `${model.model} · lockstep`;
   document.getElementById('name').textContent = model.model;
   showHash(model.weights_sha256);
-  show(model.kind === 'language' ? writer(model) : predictor(model));
+
+  if (previous && formKey(previous) === formKey(model)) {
+    // A prediction must not pass for one of the new model, but a chat can go on.
+    if (model.kind !== 'language' && JSON.stringify(previous) !== JSON.stringify(model)) document.getElementById('result').replaceChildren();
+    return false;
+  }
+
+  const inputs = () => [...main.querySelectorAll('input, textarea')];
+  const before = previous ? inputs() : [];
+  const note = previous && h('p', { id: 'replaced', className: 'warning', role: 'status' }, 'The server has another model now. Check the fields, and send them again.');
+  show(note, model.kind === 'language' ? writer() : predictor());
+  for (const input of inputs()) {
+    const old = before.find((e) => e.name === input.name && e.type === input.type);
+    if (!old) continue;
+    Object.assign(input, input.type === 'file' ? { files: old.files } : { value: old.value });
+    input.dispatchEvent(new Event('change'));
+  }
+  return true;
 }
+
+// The user may have replaced the model in another window. If the request fails, the next submission reports that.
+window.addEventListener('focus', () => { if (model) open().catch(() => {}); });
 
 open().catch((error) => {
   if (error.status !== 401) return show(problem(error));
