@@ -1,7 +1,7 @@
 //go:build browser
 
 // Package browser drives headless Chromium through chromedp, for the tests, the benchmark and the
-// screenshots of the web UI. No released program imports it.
+// screenshots of the web UI. [Firefox] drives that browser too. No released program imports this package.
 //
 // This package and the files that use it have the build tag browser, so that go test ./... need not compile chromedp.
 package browser
@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 )
 
@@ -116,14 +118,26 @@ func Evaluate[T any](p *Page, expression string) (T, error) {
 // Wait waits until a JavaScript expression is true. Unlike chromedp.Poll, it keeps polling after exceptions and
 // navigations.
 func (p *Page) Wait(condition string) error {
+	return p.WaitFor(math.MaxInt64, condition)
+}
+
+// WaitFor is like Wait, but gives up after the given time. The page remains usable.
+func (p *Page) WaitFor(limit time.Duration, condition string) error {
+	ctx, cancel := context.WithTimeout(p.ctx, limit)
+	defer cancel()
+	return poll(ctx, condition, func() (bool, error) { return Evaluate[bool](p, "Boolean("+condition+")") })
+}
+
+// poll calls check until it returns true. If ctx ends first, the error names the condition and check's last error.
+func poll(ctx context.Context, condition string, check func() (bool, error)) error {
 	for {
-		ok, err := Evaluate[bool](p, "Boolean("+condition+")")
+		ok, err := check()
 		if ok {
 			return nil
 		}
 		select {
 		case <-time.After(pollInterval):
-		case <-p.ctx.Done():
+		case <-ctx.Done():
 			return errors.Join(fmt.Errorf("never true: %s", condition), err)
 		}
 	}
@@ -141,6 +155,12 @@ func (p *Page) Choose(input string, paths ...string) error {
 // DownloadTo makes the browser save downloads in dir. A file appears under its final name only when it is complete.
 func (p *Page) DownloadTo(dir string) error {
 	_, err := chromedp.Call(p.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, DownloadPath: dir})
+	return err
+}
+
+// AcceptCertificates makes the browser accept certificates of unknown authorities, as a user does who confirms its warning.
+func (p *Page) AcceptCertificates() error {
+	_, err := chromedp.Call(p.ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 	return err
 }
 
