@@ -28,6 +28,8 @@ def exportable(function: Callable[..., Any], args: tuple[Any, ...], options: dic
     """Call a function, or an equivalent where torch.export cannot follow it."""
     if function == Tensor.data.__get__:
         return args[0].detach()
+    if function is Tensor.type_as and len(args) == 2 and not batch_axes(args[0]) and batch_axes(args[1]):
+        return args[0].to(args[1].dtype)  # else the result would seem to depend on all records
     if function is torch.rand:
         result = function(*args, **options)
         if not result.dim():
