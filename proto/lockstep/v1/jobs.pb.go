@@ -809,9 +809,9 @@ type SubmitRequest struct {
 	// An idempotency key that the caller chooses. Repeating a request with the same ID does not queue a second job.
 	// Reusing an ID with a different job or different data is an error. It may be empty if the caller never retries.
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The digests of the job's files on the caller's machine, as computed by Digests in the Go package internal/jobs/prepare. If
-	// the coordinator's copies of the files differ, the request fails with DataMissing. This field is ignored for
-	// uploads.
+	// The digests of the job's files on the caller's machine, as computed by Digests in the Go package
+	// internal/jobs/prepare. If the coordinator's copies of the files differ, the request fails with DataMissing. This
+	// field is ignored for uploads.
 	FileDigests map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// If set, the job reads these uploaded files instead of files on the coordinators' own file system. To find out which
 	// files a job needs, send an Upload that lists no files. If the job needs any, the request fails with a DataMissing
