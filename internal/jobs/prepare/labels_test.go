@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 func TestColumnsOfLabels(t *testing.T) {
@@ -34,5 +36,24 @@ func TestColumnsOfLabels(t *testing.T) {
 		if len(j.Spec.Net.Outputs) != 2 {
 			t.Errorf("%s gives the outputs %v", separate, j.Spec.Net.Outputs)
 		}
+	}
+}
+
+func TestLabelsWrittenAsTruthValuesHaveTwoDistinctValues(t *testing.T) {
+	dir := t.TempDir()
+	rows := "x,a,b\n" + strings.Repeat("1.5,TRUE,TRUE\n2.5,TRUE,FALSE\n3.5,FALSE,FALSE\n", 20)
+	if err := os.WriteFile(filepath.Join(dir, "t.csv"), []byte(rows), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	spec, err := job.Decode("job.yaml", []byte("name: labels\ndata: {train: t.csv, target: [a, b]}\n"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, err := Complete(t.Context(), spec, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := table.Column("a"); c.Distinct != 2 || c.Missing != 0 {
+		t.Errorf("got %d distinct and %d missing values, want 2 and 0", c.Distinct, c.Missing)
 	}
 }

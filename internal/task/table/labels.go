@@ -95,6 +95,7 @@ func (a *auto) acceptTruthValues(targets []profile.Column) {
 		if word := unicode15.ToLower(t.InvalidExample); a.hasLabelColumns(targets) && (word == "true" || word == "false") {
 			c := a.Table.Column(t.Name)
 			c.Missing, c.Invalid, c.InvalidExample = c.Missing-c.Invalid, 0, ""
+			c.Distinct = int64(len(c.Examples))
 			a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
 		}
 	}
