@@ -137,6 +137,8 @@ type Table struct {
 	// JoinsLabelColumns treats several target columns of 0 and 1 as one multi-label target. Otherwise each gets its own
 	// output.
 	JoinsLabelColumns bool
+	// RaisesBiasRate gives the biases of a linear multi-label classifier a higher learning rate than its weights.
+	RaisesBiasRate bool
 
 	// ReportsRankMetrics adds average_precision to the metrics of a table with a rare class, and spearman to those of a
 	// fine-tuned regression.
@@ -306,6 +308,7 @@ func (v Version) Table() Table {
 		t.KnowsPrompts = true
 		t.TunesThresholds = true
 		t.JoinsLabelColumns = true
+		t.RaisesBiasRate = true
 		t.MixesOwnLayers = true
 		t.QuantizesFrozen = true
 		t.PlansFastest = true

@@ -107,6 +107,34 @@ func TestWideModelsKeepTheirColumnsAndWarnOfRowsInAnotherUnit(t *testing.T) {
 	}
 }
 
+// The inputs are noise, so all that a model can learn is how rare the labels are.
+func TestLinearModelsLearnHowRareLabelsAre(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	lines := strings.Split(strings.TrimSpace(wideTable("sample", 200, 1000, counts(1))), "\n")
+	for row := 1; row < len(lines); row++ {
+		lines[row] += fmt.Sprintf("|t%d", row%19)
+	}
+	hubtest.Write(t, root, "t.csv", strings.Join(lines, "\n")+"\n")
+	const text = "name: wide\ndata: {train: t.csv, target: y}\n"
+
+	// Predicting each label's frequency has a loss of 0.25, and predicting one half has 0.69.
+	_, j := submit(t, root, text)
+	if loss := trainTo(t, j, 400, "1.safetensors"); loss > 0.35 {
+		t.Errorf("got the test loss %g, want at most 0.35", loss)
+	}
+	_, j = submit(t, root, "name: next\ndata: {train: t.csv}\nmodel: 1.safetensors\n")
+	if len(j.Spec.Net.Groups) != 1 {
+		t.Errorf("the continued job has the groups %v, want that of the biases", j.Spec.Net.Groups)
+	}
+
+	for _, override := range []string{`version="0.11"`, "optimizer={sgd: {lr: 0.001}}"} {
+		if _, j = submit(t, root, text, override); len(j.Spec.Net.Groups) != 0 {
+			t.Errorf("%s has the groups %v, want none", override, j.Spec.Net.Groups)
+		}
+	}
+}
+
 func TestTooManyColumnsAreRefused(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -55,6 +56,21 @@ func (n *tableNet) setLinear(inputs map[string][]string, targets []profile.Colum
 
 	t.Optimizer = object{"lr": rounded(rate), "weight_decay": 0}
 	n.SetTraining(t, n.records)
+	if n.Defaults().RaisesBiasRate && len(targets) == 1 && targets[0].Task == profile.Multilabel {
+		n.raiseBiasRate(draft.Number(t.Optimizer["lr"]))
+	}
+}
+
+// raiseBiasRate lets the biases of a linear multi-label classifier learn at a rate of 0.05, given the AdamW learning rate
+// of the weights. Most labels are rare, and the inputs are centered, so only a large negative bias can express that. At
+// the small rate of the weights, the biases would stay near zero, and a rare label's probability near one half.
+func (n *tableNet) raiseBiasRate(rate float64) {
+	const biasRate = 0.05
+	if cmp.Or(n.Net.Optimizer.Kind, "adamw") != "adamw" || rate <= 0 || rate >= biasRate {
+		return
+	}
+	n.Set("groups", list{object{"match": []string{".*bias"}, "lr_factor": rounded(biasRate / rate)}})
+	n.Because("groups", "the biases learn faster than the weights, so that they can express how rare a label is")
 }
 
 // addSlopes adds layers that compute the standardized differences between neighboring values of a spectrum, and returns
