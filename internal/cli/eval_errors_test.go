@@ -73,6 +73,9 @@ func TestEvalListsWrongLabels(t *testing.T) {
 	wantErrors(t, model, "x,y,tags\n1,1,a|b\n1,1,a\n0,1,b\n", map[string]string{
 		"--errors 5": `\n1 of 3 records are wrong; the most confident mistakes:\nline 3  actual a  predicted a, b  \(9\S+ %\)\n    x=1  y=1\n$`,
 	})
+
+	// The probability of a is exactly 1, which is not above the threshold.
+	wantErrors(t, model, "x,y,tags\n1000,0,a\n", map[string]string{"--errors 5 --threshold 1": `\n1 of 1 records are wrong`})
 }
 
 // A missing target is no mistake.

@@ -152,6 +152,9 @@ func (r *review) judgeLabels(c *Case, o OutputPrediction) {
 		}
 		if has == chosen {
 			distance-- // A correct decision ranks below all wrong ones.
+		} else {
+			// A threshold of 0 or 1 can make a decision wrong although the probability equals the truth.
+			distance = max(distance, math.SmallestNonzeroFloat64)
 		}
 		if !math.IsNaN(o.TargetValues[i]) {
 			c.badness = max(c.badness, distance)
