@@ -133,7 +133,11 @@ func (l *WarningLog) Warnings() []Warning {
 		out = out[:maxWarnings]
 	}
 	if omitted > 0 {
-		out = append(out, Warning{Field: "data", File: out[0].File, Message: wording.Plural(omitted, "more warning") + " not shown"})
+		more := Warning{Field: "data", File: out[0].File, Message: wording.Plural(omitted, "more warning") + " not shown"}
+		if slices.ContainsFunc(out, func(w Warning) bool { return w.File != more.File }) {
+			more.File = "" // The records come from several files, as in a folder of texts.
+		}
+		out = append(out, more)
 	}
 	return out
 }
