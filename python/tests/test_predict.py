@@ -59,6 +59,32 @@ def test_errors_have_the_index_and_the_inputs_of_their_records(model: Path) -> N
     assert loaded.errors(pl.DataFrame(records.to_dict("list")), 1)["row"].to_list() == [0]
 
 
+def test_thresholds_decide_the_labels() -> None:
+    records = pd.DataFrame([{"size": i % 9 + 0.5, "small": int(i % 9 < 4), "big": int(i % 9 > 5)} for i in range(90)])
+    records.to_csv("sizes.csv", index=False)
+    run("train", "sizes.csv", "--target=small,big", "--workers=1", "--runs=none")
+    ends = records.iloc[[0, 8]]
+    with lockstep.Model("sizes.safetensors") as loaded:
+        assert list(loaded.predict(ends)["labels"]) == ["small", "big"]
+        assert list(loaded.predict(ends, threshold=0)["labels"]) == ["small|big", "big|small"]
+        assert list(loaded.errors(ends, threshold="big=1")["target"]) == ["big"]
+
+
+def test_a_text_classifier_takes_a_folder_of_text_files() -> None:
+    for label, text in {"ham": "see you at the office on day", "spam": "win a free prize with number"}.items():
+        Path("mail", label).mkdir(parents=True)
+        for i in range(40):
+            Path("mail", label, f"{i}.txt").write_text(f"{text} {i}", encoding="utf-8")
+    run("train", "mail", "--workers=1", "--runs=none")
+    misfiled = Path("mail/spam/0.txt").rename("mail/ham/misfiled.txt").resolve()
+
+    with lockstep.Model("mail.safetensors") as loaded:
+        errors = loaded.errors("mail")
+        assert errors[["file", "target", "predicted"]].to_numpy().tolist() == [[str(misfiled), "ham", "spam"]]
+        predictions = loaded.predict(Path("mail/ham"), keep="text").set_index("file")
+        assert list(predictions.loc[str(misfiled), ["text", "class"]]) == ["win a free prize with number 0", "spam"]
+
+
 def test_answers_of_a_language_model_have_the_index_of_their_prompts() -> None:
     prompts = pd.DataFrame({"prompt": ["1+1?", "2+2?"]}, index=["a", "b"])
     got = frame_of("record,text,finish_reason,error\n0,2,stop,\n1,4,length,\n", prompts, {2: 0, 3: 1}, [])

@@ -41,7 +41,7 @@ def predict_images(run: Callable[[Path], Reply], records: Any, keep: list[str], 
     if missing := [name for name in keep if frame is None or name not in frame.columns]:
         raise ValueError(f"keep: the records have no column {missing[0]!r}")
     if isinstance(records, str | os.PathLike):
-        return frame_of(_output(run(Path(records).resolve(strict=True))), _empty_frame(), {}, keep, classes)
+        return predict_files(run, records, keep, classes)
 
     images = _listed(records) if frame is None else _image_column(frame)
     if not images:
@@ -60,6 +60,11 @@ def predict_images(run: Callable[[Path], Reply], records: Any, keep: list[str], 
     csv.writer(text).writerows([["line", *keep, *names[file + 1 :]], *([int(Path(row[file]).stem), *keep, *row[file + 1 :]] for row in rows)])
     places = range(len(images))
     return frame_of(text.getvalue(), type(_empty_frame())({"row": places}) if frame is None else frame, dict(enumerate(places)), keep, classes)
+
+
+def predict_files(run: Callable[[Path], Reply], path: StrPath, keep: list[str], classes: Mapping[str, list[str]]) -> Any:
+    """Return a DataFrame with a row for each image or text file under a path. The column file has their names."""
+    return frame_of(_output(run(Path(path).resolve(strict=True))), _empty_frame(), {}, keep, classes)
 
 
 def _output(reply: Reply) -> str:

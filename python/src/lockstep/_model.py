@@ -113,7 +113,7 @@ class Model:
         predicted, the confidence of a classifier or the difference of a regression, and the inputs of the model.
 
         Args:
-            records: a DataFrame or, for an image classifier, a folder with one subfolder for each class.
+            records: a DataFrame or, for a classifier of images or texts, a folder with one subfolder for each class.
             n: the number of mistakes to return for each target.
             overrides: replaces fields of the model's job, as in predict.
             flags: those of the command, such as threshold="auto".

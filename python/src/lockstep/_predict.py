@@ -9,7 +9,7 @@ from typing import Any, overload
 from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
 from lockstep._frames import DataFrame, collected, is_frame, is_pandas, write_csv
-from lockstep._image_records import Images, predict_images
+from lockstep._image_records import Images, predict_files, predict_images
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._members import with_members
 from lockstep._metadata import classes_of, column_types, forecasts, read_metadata, reads_images
@@ -34,6 +34,7 @@ def predict(model: StrPath, records: Any, *, overrides: Mapping[str, Any] | None
     The columns are those of `lockstep predict --format csv`. Each prediction has the index of its record or, with polars,
     its number in the column row. A record that cannot be read has a text in the column error.
     A model of an image folder takes a folder, or paths, PIL images and arrays: one, a list, or a DataFrame with a column of them.
+    A model of one text column also takes a folder of text files.
     Every call loads the model; lockstep.Model does so once.
 
     Args:
@@ -62,6 +63,8 @@ def apply(run: Run, metadata: Mapping[str, str], records: Any, overrides: Mappin
     """Write records to a file, call run with it, pass on the warnings, and return the predictions."""
     if reads_images(metadata):
         return predict_images(lambda path: run(path, []), records, keep, classes_of(metadata))
+    if isinstance(records, str | os.PathLike) and Path(records).is_dir() and "text" in column_types(metadata).values():
+        return predict_files(lambda path: run(path, keep), records, keep, classes_of(metadata))
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
     given = with_members(collected(records), metadata, keep)
