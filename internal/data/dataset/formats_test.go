@@ -94,6 +94,17 @@ func TestEveryFormatGivesTheSameRecords(t *testing.T) {
 	}
 }
 
+// A mistyped target must not hide the file's separator, or the error would list all columns as one.
+func TestMissingColumnListsTheRealColumns(t *testing.T) {
+	for _, header := range []string{"area;where;age;prize", `"area";"where";"age";"prize"`, "area\twhere\tage\tprize"} {
+		root := writeFiles(t, map[string][]byte{"houses.csv": []byte(header + "\n")})
+		_, _, err := Build(t.Context(), decodeSpec(t, csvSection), root)
+		if want := `has no column "price"; did you mean "prize"?`; !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s gives %v, want %s", header, err, want)
+		}
+	}
+}
+
 func TestTypedValues(t *testing.T) {
 	for name, want := range map[string][]string{
 		"types.parquet": {

@@ -51,7 +51,21 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 	if f.Options.Sniff {
 		return f.sniff(candidates, head)
 	}
+	if f.isTraining {
+		return firstThatSplits(candidates, head), 0
+	}
 	return given, 0
+}
+
+// firstThatSplits returns the first dialect under which the first row has several fields, or else the first dialect. A
+// file that lacks a wanted column is read with it, so that the error lists the file's real columns.
+func firstThatSplits(candidates []textfile.Format, head []byte) textfile.Format {
+	for _, try := range candidates {
+		if first, err := headRows(head, try).Next(); err == nil && len(first) > 1 {
+			return try
+		}
+	}
+	return candidates[0]
 }
 
 // decimalCommaLine matches a line that consists of a single number with a decimal comma.
