@@ -152,9 +152,11 @@ func (u *uploaded) count(ctx context.Context, split string, needsTarget bool) (i
 	}
 
 	for _, c := range table.Columns {
-		u.Columns = append(u.Columns, c.Name)
+		if c.Name != "" { // A job cannot name such a column. It occurs if every line ends in a separator.
+			u.Columns = append(u.Columns, c.Name)
+		}
 	}
-	if needsTarget {
+	if needsTarget && len(u.Columns) > 0 {
 		u.Target = u.Columns[len(u.Columns)-1]
 	}
 	if u.Target != "" {

@@ -27,6 +27,7 @@ func TestDescribe(t *testing.T) {
 		{files{"s/jan.csv": table, "s/feb.csv": table, "s/mar.csv": table}, "", `y of ["a" "y"], train s 6`, ""},
 		{files{"jan.csv": table, "feb.csv": table}, "a", `a of ["a" "y"], train . 4`, ""},
 		{files{"My Flats.csv": "\"a; b\";Gr\xf6\xdfe\r\n1;2\r\n"}, "", `Größe of ["a; b" "Größe"], train My Flats.csv 1`, ""},
+		{files{"t.csv": "a,y,\n1,2,\n3,4,\n"}, "", `y of ["a" "y"], train t.csv 2`, ""},
 		{files{"t.csv": "a,\"y,z\"\n1,2\n"}, "", `y,z of ["a" "y,z"], train t.csv 1`, ""},
 		{files{"d/train_1.csv": table, "d/train_2.csv": table, "d/test.csv": table, "d/other.csv": table}, "",
 			`y of ["a" "y"], train d/train_[0-9]*.csv 4, test d/test.csv 2`, "left out other.csv"},
