@@ -98,7 +98,9 @@ func (a *Access) admit(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.URL.Path == "/sign-in" && r.Method == http.MethodPost:
+		case r.Method == http.MethodPost && !strings.HasPrefix(r.URL.Path, "/api/"):
+			// The form is sent to the URL at which it was shown. The browser then keeps the part after #, so that a
+			// link to a run still leads there after signing in.
 			a.signIn(w, r)
 		case a.authenticated(r) || r.Method == http.MethodGet && publicPaths[r.URL.Path]:
 			next.ServeHTTP(w, r)
@@ -167,5 +169,5 @@ func (a *Access) form(w http.ResponseWriter, problem string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(http.StatusUnauthorized)
 	// Ignore the error, which means that the browser has disconnected.
-	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != ""})
+	_ = formPage.Execute(w, map[string]any{"Problem": problem, "Remedy": a.remedy(), "Token": a.Token != "", "File": a.File})
 }

@@ -70,11 +70,11 @@ func TestAccess(t *testing.T) {
 func TestSignIn(t *testing.T) {
 	a := &Access{Token: token, File: "/etc/lockstep/<b>token"}
 	form := ask(t, a, httptest.NewRequest("GET", "/", nil), nil)
-	if text := form.Body.String(); form.Code != http.StatusUnauthorized || !strings.Contains(text, "/etc/lockstep/&lt;b&gt;token on the coordinator") || !strings.Contains(text, "<form") {
+	if text := form.Body.String(); form.Code != http.StatusUnauthorized || !strings.Contains(text, "<pre>/etc/lockstep/&lt;b&gt;token</pre>") || !strings.Contains(text, "<form") {
 		t.Errorf("the form is %d %s", form.Code, text)
 	}
 	send := func(value string) *httptest.ResponseRecorder {
-		r := httptest.NewRequest("POST", "/sign-in", strings.NewReader(url.Values{"token": {value}}.Encode()))
+		r := httptest.NewRequest("POST", "/", strings.NewReader(url.Values{"token": {value}}.Encode()))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		return ask(t, a, r, nil)
 	}
