@@ -52,6 +52,9 @@ func TestDescribeWritesTheJobOfTheCommand(t *testing.T) {
 		{"tagged words", &request{Path: "words.conll", Model: "bert"}, "format: tagged"},
 		{"chats", &request{Path: "chats.jsonl", Model: "base"}, "format: language"},
 		{"answers", &request{Path: "text-label.csv", Model: "base", PromptColumn: "text", AnswerColumn: "label"}, "answer: label"},
+		{"text files", &request{Path: "mail", Model: "hf://tiny/bert"}, "text_files: true"},
+		{"text files for a local encoder", &request{Path: "mail", Model: "bert"}, "text_files: true"},
+		{"text files as a corpus", &request{Path: "mail", Model: "base"}, "format: language"},
 	}
 	var paths []string
 	for _, c := range cases {
@@ -159,6 +162,9 @@ func inFolderWithAllKinds(t *testing.T, tables []string) {
 	write(t, "ratings.csv", ratings)
 	write(t, "words.conll", words)
 	write(t, "chats.jsonl", chats)
+	for i := range 48 {
+		writeBelow(t, fmt.Sprintf("mail/%s/%d.txt", []string{"ham", "spam"}[i%2], i), strings.Repeat(fmt.Sprintf("w%d is the w%d\n", 4+i%2, i), 20))
+	}
 }
 
 // sendFolder sends all files of the working directory as a client of the gRPC API does. Those of bert are also hf://tiny/bert.

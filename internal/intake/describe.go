@@ -93,6 +93,7 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 	if !u.IsFolder {
 		return nil
 	}
+	u.ModelClassifies = func() bool { return u.modelClassifies(ctx) }
 	if err := u.FindSplits(ctx, u.local(u.Path)); err != nil {
 		return err
 	}
