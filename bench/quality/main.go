@@ -44,6 +44,7 @@ type options struct {
 	programs        string
 	workers         string
 	seconds, spread float64
+	faster          float64
 	timeout         time.Duration
 	again           bool
 }
@@ -62,6 +63,7 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.steps, "steps", 3, "profile: the number of timed steps after the first")
 	flag.StringVar(&o.profiles, "profiles", "bench/results/profiles.jsonl", "file in which the measured steps are kept")
 	flag.Float64Var(&o.spread, "spread", -1, "check and report: the relative standard deviation of a rank's time; if negative, that of the kept checks")
+	flag.Float64Var(&o.faster, "faster", 1, "report: the forward and backward passes are this many times as fast as in the profiles")
 	flag.StringVar(&o.checks, "checks", "bench/results/checks.jsonl", "file in which the checks of the simulation are kept")
 	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
 	flag.IntVar(&o.batch, "batch", 16, "check: the global batch")

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 func TestTrace(t *testing.T) {
@@ -169,6 +171,15 @@ func TestTimeOnTheCoordinatorsLink(t *testing.T) {
 	}
 }
 
+// Of a submission of 12 s on two cores, only the 8 s of encoding grow with the dataset and shrink with the cores.
+func TestUploadingTheModelIsSerial(t *testing.T) {
+	c := comparison{subject: subject{Cores: 16}}
+	local := timing{Submit: 12, Upload: 4, DataFactor: 3}
+	if got, want := c.startAndDelivery(planRow{Machines: 1}, local, 1, cost.Link{}), 4+8*3*2/16.0; got != want {
+		t.Errorf("start and delivery take %g s, want %g s", got, want)
+	}
+}
+
 func TestEachReleaseHasItsOwnStartAndDelivery(t *testing.T) {
 	var kept timings
 	for i, release := range []string{"0.11", "0.12"} {
@@ -178,5 +189,51 @@ func TestEachReleaseHasItsOwnStartAndDelivery(t *testing.T) {
 		if got, found := kept.localEnds("q", release); !found || got.Start != want {
 			t.Errorf("release %q starts in %g s, want %g s", release, got.Start, want)
 		}
+	}
+}
+
+func TestFasterPassesShortenOnlyThePasses(t *testing.T) {
+	c, profiles := simulated(t, "0.12", 0)
+	profiles[0].Profile = profiles[0].Profile.WithFasterPasses(2)
+	all, err := c.simulate(profiles, measured(timing{Start: 20}), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := all[0].seconds(), 20+300*8/2.0; math.Abs(got-want) > 1e-6 {
+		t.Errorf("the job takes %g s, want %g s", got, want)
+	}
+}
+
+// The planner promises this for its own estimates. The recorded plans show whether it also holds in the simulation.
+func TestRecordedPlansAreNoSlowerOnAFasterLink(t *testing.T) {
+	const results, version, machineCounts = "../results/", "0.12", 2
+	all, err := readLines[comparison](results + "simulation.jsonl")
+	profiles, profilesErr := readLines[storedProfile](results + "profiles.jsonl")
+	kept, timingsErr := readTimings(results + "scaling.jsonl")
+	spread, spreadErr := options{checks: results + "checks.jsonl", spread: -1}.measuredSpread()
+	if err = errors.Join(err, profilesErr, timingsErr, spreadErr); err != nil {
+		t.Fatal(err)
+	}
+
+	compared := 0
+	for _, c := range all {
+		outcomes, err := c.simulate(profiles, kept, spread)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// The rows of a cluster are in ascending order of their bandwidth.
+		for i := 1; i < len(outcomes); i++ {
+			slow, fast := outcomes[i-1], outcomes[i]
+			if slow.Version != version || fast.Version != version || slow.Machines != fast.Machines {
+				continue
+			}
+			compared++
+			if fast.seconds() > slow.seconds() {
+				t.Errorf("%s takes %.0f s on %s, but only %.0f s on %s", c.Title, fast.seconds(), fast.cluster(c.Cores), slow.seconds(), slow.cluster(c.Cores))
+			}
+		}
+	}
+	if want := machineCounts * len(nightSize(version).tasks); compared < want {
+		t.Errorf("the results have %d pairs of links, want at least %d", compared, want)
 	}
 }

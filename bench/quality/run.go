@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
@@ -21,16 +22,20 @@ import (
 //	| submit | start, as on one core | steps, as on all cores | delivery, as on one core |
 //	  none    ^ queued                ^ every worker computes  ^ every worker has committed the last step
 
-// downloadedFraction is the fraction of a pretrained model after which its download counts as complete. A few bytes
-// travel before the polling begins.
-const downloadedFraction = 0.98
+// transferredFraction is the fraction of a pretrained model after which its upload or download counts as complete. A few
+// bytes travel before the polling begins.
+const transferredFraction = 0.98
+
+// pollEvery is the interval at which a run reads the counters and the audit logs.
+const pollEvery = 10 * time.Millisecond
 
 // run holds the timestamps and counters of one short job on the emulated cluster.
 type run struct {
 	submitted, queued, computing, committed, succeeded time.Time
-	// downloaded is the time at which the coordinator had sent the pretrained model, whose size is modelBytes.
-	downloaded time.Time
-	modelBytes float64
+	// These are the times at which the coordinator had received and had sent the pretrained model, whose size is
+	// modelBytes.
+	uploaded, downloaded time.Time
+	modelBytes           float64
 
 	// sent[w][n] is the number of bytes that worker w had sent when it committed step n, or 0 if polling missed that
 	// step.
@@ -52,9 +57,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 		return err
 	}
 
-	r.submitted = time.Now()
-	id, err := d.submit(ctx, s.short)
-	r.queued = time.Now()
+	id, err := r.submit(ctx, d, s)
 	if err = errors.Join(err, b.throttle()); err != nil {
 		return err
 	}
@@ -79,8 +82,32 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	// These are the parts from which the start and delivery on a cluster are extrapolated.
 	t.Submit, t.ModelBytes = r.queued.Sub(r.submitted).Seconds(), r.modelBytes
 	t.Start -= t.Submit
+	t.Upload = r.uploaded.Sub(r.submitted).Seconds()
 	t.Download = max(r.downloaded.Sub(r.queued).Seconds(), 0)
 	return nil
+}
+
+// submit submits the job and returns its id. It records when the upload was complete, and when the job was queued. The
+// client runs on the coordinator's machine, so the upload shows in the traffic within that host.
+func (r *run) submit(ctx context.Context, d *daemons, s *sample) (id string, err error) {
+	submitting, ended := context.WithCancel(ctx)
+	var polling sync.WaitGroup
+	defer polling.Wait()
+	defer ended()
+
+	r.submitted = time.Now()
+	polling.Go(func() {
+		for ; submitting.Err() == nil; time.Sleep(pollEvery) {
+			// If the counter cannot be read, the coordinator has died, and the submission fails anyway.
+			if bytes, _ := netns.Local(d.pids[d.workers()]); bytes >= transferredFraction*r.modelBytes {
+				break
+			}
+		}
+		r.uploaded = time.Now()
+	})
+	id, err = d.submit(ctx, s.short)
+	r.queued = time.Now()
+	return id, err
 }
 
 // watch waits until the job ends, and meanwhile records the times of its phases.
@@ -103,10 +130,10 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 	}
 	coordinator := d.pids[d.workers()]
 	before, _, err := netns.Counters(coordinator)
-	for last := false; err == nil && !last; time.Sleep(10 * time.Millisecond) {
+	for last := false; err == nil && !last; time.Sleep(pollEvery) {
 		last = ctx.Err() != nil
 		// If the counter cannot be read, it counts as 0, and the coordinator's death fails the run anyway.
-		if sent, _, _ := netns.Counters(coordinator); r.downloaded.IsZero() && sent-before >= downloadedFraction*r.modelBytes {
+		if sent, _, _ := netns.Counters(coordinator); r.downloaded.IsZero() && sent-before >= transferredFraction*r.modelBytes {
 			r.downloaded = time.Now()
 		}
 

@@ -11,6 +11,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
@@ -66,8 +67,8 @@ func (c comparison) simulate(profiles []storedProfile, kept *timings, spread flo
 func (c comparison) startAndDelivery(r planRow, local timing, workers int, link cost.Link) float64 {
 	// Encoding the data uses all cores of one machine. Everything else counts as serial.
 	const timedCores = 2
-	encoding := float64(max(local.Submit-local.submitModel, 0)*local.DataFactor) * timedCores / float64(c.Cores)
-	serial := local.submitModel + local.Start + local.Delivery
+	encoding := float64(max(local.Submit-local.Upload, 0)*local.DataFactor) * timedCores / float64(c.Cores)
+	serial := local.Upload + local.Start + local.Delivery
 	if r.Machines == 1 {
 		return encoding + serial
 	}
@@ -108,9 +109,17 @@ func (o options) report(context.Context) error {
 	}
 	var latest []comparison
 	for i, c := range all {
-		if !slices.ContainsFunc(all[i+1:], func(later comparison) bool { return later.subject == c.subject }) {
+		_, name, _ := strings.Cut(c.Task, " ")
+		outdated := slices.ContainsFunc(all[i+1:], func(later comparison) bool { return later.subject == c.subject })
+		if selected(o.jobs, name) && !outdated {
 			latest = append(latest, c)
 		}
+	}
+	if !(o.faster > 0) {
+		return fmt.Errorf("-faster is %g, but it must be a positive factor, such as 1.2", o.faster)
+	}
+	for i, p := range profiles {
+		profiles[i].Profile = p.Profile.WithFasterPasses(o.faster)
 	}
 	return writeReport(os.Stdout, latest, profiles, kept, spread)
 }

@@ -56,10 +56,12 @@ type timing struct {
 	Delivery float64 `json:"delivery,omitempty"`
 	// These are set only for localEnds, whose Start begins when the job is queued. Submit is the time until then, on
 	// two cores. DataFactor is how many times larger the simulated dataset is, and ModelBytes is the size of the
-	// pretrained model's files. Download is the part of Start in which the worker receives those files.
+	// pretrained model's files. Upload is the part of Submit in which the client hashes and sends those files, and
+	// Download is the part of Start in which the worker receives them.
 	Submit     float64 `json:"submit,omitempty"`
 	DataFactor float64 `json:"data_factor,omitempty"`
 	ModelBytes float64 `json:"model_bytes,omitempty"`
+	Upload     float64 `json:"upload,omitempty"`
 	Download   float64 `json:"download,omitempty"`
 
 	SHA256  string  `json:"weights_sha256,omitempty"` // SHA256 is the hash of the shortened job's model.
@@ -70,13 +72,11 @@ type timing struct {
 
 	spread float64 // spread is the relative standard deviation of a worker's computing time, if there are two workers.
 	runs   int     // runs is the number of runs over which the medians were taken.
-	// submitModel is the part of Submit that goes to hashing and storing the pretrained model.
-	submitModel float64
 }
 
 // measurements returns the fields that differ between runs.
 func (t *timing) measurements() []*float64 {
-	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery, &t.Submit, &t.Download}
+	return []*float64{&t.Step, &t.Waiting, &t.Bytes, &t.Start, &t.Delivery, &t.Submit, &t.Upload, &t.Download}
 }
 
 // timings holds the measurements from a JSON Lines file. If a measurement was repeated, it uses only the runs with the
@@ -176,19 +176,10 @@ func (k *timings) best(job, program string, workers int) (best timing, found boo
 // localEnds returns the median start and delivery of a task on one machine. It prefers the given release, and otherwise
 // takes the one that was measured last.
 func (k *timings) localEnds(task, release string) (local timing, found bool) {
-	find := func(task string) (latest timing, found bool) {
-		for _, t := range k.all {
-			if t.Job == task && t.Program == localEnds && (!found || t.Release == release || latest.Release != release) {
-				latest, found = k.median(t), true
-			}
+	for _, t := range k.all {
+		if t.Job == task && t.Program == localEnds && (!found || t.Release == release || local.Release != release) {
+			local, found = k.median(t), true
 		}
-		return latest, found
-	}
-	local, found = find(task)
-
-	// The data of the LoRA job are small, so its submission tells the time for each byte of a pretrained model.
-	if lora, measured := find("night chats"); measured {
-		local.submitModel = lora.Submit * local.ModelBytes / lora.ModelBytes
 	}
 	return local, found
 }

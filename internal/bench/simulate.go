@@ -133,6 +133,13 @@ func (p Profile) Simulate(length Length, link cost.Link, spread float64) (Simula
 	}, nil
 }
 
+// WithFasterPasses returns a copy of the profile whose forward and backward passes are faster by the given factor. The
+// updates and the evaluations keep their times.
+func (p Profile) WithFasterPasses(factor float64) Profile {
+	p.Step.Operations = stretched(p.Step.Operations, 1/factor)
+	return p
+}
+
 // computeTime returns the seconds of computation before and during the given operations.
 func computeTime(operations []ringOperation) (total float64) {
 	for _, o := range operations {

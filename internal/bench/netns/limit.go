@@ -43,13 +43,21 @@ func Sent(pid int) (float64, error) {
 
 // Counters returns the bytes that have left and reached the host on which the given process runs, as the kernel counts
 // them. They do not include traffic within the host.
-func Counters(pid int) (sent, received float64, err error) {
+func Counters(pid int) (sent, received float64, err error) { return countersOf(pid, Interface) }
+
+// Local returns the bytes that programs have sent to each other within the host on which the given process runs.
+func Local(pid int) (float64, error) {
+	sent, _, err := countersOf(pid, "lo")
+	return sent, err
+}
+
+func countersOf(pid int, device string) (sent, received float64, err error) {
 	const receivedColumn, sentColumn = 0, 8
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
-	_, counters, _ := strings.Cut(string(text), Interface+":")
+	_, counters, _ := strings.Cut(string(text), device+":")
 	fields := strings.Fields(counters)
 	if len(fields) <= sentColumn {
-		return 0, 0, errors.Join(fmt.Errorf("process %d has no counters of %s", pid, Interface), err)
+		return 0, 0, errors.Join(fmt.Errorf("process %d has no counters of %s", pid, device), err)
 	}
 	if sent, err = strconv.ParseFloat(fields[sentColumn], 64); err != nil {
 		return 0, 0, err
