@@ -4,25 +4,17 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
 // Importance is the fraction of the variance in the results that one hyperparameter explains on its own.
-type Importance struct {
-	Field string  `json:"field"`
-	Share float64 `json:"share"` // from 0 to 1
-}
+type Importance = runs.Importance
 
-// Importances estimates how much each hyperparameter of the search affects the results of the given trials.
+// Importances estimates how much each hyperparameter of the search affects the results of the given trials. It fits a
+// Gaussian process to the results, and compares the variance of its predictions along each hyperparameter with their
+// total variance. It returns nil for fewer than five results.
 func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
 	x, results := observations(trials)
-	return s.Explain(x, results, seed)
-}
-
-// Explain estimates the importance of each hyperparameter. Each row of x holds the hyperparameter values for one
-// result, normalized to the range from 0 to 1. Explain fits a Gaussian process to the results, and compares the
-// variance of its predictions along each hyperparameter with their total variance. It returns nil for fewer than five
-// results.
-func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Importance {
 	const levels, others = 16, 64
 	if len(x) < 5 {
 		return nil
@@ -49,7 +41,7 @@ func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Import
 			}
 			means = append(means, mean)
 		}
-		out[f] = Importance{s.Fields[f].Path, variance(means)}
+		out[f] = Importance{Field: s.Fields[f].Path, Share: variance(means)}
 	}
 	total := variance(all)
 	for f := range out {

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -29,6 +31,32 @@ type Trial struct {
 	// Result of a stopped trial is the metric of that epoch.
 	Stopped int  `json:"stopped,omitempty"`
 	Best    bool `json:"best,omitempty"` // whether the trial was the winner when the search last ended
+	// Importance is the result of the whole search that `lockstep tune` prints. Only the best trial has it.
+	Importance []Importance `json:"importance,omitempty"`
+	// DataRoot is where the best trial of a local search found its data.
+	DataRoot string `json:"data_root,omitempty"`
+}
+
+// Importance is the fraction of the variance in the results that one hyperparameter explains on its own.
+type Importance struct {
+	Field string  `json:"field"`
+	Share float64 `json:"share"` // from 0 to 1
+}
+
+// TrainCommand returns the command that trains the model of the best trial of a local search, which keeps no models.
+// It returns "" for any other run.
+func (s Store) TrainCommand(r *Run) string {
+	if r.Trial == nil || !r.Trial.Best {
+		return ""
+	}
+	file, err := filepath.Abs(s.file(r.ID, jobFile))
+	if err != nil {
+		return ""
+	}
+
+	// Release 0.11 and earlier did not record the data root. By default it is the folder of the job file.
+	root := cmp.Or(r.Trial.DataRoot, filepath.Dir(r.File))
+	return "lockstep train " + remedy.ShellPath(file) + " --data-root " + remedy.ShellWord(root)
 }
 
 // stopped is the state of a trial that successive halving stopped.

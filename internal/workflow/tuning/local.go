@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -70,10 +71,16 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, usererr.Hint(err, "`lockstep runs` shows the trials")
 	}
+
+	result, err := t.conclude(ctx, report, best, "")
 	for _, trial := range report.All() {
-		t.label(trial, trial.Run == best.Run)
+		label := t.Objective.Label(t.study.ID, trial, trial.Run == best.Run)
+		if label.Best && result != nil {
+			label.Importance, label.DataRoot = result.Importance, pathscope.Redact(request.GetDataRoot())
+		}
+		t.label(trial, label)
 	}
-	return t.conclude(ctx, report, best, "")
+	return result, err
 }
 
 // report passes a finished trial to the Finished callback, if there is one.
@@ -136,7 +143,7 @@ func (t *Tuning) runStudy(ctx context.Context) (report *search.Report, err error
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
 	s.Finished = func(trial search.Trial) {
 		t.report(trial)
-		t.label(trial, false)
+		t.label(trial, t.Objective.Label(s.ID, trial, false))
 	}
 	t.study, t.On.Attach = s, runner.AttachCancelled
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) (err error) {
@@ -229,13 +236,13 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial search.T
 }
 
 // label stores a trial's result in its entry in the run history, unless that entry has been deleted.
-func (t *Tuning) label(trial search.Trial, best bool) {
+func (t *Tuning) label(trial search.Trial, label runs.Trial) {
 	s, ok, _ := t.Runs.Store() // Ignore the error: Runs.Keep has already warned about it.
 	if !ok || trial.Run == "" {
 		return
 	}
 	settings := pathscope.RedactAll(slices.Concat(t.File.Settings(), trial.Settings))
-	if err := s.SetTrial(trial.Run, t.Objective.Label(t.study.ID, trial, best), settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := s.SetTrial(trial.Run, label, settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: run %s lacks the result of its trial: %v", trial.Run, err))
 	}
 }

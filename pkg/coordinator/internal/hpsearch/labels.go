@@ -2,10 +2,12 @@ package hpsearch
 
 import (
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // Labeler annotates this node's recorded training runs with the results of their search trials, so that the web UI can
@@ -58,7 +60,11 @@ func (r *Labeler) Update(recording func(job string) bool) {
 				continue
 			}
 			if r.Runs.Has(job) {
-				if err := r.Runs.SetTrial(job, label.Trial, label.settings); err != nil {
+				trial := label.Trial
+				if trial.Best {
+					trial.Importance = r.importance(h, job)
+				}
+				if err := r.Runs.SetTrial(job, trial, label.settings); err != nil {
 					r.Log.Warn("could not keep the result of a trial", zap.String("job", job), zap.Error(err))
 				}
 			} else if _, err := r.Job(job); err == nil {
@@ -69,6 +75,33 @@ func (r *Labeler) Update(recording func(job string) bool) {
 		}
 	}
 	r.trials = all
+}
+
+// importance returns the importances that `lockstep tune` prints for a search that has ended. They take seconds to
+// compute for a large search, so it reuses those that the run of the best job has already.
+func (r *Labeler) importance(h *cluster.Search, best string) []runs.Importance {
+	for _, run := range r.Runs.Read([]string{best}) {
+		if run.Trial != nil && run.Trial.Importance != nil {
+			return run.Trial.Importance
+		}
+	}
+
+	request := &pb.SubmitSearchRequest{}
+	if proto.Unmarshal(h.Request, request) != nil {
+		return nil
+	}
+	section := request.GetSearchYaml()
+	if len(section) == 0 {
+		section = request.GetJob().GetJobYaml()
+	}
+	// It is safe to parse the user's text in this process, because a child process parsed it when the search started.
+	plan, err := search.Parse(section, int(request.GetTrials()), request.GetMethod())
+	if err != nil {
+		return nil
+	}
+
+	report, _ := reportOf(h) // Ignore the error here: the leader reports it when it runs the search.
+	return plan.Importances(report.Trials, plan.Seed)
 }
 
 // labelsOf computes the trial results (labels) with which the recorded runs of a search's jobs are annotated. The
