@@ -34,9 +34,9 @@ func TestRunsOfASearchAsCSV(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := typed(t, "runs", "--csv", "--runs", s.Dir)
-	want := `run,name,state,epoch,epochs,submitted_at,seconds,search,trial,best,validation.loss,training.loss,set.model,set.name
-b,n,interrupted,3,3,,,,,,,-3,,'=1+1
-a,n,stopped,1,3,,,s,4,false,0.123456789,-1,"[a, b]",
+	want := `run,name,state,epoch,epochs,submitted_at,seconds,search,trial,best,validation.loss,training.loss,set.model,set.name,setting.model,setting.name
+b,n,interrupted,3,3,,,,,,,-3,,'=1+1,,'=1+1
+a,n,stopped,1,3,,,s,4,false,0.123456789,-1,"[a, b]",,"[a, b]",
 `
 	if diff := cmp.Diff(want, out); err != nil || diff != "" {
 		t.Error(err, diff)

@@ -225,11 +225,12 @@ func (k *runsFlags) newCompare() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		data := s.CompareData(head[1:])
 		if k.asJSON {
-			return display.JSONLine(cmd.OutOrStdout(), map[string]any{"runs": all, "settings": settings})
+			return display.JSONLine(cmd.OutOrStdout(), map[string]any{"runs": all, "settings": settings, "data": data})
 		}
 		rows := [][]string{head}
-		for _, d := range settings {
+		for _, d := range slices.Concat(settings, data) {
 			row := []string{d.Field}
 			for _, v := range d.Values {
 				row = append(row, display.Dash(v))

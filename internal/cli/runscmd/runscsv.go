@@ -16,14 +16,18 @@ import (
 )
 
 // writeRunsCSV writes one row per run, with a column for every result and setting that any of the runs has. Missing
-// values and NaN results are written as empty cells.
+// values and NaN results are written as empty cells. The columns set.PATH hold the overrides as they were typed, and the
+// columns setting.NAME hold the settings of the resolved job.
 func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 	head := []string{"run", "name", "state", "epoch", "epochs", "submitted_at", "seconds", "search", "trial", "best"}
 	cells, settings := make([]map[string]string, len(all)), map[string]bool{}
 	for i, r := range all {
 		cells[i] = runCells(r)
-		for field := range r.Settings {
+		for field := range r.Overrides {
 			settings["set."+field] = true
+		}
+		for name := range r.Settings {
+			settings["setting."+name] = true
 		}
 	}
 	for _, split := range runs.Splits() {
@@ -77,8 +81,11 @@ func runCells(r runs.Summary) map[string]string {
 			}
 		}
 	}
-	for field, value := range r.Settings {
+	for field, value := range r.Overrides {
 		cells["set."+field] = value
+	}
+	for name, value := range r.Settings {
+		cells["setting."+name] = value
 	}
 	return cells
 }

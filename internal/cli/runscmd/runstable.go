@@ -31,8 +31,8 @@ func printRuns(out io.Writer, all []runs.Summary, width int, now time.Time) erro
 			row = append(row, strings.Join(splitTexts(split, results), "  "))
 		}
 		var settings []string
-		for _, field := range slices.Sorted(maps.Keys(r.Settings)) {
-			settings = append(settings, field+"="+r.Settings[field])
+		for _, field := range slices.Sorted(maps.Keys(r.Overrides)) {
+			settings = append(settings, field+"="+r.Overrides[field])
 		}
 		rows = append(rows, append(row, strings.Join(settings, " ")))
 	}

@@ -19,8 +19,8 @@ func TestRunsFitTheTerminal(t *testing.T) {
 	now := time.Now()
 	all := []runs.Summary{
 		{ID: "product-20261225-183301-2", State: "succeeded", Epoch: 54, Epochs: 54, UpdatedAt: now, Trial: &runs.Trial{Number: 2, Best: true},
-			Settings: map[string]string{"optimizer.adam.lr": "0.1"},
-			Results:  runs.Results{"validation": {"loss": 0.25, "auc": jobjson.Number(math.NaN())}, "test": {"loss": 0.5, "auc": 0.75}, "training": {"loss": 0.125}}},
+			Overrides: map[string]string{"optimizer.adam.lr": "0.1"},
+			Results:   runs.Results{"validation": {"loss": 0.25, "auc": jobjson.Number(math.NaN())}, "test": {"loss": 0.5, "auc": 0.75}, "training": {"loss": 0.125}}},
 		{ID: "product-20261225-183301", State: "cancelled", Epoch: 2, Epochs: 54, UpdatedAt: now, Results: runs.Results{"validation": {"loss": 1}}},
 	}
 	for width, want := range map[int]string{

@@ -1,6 +1,8 @@
 package prepare
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
@@ -18,6 +20,8 @@ type About struct {
 	Parameters int              `json:"parameters"`
 	Trained    int              `json:"trained"` // number of parameters that are trained
 	Data       *dataset.Summary `json:"data"`
+	// Checksums identifies the encoded records of each split, so that runs with different data can be told apart.
+	Checksums map[string]string `json:"checksums,omitempty"`
 }
 
 // These are the maximum lengths of the lists in About. Longer lists are truncated.
@@ -47,6 +51,18 @@ func (j *Job) About() *About {
 		*p = &short
 	}
 	a.Data = &data
+
+	a.Checksums = map[string]string{}
+	for name, split := range map[string]*Split{"training": j.Train, "validation": j.Validation, "test": j.Test} {
+		if split == nil {
+			continue
+		}
+		sum := sha256.New()
+		for _, s := range split.Manifest.Shards {
+			sum.Write([]byte(s.SHA256))
+		}
+		a.Checksums[name] = hex.EncodeToString(sum.Sum(nil))
+	}
 	return a
 }
 

@@ -117,18 +117,27 @@ func (c *cluster) checkTrialJobs(id, dead string) {
 	if dead == "c1" {
 		address = c.addresses[1]
 	}
+	var list struct{ Runs []runs.Summary }
 	c.until("the web UI has all trials", func() bool {
 		answer, err := http.Get("http://" + address + "/api/runs")
 		if err != nil {
 			return false
 		}
 		defer answer.Body.Close()
-		var list struct{ Runs []runs.Summary }
+		list.Runs = nil
 		return json.NewDecoder(answer.Body).Decode(&list) == nil && len(list.Runs) == len(trials) && !slices.ContainsFunc(list.Runs, func(r runs.Summary) bool {
 			want := trials[r.ID]
 			return r.Trial == nil || !r.Trial.Done || r.Trial.Number != int(want.Number) || r.Trial.Best != (r.ID == s.Best.JobId) || want.Stopped > 0 && r.Epoch != want.Stopped
 		})
 	})
+
+	var printed struct{ Importance []runs.Importance }
+	out, err := exec.CommandContext(c.context(), program("lockstep"), "tune", "--attach", id, "-c", address, "--json", "--out", filepath.Join(c.t.TempDir(), "best.yaml")).Output()
+	noError(c.t, errors.Join(err, json.Unmarshal(out, &printed)))
+	shown := list.Runs[slices.IndexFunc(list.Runs, func(r runs.Summary) bool { return r.Trial.Best })].Trial.Importance
+	if len(shown) != 2 || !slices.EqualFunc(shown, printed.Importance, func(a, b runs.Importance) bool { return a.Share == b.Share }) {
+		c.t.Errorf("the web UI has the importances %v, but the command prints %v", shown, printed.Importance)
+	}
 }
 
 // A search without workers can be listed, cancelled and deleted, with its jobs.

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -203,13 +204,21 @@ func (s stored) runs(t *testing.T) {
 		s.compare(t, "want/"+id+".json", lockstep(t, "runs", "show", id, "--runs", s.path("runs"), "--json"))
 	}
 	lockstep(t, "runs", "export", "--runs", s.path("runs"), "--mlflow", t.TempDir()) // reads every step
+
+	// The filters of the web UI find these runs by their settings too.
+	found, err := runs.NewIndex(runs.Store{Dir: s.path("runs")}).List()
+	noError(t, err)
+	for _, row := range found.Rows {
+		if settings := row.Summary().Settings; settings["lr"] == "" || settings["batch_size"] == "" {
+			t.Errorf("%s lacks a learning rate or a batch size: %v", row.ID, settings)
+		}
+	}
 }
 
 // search adds a third trial to the two that the release ran. Of these, only one that would win is
 // trained again.
 func (s stored) search(t *testing.T) {
-	runs := t.TempDir()
-	out := lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", runs)
+	out := lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", t.TempDir())
 	if strings.Contains(out, "trial 1/3") || !strings.Contains(out, "trial 3/3") {
 		t.Errorf("want the third trial and not the first, which is the worst:\n%s", out)
 	}

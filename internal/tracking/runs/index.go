@@ -23,6 +23,7 @@ import (
 // and rereads only the runs that have changed. It is safe for concurrent use.
 type Index struct {
 	store Store
+	kinds kinds
 
 	name string // a random name, which lets Since recognize a Listing.At token that another index has issued
 
@@ -62,7 +63,7 @@ func (r *Row) Summary() (s Summary) {
 
 // NewIndex returns an index of the store.
 func NewIndex(s Store) *Index {
-	x := &Index{store: s, name: rand.Text(), known: map[string]*Row{}, unsaved: map[string]bool{}}
+	x := &Index{store: s, kinds: newKinds(), name: rand.Text(), known: map[string]*Row{}, unsaved: map[string]bool{}}
 	x.load()
 	return x
 }
@@ -261,7 +262,16 @@ func (x *Index) row(f file) *Row {
 	b.Run.ID, b.Run.Job = f.id, b.Job.Job
 	r := x.store.markIfAbandoned(&b.Run)
 	row.Begun, row.Ended, row.Lost = begun(r).UnixMicro(), r.Ended(), r.Ended() && !b.Run.Ended()
-	row.Text, _ = json.Marshal(r.Summary()) // A Summary can always be marshaled.
+
+	summary := r.Summary()
+	job, _ := x.store.Job(f.id) // A coordinator of release 0.11 lists runs without their job files.
+	summary.Settings, summary.Overridden = x.kinds.listed(job, r.Overrides())
+	if t := summary.Trial; t != nil {
+		for i, importance := range t.Importance {
+			t.Importance[i].Field = x.kinds.name(importance.Field)
+		}
+	}
+	row.Text, _ = json.Marshal(summary) // A Summary can always be marshaled.
 	return row
 }
 

@@ -3,9 +3,11 @@ package runs
 import (
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 )
@@ -23,19 +25,26 @@ type Summary struct {
 	StepsPerEpoch int64  `json:"steps_per_epoch"`
 	// RefitSteps is the number of steps in the final retraining on all records. It is set only during that retraining,
 	// whose steps count toward the last epoch.
-	RefitSteps   int64             `json:"refit_steps,omitempty"`
-	StepFraction float64           `json:"step_fraction,omitempty"` // the progress within the current step, if steps are slow
-	SubmittedAt  *time.Time        `json:"submitted_at,omitempty"`
-	StartedAt    *time.Time        `json:"started_at,omitempty"`
-	EndedAt      *time.Time        `json:"ended_at,omitempty"`
-	UpdatedAt    time.Time         `json:"updated_at"`
-	Workers      []string          `json:"workers,omitempty"` // the workers that currently train the job, in ring order
-	Settings     map[string]string `json:"settings,omitempty"`
-	Trial        *Trial            `json:"trial,omitempty"`
+	RefitSteps   int64      `json:"refit_steps,omitempty"`
+	StepFraction float64    `json:"step_fraction,omitempty"` // the progress within the current step, if steps are slow
+	SubmittedAt  *time.Time `json:"submitted_at,omitempty"`
+	StartedAt    *time.Time `json:"started_at,omitempty"`
+	EndedAt      *time.Time `json:"ended_at,omitempty"`
+	UpdatedAt    time.Time  `json:"updated_at"`
+	Workers      []string   `json:"workers,omitempty"` // the workers that currently train the job, in ring order
+	// Overrides holds what the user or a search has set on top of the job file, in the spelling that was typed.
+	Overrides map[string]string `json:"overrides,omitempty"`
+	// Settings holds the settings of the resolved job, each under one name (see settings.go). Overridden names those
+	// of them that Overrides has set. Only the summaries of an Index have these two fields.
+	Settings   map[string]string `json:"settings,omitempty"`
+	Overridden []string          `json:"overridden,omitempty"`
+	Trial      *Trial            `json:"trial,omitempty"`
 	// WaitsForClient is true if the job is blocked until its client answers a callback or sends a batch.
 	WaitsForClient bool `json:"waits_for_client,omitempty"`
 	// Results holds the model's loss and metrics on each split that was evaluated.
 	Results Results `json:"results,omitempty"`
+	// HigherIsBetter names the metrics in Results for which a higher value is better.
+	HigherIsBetter []string `json:"higher_is_better,omitempty"`
 	// Data is the split on which Loss and Metrics were measured: test, validation or training.
 	Data    string          `json:"data,omitempty"`
 	Loss    *jobjson.Number `json:"loss,omitempty"`
@@ -88,14 +97,22 @@ func (r *Run) Summary() Summary {
 	for _, m := range j.Members {
 		s.Workers = append(s.Workers, m.Worker)
 	}
-	settings := r.Overrides()
-	if len(settings) > 0 {
-		s.Settings = map[string]string{}
+
+	s.Overrides = map[string]string{}
+	for _, override := range r.Overrides() {
+		path, value, _ := strings.Cut(override, "=")
+		s.Overrides[path] = value
 	}
-	for _, setting := range settings {
-		field, value, _ := strings.Cut(setting, "=")
-		s.Settings[field] = value
+
+	for _, metrics := range s.Results {
+		for name := range metrics {
+			if objective.HigherIsBetter(name) {
+				s.HigherIsBetter = append(s.HigherIsBetter, name)
+			}
+		}
 	}
+	s.HigherIsBetter = slices.Compact(slices.Sorted(slices.Values(s.HigherIsBetter)))
+
 	if e := r.Result; e != nil {
 		var loss jobjson.Number
 		s.Data, loss, s.Metrics = e.Outcome()

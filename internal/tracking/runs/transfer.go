@@ -30,11 +30,11 @@ func (s Store) Send(ids []string, r *pb.RunsRequest, seesData func(owner string)
 		if err := s.sendRun(id, seesData, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+		if err := s.sendJob(id, r.GetDetails(), seesData, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 		var names []string
 		if r.GetDetails() {
-			if err := s.sendJob(id, seesData, send); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
 			names = append(names, epochsFile, stepsFile)
 		}
 		if r.GetTensorboard() {
@@ -67,11 +67,15 @@ func (s Store) sendRun(id string, seesData func(owner string) bool, send func(*p
 	return sendPieces(id, runFile, bytes.NewReader(text), send)
 }
 
-// sendJob sends the job file of a run, or a redacted version of that file.
-func (s Store) sendJob(id string, seesData func(owner string) bool, send func(*pb.RunsResponse) error) error {
+// sendJob sends the job file of a run, or a redacted version of that file. Unless whole is true, it sends only
+// the part that a list of runs needs.
+func (s Store) sendJob(id string, whole bool, seesData func(owner string) bool, send func(*pb.RunsResponse) error) error {
 	text, err := s.JobFor(id, seesData)
 	if err != nil {
 		return err
+	}
+	if !whole {
+		text = listedPart(text)
 	}
 	return sendPieces(id, jobFile, bytes.NewReader(text), send)
 }
