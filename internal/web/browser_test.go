@@ -165,9 +165,9 @@ func TestBrowserSeparatesSplits(t *testing.T) {
 	b.wait(`rows('.compare').includes('validation mae|undefined|0.375|0.5|0.75') && rows('.compare').includes('test loss|–|–|0.875|0.25')`)
 	b.run(`document.querySelector('[title="All columns"]').click()`)
 	b.wait(`rows('.runs').includes('|Trial|validation mae|validation loss|test loss|training loss|') && rows('.runs').includes('|1, best|0.5|2|0.875|0|')`)
-	for _, direction := range []string{"descending", "ascending"} { // undefined is last either way
+	for _, direction := range []string{"ascending", "descending"} { // undefined is last either way
 		b.run(`document.getElementById('sort validation.mae').click()`)
-		b.wait(`document.querySelector('th[aria-sort=` + direction + `]')?.textContent.includes('mae') && [...document.querySelectorAll('td.name')].at(-1).textContent === 'Trial 3'`)
+		b.wait(`document.querySelector('th[aria-sort=` + direction + `]')?.textContent.includes('mae') && [...document.querySelectorAll('td.name')].at(-1).textContent === 'Trial 3 of s'`)
 	}
 }
 

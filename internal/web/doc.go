@@ -10,8 +10,7 @@
 //	GET  /api/runs/ID/steps?after=STEP   the run's steps, as Curves
 //	GET  /api/runs/ID/steps.csv    the run's steps, as stored in its file
 //	GET  /api/runs/ID/model        the run's network, its data, and the error analysis of its model
-//	GET  /api/compare?run=ID&run=ID      the settings in which runs differ
-//	GET  /api/importance?of=JSON   the importance of each hyperparameter
+//	GET  /api/compare?run=ID&run=ID      the settings and data in which runs differ
 //	POST /api/runs/ID/delete       deletes the run; only without a cluster
 //
 // On a cluster it also has these routes:

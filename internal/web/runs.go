@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -73,7 +74,12 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 	if !s.seesData(r)(found.Job.Owner) {
 		found.Redact()
 	}
-	answer(w, map[string]any{"run": found, "summary": found.Summary(), "file": string(file)})
+
+	details := map[string]any{"run": found, "summary": found.Summary(), "file": string(file)}
+	if s.conf.Cluster == nil { // A cluster keeps the model of the best trial, so nobody needs to train it again.
+		details["train_command"] = s.conf.Runs.TrainCommand(found)
+	}
+	answer(w, details)
 }
 
 // model responds with the description of a run's network and data, and with the error analysis of its model. Each is
@@ -108,7 +114,8 @@ func (s *server) model(w http.ResponseWriter, r *http.Request) {
 // maxCompared is the maximum number of runs in one comparison.
 const maxCompared = 50
 
-// compare responds with the fields in which the job files of the requested runs differ.
+// compare responds with the settings in which the requested runs differ. It also compares their data, if the user may
+// read those.
 func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 	ids := r.URL.Query()["run"]
 	if len(ids) > maxCompared {
@@ -124,10 +131,14 @@ func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 		}
 		files = append(files, text)
 	}
-	fields, err := runs.Compare(files)
+	fields, err := runs.CompareSettings(files)
 	if err != nil {
 		refuse(w, http.StatusInternalServerError, err)
 		return
+	}
+
+	if !slices.ContainsFunc(s.conf.Runs.Read(ids), func(run *runs.Run) bool { return !s.seesData(r)(run.Job.Owner) }) {
+		fields = append(fields, s.conf.Runs.CompareData(ids)...)
 	}
 	answer(w, fields)
 }

@@ -1,8 +1,8 @@
 // The page of the cluster: its jobs that have not ended and what they wait for, and its machines.
+import { state } from './columns.js';
 import { ask } from './data.js';
 import { datasets } from './datasets.js';
 import { duration, ended, h, left, progress, withinStep } from './dom.js';
-import { state } from './table.js';
 import { WorkerTable, diskFree, health, totals } from './workers.js';
 
 const every = 2000; // milliseconds between two looks

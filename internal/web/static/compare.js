@@ -1,7 +1,7 @@
 // The settings in which runs differ, beside their results.
 import { ask } from './data.js';
 import { duration, h, took } from './dom.js';
-import { measures, metricText } from './results.js';
+import { measures, resultText } from './results.js';
 
 export class Compare {
   element = h('section', { className: 'compare', 'aria-label': 'Differences' });
@@ -30,7 +30,8 @@ export class Compare {
     this.element.replaceChildren(h('div', { className: 'card wide tall' }, h('table', { className: 'plain' },
       h('thead', {}, h('tr', {}, h('th'), ...shown.map((s) => h('th', { className: 'dot', color: s.color }, h('a', { href: `#/run/${encodeURIComponent(s.run.id)}` }, s.label))))),
       h('tbody', {}, ...fields.map((f) => row(f.field, f.values.map((v) => v || '–'), 'setting')),
-        ...measures(runs).map((m) => row(m.title, runs.map((r) => metricText(m.value(r))), 'result')),
+        ...measures(runs).map((m) => row(m.title, runs.map((r) => resultText(r, m.value(r))), 'result')),
         row('time', runs.map((r) => duration(took(r))), 'result')))));
+    if (!fields.length) this.element.firstChild.prepend(h('p', { className: 'dim' }, 'These runs have the same settings.'));
   }
 }

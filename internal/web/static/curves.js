@@ -1,6 +1,6 @@
 // The page of all runs: a table, and beside it a plot of them: the curves of those that are
 // checked, the same below the settings in which they differ, or the whole search. The URL holds what
-// the user has chosen: #/?view=compare&run=ID&run=ID&training=1, or #/?view=search&search=ID.
+// the user has chosen, as in #/?view=compare&run=ID&run=ID&sort=time&order=up, or #/?view=search&search=ID.
 import { h } from './dom.js';
 import { Chosen } from './chosen.js';
 import { Compare } from './compare.js';
@@ -8,6 +8,7 @@ import { Panels } from './panels.js';
 import { Parallel } from './parallel.js';
 import { trialName } from './results.js';
 import { Table } from './table.js';
+import { remember } from './url.js';
 
 const chosen = new Chosen(); // stays while the user looks at other pages
 
@@ -22,13 +23,10 @@ export class CurvesPage {
     if (query.has('run')) chosen.restore(query.getAll('run').filter(Boolean));
     else chosen.restored = false;
     const changed = () => { this.linked = true; this.draw(); };
-    this.table = new Table(chosen, changed);
-    this.table.filter.value = query.get('filter') ?? '';
+    this.table = new Table(chosen, changed, query);
     this.panels = new Panels(changed);
-    this.panels.training.checked = query.has('training');
     this.compare = new Compare();
-    this.search = new Parallel((run) => { location.hash = `#/run/${encodeURIComponent(run.id)}`; }, changed);
-    this.search.wantedSearch = query.get('search') ?? undefined;
+    this.search = new Parallel((run) => { location.hash = `#/run/${encodeURIComponent(run.id)}`; }, changed, query);
     this.empty = h('p', { className: 'empty' });
     this.tabs = h('div', { className: 'tabs', role: 'tablist', onkeydown: (e) => this.key(e) }, ...views.map((name) => h('button', { type: 'button', role: 'tab', onclick: () => { this.view = name; changed(); } }, name)));
     this.element = h('div', { className: 'split' }, this.table.element, h('div', { className: 'side' }, this.empty, this.tabs, this.compare.element, this.panels.element, this.search.element));
@@ -61,17 +59,15 @@ export class CurvesPage {
 
   // link makes the URL restore what the page shows.
   link() {
-    const query = new URLSearchParams({ view: this.view.toLowerCase() });
-    if (this.view === 'Search') query.set('search', this.search.wantedSearch ?? this.search.of.value);
-    for (const id of chosen.slots.size ? chosen.slots.keys() : ['']) query.append('run', id);
-    if (this.panels.training.checked) query.set('training', '1');
-    if (this.table.filter.value) query.set('filter', this.table.filter.value);
-    if (this.linked && this.element.isConnected && this.runs.all.length && location.hash !== `#/?${query}`) history.replaceState(null, '', `#/?${query}`);
+    if (!this.linked || !this.element.isConnected || !this.runs.all.length) return;
+    const run = chosen.slots.size ? [...chosen.slots.keys()] : '';
+    remember({ view: this.view.toLowerCase(), ...(this.view === 'Search' && this.search.parameters()), run, ...this.panels.parameters(), ...this.table.parameters() });
   }
 
   // draw shows the view that was chosen.
   async draw() {
     const some = this.runs.all.length > 0;
+    this.element.classList.toggle('wide-table', this.table.wide);
     this.empty.hidden = some;
     if (!some) this.empty.replaceChildren('No runs yet. ', ...(this.runs.cluster ? [h('a', { href: '#/submit' }, 'Submit a job file'), ' or use ', h('code', {}, 'lockstep submit job.yaml'), '.']
       : [h('code', {}, 'lockstep demo'), ' or ', h('code', {}, 'lockstep train job.yaml'), ' adds one.']));
@@ -83,7 +79,7 @@ export class CurvesPage {
     this.compare.element.hidden = !some || this.view !== 'Compare';
     this.panels.element.hidden = !some || this.view === 'Search';
     this.search.element.hidden = !some || this.view !== 'Search';
-    if (this.view === 'Search') this.search.set(this.table.rows);
+    if (this.view === 'Search') this.search.set(this.table.rows, this.runs.all);
     this.link();
     if (this.view === 'Search') return;
     const ids = [...chosen.slots.keys()].filter((id) => this.runs.known.has(id));

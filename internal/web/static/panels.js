@@ -2,8 +2,7 @@
 import { h, took, words } from './dom.js';
 import { Chart, Group } from './chart.js';
 import { extent } from './scale.js';
-
-const remembered = JSON.parse(localStorage.getItem('charts') ?? '{}');
+import { parameters, remember } from './url.js';
 
 // order puts the loss first, then metrics, and what belongs to the machine last.
 const order = (name) => ['loss', '', 'learning_rate', 'gradient_norm', 'records_per_second'].indexOf(name) + 1 || 2;
@@ -96,33 +95,51 @@ export class Panels {
   charts = new Map();
   shown = [];
 
-  // changed is called when the user has switched the training curves on or off.
+  // changed is called when the user has changed anything that parameters returns. Without it, the panels keep
+  // the URL up to date themselves.
   constructor(changed) {
-    this.training = h('input', { type: 'checkbox', id: 'training curves', onchange: changed });
+    // The options in the URL win over those that the user chose last, on whichever page.
+    const query = parameters();
+    this.options = JSON.parse(localStorage.getItem('charts') ?? '{}');
+    for (const name of ['smoothing', 'log', 'over']) if (query.has(name)) this.options[name] = query.get(name);
+    localStorage.setItem('charts', JSON.stringify(this.options));
+
+    this.changed = changed ?? (() => remember(this.parameters()));
+    this.training = h('input', { type: 'checkbox', id: 'training curves', checked: query.has('training'), onchange: this.changed });
     this.group = new Group();
-    this.group.smoothing = remembered.smoothing ?? 0.6;
-    this.group.log = remembered.log ?? false;
-    this.over = axes[remembered.over] ? remembered.over : 'steps';
+    this.group.smoothing = this.options.smoothing >= 0 && this.options.smoothing < 1 ? Number(this.options.smoothing) : 0.6;
+    this.group.log = String(this.options.log) === 'true';
+    this.over = Object.hasOwn(axes, this.options.over) ? this.options.over : 'steps';
+    const range = query.getAll('zoom').map(Number);
+    if (range.every(Number.isFinite) && range[0] < range[1]) this.group.range = range;
+
     this.grid = h('div', { className: 'charts' });
     this.legend = h('div', { className: 'legend', 'aria-label': 'Legend' });
-    this.whole = h('button', { type: 'button', hidden: true, onclick: () => this.keep({ range: null }) }, 'Show all steps');
-    this.group.zoomed = (yes) => { this.whole.hidden = !yes; };
+    this.whole = h('button', { type: 'button', hidden: !this.group.range, onclick: () => this.group.change({ range: null }) }, 'Show all steps');
+    this.group.zoomed = (yes) => { this.whole.hidden = !yes; this.changed(); };
     this.element = h('section', { className: 'panels', 'aria-label': 'Curves' }, this.bar = this.controls(), this.grid);
+    if (!changed) this.changed();
   }
 
   controls() {
-    const slider = h('input', { type: 'range', min: 0, max: 0.99, step: 0.01, value: this.group.smoothing, oninput: () => this.keep({ smoothing: Number(slider.value) }) });
-    const log = h('input', { type: 'checkbox', checked: this.group.log, onchange: () => this.keep({ log: log.checked }) });
-    const axis = this.axis = h('select', { onchange: () => { this.over = axis.value; this.keep({ range: null }); this.show(this.shown); } },
+    const slider = h('input', { type: 'range', min: 0, max: 0.99, step: 0.01, value: this.group.smoothing,
+      oninput: () => this.group.change({ smoothing: Number(slider.value) }), onchange: () => this.keep({ smoothing: slider.value }) });
+    const log = h('input', { type: 'checkbox', checked: this.group.log, onchange: () => { this.group.change({ log: log.checked }); this.keep({ log: log.checked }); } });
+    const axis = this.axis = h('select', { onchange: () => { this.over = axis.value; this.group.change({ range: null }); this.keep({ over: axis.value }); this.show(this.shown); } },
       ...Object.keys(axes).map((name) => h('option', { value: name, selected: name === this.over }, name)));
     return h('div', { className: 'controls' }, h('label', {}, 'Smoothing', slider), h('label', {}, log, 'Log scale'), h('label', {}, this.training, 'Training curves'), h('label', {}, 'X axis', axis),
       this.whole, this.legend, h('span', { className: 'hint' }, 'drag to zoom, double-click for all'));
   }
 
+  // keep stores options that the user has chosen, for the URL and for the next page.
   keep(options) {
-    this.group.change(options);
-    const { smoothing, log } = this.group;
-    localStorage.setItem('charts', JSON.stringify({ smoothing, log, over: this.over }));
+    localStorage.setItem('charts', JSON.stringify(Object.assign(this.options, options)));
+    this.changed();
+  }
+
+  // parameters returns what the URL needs to restore the charts.
+  parameters() {
+    return { training: this.training.checked ? 1 : undefined, ...this.options, zoom: this.group.range?.map((v) => Number(v.toPrecision(8))) };
   }
 
   // show draws runs, each { run, color, label }. Several are compared on held-out data alone, unless the user

@@ -1,8 +1,8 @@
 // Parallel coordinates of a hyperparameter search: one axis for each setting that differs, one for the result,
 // and a line for each run. Drag along an axis to keep only the runs that pass there.
 import { begun, h, number } from './dom.js';
-import { Importance } from './importance.js';
-import { measures, metricText } from './results.js';
+import { importance } from './importance.js';
+import { measures, metricText, overridden } from './results.js';
 import { bulk, extent, logTicks, ticks } from './scale.js';
 import { objective, trials } from './trials.js';
 
@@ -20,44 +20,55 @@ function offer(select, options, wanted) {
 // axis describes one axis: at returns where a run passes, 0 (bottom) to 1, and labels what to
 // write there. It is null if all runs have the same value. ends chooses the ends of an axis of numbers; runs beyond
 // them pass at the end.
-export function axis(title, rows, value, ends = (numbers) => extent([numbers])) {
-  const all = rows.map(value).filter((v) => v !== undefined && v !== null && v !== '');
-  const distinct = [...new Set(all)];
-  if (distinct.length < 2) return null;
+function axis(title, rows, value, ends = (numbers) => extent([numbers])) {
+  const all = new Set(rows.map(value));
+  if (all.size < 2) return null;
+  const unset = all.delete(undefined); // a baseline may lack a setting, and then passes below the other runs
+  const { place, labels } = positions([...all], ends);
+  const lift = (at) => (unset ? 0.12 + 0.88 * at : at);
+  return { title, at: (r) => (value(r) === undefined ? 0 : lift(place(value(r)))), labels: [...labels.map(([v, text]) => [lift(place(v)), text]), ...(unset ? [[0, 'not set']] : [])] };
+}
+
+// positions returns the function that places these distinct values from 0 to 1, and the values to label, each [value, text].
+function positions(distinct, ends) {
   const numbers = distinct.map(Number);
-  if (numbers.some(Number.isNaN)) {
+  if (numbers.length < 2 || numbers.some(Number.isNaN)) {
     distinct.sort();
-    const place = (v) => distinct.indexOf(v) / (distinct.length - 1);
-    return { title, texts: distinct.length, at: (r) => (distinct.includes(value(r)) ? place(value(r)) : null), labels: distinct.slice(0, 30).map((v) => [place(v), v]) };
+    return { place: (v) => (distinct.length < 2 ? 1 : distinct.indexOf(v) / (distinct.length - 1)), labels: distinct.slice(0, 30).map((v) => [v, v]) };
   }
   const [low, high] = ends(numbers);
   const log = low > 0 && high / low > 50;
   const turn = log ? Math.log : (v) => v;
   const place = (v) => (turn(Math.max(low, Math.min(high, v))) - turn(low)) / (turn(high) - turn(low));
   const marks = numbers.length <= 6 ? numbers.filter((v) => v >= low && v <= high) : log ? logTicks(low, high) : ticks(low, high, 6);
-  return { title, at: (r) => { const v = value(r); return v === undefined || v === null || v === '' ? null : place(Number(v)); }, labels: marks.map((v) => [place(v), number(v)]) };
+  return { place, labels: marks.map((v) => [v, number(v)]) };
 }
 
 export class Parallel {
-  rows = [];
-  importance = new Importance();
+  importance = h('section', { className: 'card importance', hidden: true });
   kept = new Map(); // title of an axis -> the part that is kept
 
-  // pick is called with the run that the user clicks on, changed when the user has chosen another search.
-  constructor(pick, changed) {
+  // pick is called with the run that the user clicks on, changed when the user has chosen another search or result.
+  // query has the parameters of the URL.
+  constructor(pick, changed, query) {
+    this.wantedSearch = query.get('search');
+    this.wantedResult = query.get('result');
     this.of = h('select', { 'aria-label': 'Search', onchange: () => { this.wantedSearch = this.of.value; this.kept.clear(); changed(); } });
     this.trials = h('section', { className: 'card trials', 'aria-label': 'Trials', hidden: true });
-    this.by = h('select', { 'aria-label': 'Result', onchange: () => { this.wantedResult = this.by.value; this.set(this.rows); } });
+    this.by = h('select', { 'aria-label': 'Result', onchange: () => { this.wantedResult = this.by.value; changed(); } });
     this.note = h('span', { className: 'dim', role: 'status' });
     this.canvas = h('canvas', { role: 'img' });
     this.element = h('section', { className: 'search' }, h('div', { className: 'controls' }, h('label', {}, 'Search', this.of), h('label', {}, 'Result', this.by), this.note,
-      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.trials, this.importance.element);
+      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.trials, this.importance);
     this.sizes = new ResizeObserver(() => this.draw());
     this.sizes.observe(this.canvas.parentElement);
     this.listen(pick);
   }
 
   close() { this.sizes.disconnect(); }
+
+  // parameters returns what the URL needs to restore the view.
+  parameters() { return { search: this.wantedSearch ?? this.of.value, result: this.wantedResult }; }
 
   listen(pick) {
     const c = this.canvas;
@@ -75,9 +86,9 @@ export class Parallel {
     c.addEventListener('dblclick', () => { this.kept.clear(); this.draw(); });
   }
 
-  // set shows these runs: those of one search, by default the newest, or all.
-  set(all) {
-    this.rows = all;
+  // set shows these runs: those of one search, by default the newest, or all. unfiltered has the runs that the list's
+  // filter hides too, because the best trial holds the importances.
+  set(all, unfiltered) {
     const searches = [...new Set(all.filter((r) => r.trial).sort((a, b) => (begun(a) < begun(b) ? 1 : -1)).map((r) => r.trial.search))];
     const search = offer(this.of, [...searches.map((s) => [s, s]), ['', 'all runs']], this.wantedSearch);
     this.of.parentElement.hidden = !searches.length;
@@ -85,26 +96,29 @@ export class Parallel {
     const results = [...(search ? [objective(runs[0].trial)] : []), ...measures(runs)];
     const name = offer(this.by, results.map((m) => [m.name, m.name === 'objective' ? `${m.title} (objective)` : m.title]), this.wantedResult);
     const result = this.result = results.find((m) => m.name === name) ?? { title: 'result', value: () => undefined };
-    const settings = [...new Set(runs.flatMap((r) => Object.keys(r.settings ?? {})))].sort();
+    const settings = [...new Set([...overridden(runs), ...(search ? [] : ['lr', 'batch_size', 'epochs'])])];
     const rows = runs.filter((r) => Number.isFinite(result.value(r))); // settings of others would only stretch the axes
     const last = axis(result.title, rows, result.value, bulk);
     this.axes = settings.map((s) => axis(s, rows, (r) => r.settings?.[s])).filter(Boolean);
     this.enough = this.axes.length > 0 && last !== null;
     if (last) this.axes.push(last);
-    this.lines = rows.map((run) => ({ run, at: this.axes.map((a) => a.at(run)) })).filter((l) => l.at.at(-1) !== null && l.at.some((v, i) => v !== null && i < l.at.length - 1));
-    if (this.enough) this.importance.show(result.title, this.axes.slice(0, -1), this.lines);
-    else this.importance.element.hidden = true;
-    this.list(search ? runs : [], settings);
+    this.lines = rows.map((run) => ({ run, at: this.axes.map((a) => a.at(run)) }));
+    this.search = search ? { runs, settings } : null;
+    this.importance.replaceChildren(...(search ? importance(unfiltered.filter((r) => r.trial?.search === search)) : []));
+    this.importance.hidden = !this.importance.firstChild;
     this.draw();
   }
 
-  // list shows the table of trials. It replaces the table only if that differs, which keeps focus and scrolling.
-  list(runs, settings) {
-    const key = JSON.stringify(runs.map((r) => [r.id, r.trial]));
+  // list shows the table of the trials that are kept. It replaces the table only if that differs, which keeps focus and scrolling.
+  list() {
+    this.trials.hidden = !this.search;
+    if (!this.search) return;
+    const { runs, settings } = this.search;
+    const kept = this.axes.some((a) => this.kept.has(a.title)) ? this.lines.filter((l) => this.keeps(l)).map((l) => l.run) : runs;
+    const key = JSON.stringify(kept.map((r) => [r.id, r.state, r.trial, r.overridden]));
     if (key === this.listed) return;
     this.listed = key;
-    this.trials.hidden = !runs.length;
-    this.trials.replaceChildren(...(runs.length ? [trials(runs, settings)] : []));
+    this.trials.replaceChildren(trials(kept, objective(runs[0].trial), settings));
   }
 
   x(i) { return room.left + ((this.canvas.clientWidth - room.left - room.right) * i) / Math.max(1, this.axes.length - 1); }
@@ -123,7 +137,7 @@ export class Parallel {
     for (const { run, at } of this.lines.filter((l) => this.keeps(l))) {
       for (let i = 0; i + 1 < at.length; i++) {
         const [a, b] = [this.x(i), this.x(i + 1)];
-        if (e.offsetX < a || e.offsetX > b || at[i] === null || at[i + 1] === null) continue;
+        if (e.offsetX < a || e.offsetX > b) continue;
         const y = this.y(at[i] + ((at[i + 1] - at[i]) * (e.offsetX - a)) / (b - a));
         if (Math.abs(y - e.offsetY) < far) [best, far] = [run, Math.abs(y - e.offsetY)];
       }
@@ -134,13 +148,16 @@ export class Parallel {
   keeps({ at }) {
     return this.axes.every(({ title }, i) => {
       const part = this.kept.get(title);
-      return !part || (at[i] !== null && at[i] >= part[0] && at[i] <= part[1]);
+      return !part || (at[i] >= part[0] && at[i] <= part[1]);
     });
   }
 
   // draw shows the next frame. Unless others are to be seen, the lines stay as they are: thousands take long.
   draw(lines = true) {
-    if (lines) this.drawn = null;
+    if (lines) {
+      this.drawn = null;
+      this.list();
+    }
     this.waiting ??= requestAnimationFrame(() => { this.waiting = null; this.paint(); });
   }
 
@@ -165,7 +182,7 @@ export class Parallel {
     pen.scale(dots, dots);
     const style = getComputedStyle(c);
     const kept = this.lines.filter((l) => this.keeps(l));
-    this.note.textContent = !this.enough ? 'Runs with different settings appear here, as `lockstep tune` makes them.' : this.over ? `${this.over.id}: ${this.result.title} ${metricText(this.result.value(this.over))}` : `${kept.length} runs`;
+    this.note.textContent = !this.enough ? 'Runs with different settings appear here, as `lockstep tune` makes them.' : this.over ? `${this.over.id}: ${this.result.title} ${metricText(this.result.value(this.over))}` : `${kept.length} ${kept.length === 1 ? 'run' : 'runs'}`;
     c.setAttribute('aria-label', `Settings and ${this.result.title} of ${kept.length} runs`);
     if (!this.enough) return;
     this.drawn ??= this.strokes(kept.sort((a, b) => a.at.at(-1) - b.at.at(-1)), style);
@@ -180,11 +197,7 @@ export class Parallel {
     pen.strokeStyle = color;
     pen.lineWidth = width;
     pen.beginPath();
-    let down = false;
-    at.forEach((v, i) => {
-      if (v !== null) pen[down ? 'lineTo' : 'moveTo'](this.x(i), this.y(v));
-      down = v !== null;
-    });
+    at.forEach((v, i) => pen.lineTo(this.x(i), this.y(v)));
     pen.stroke();
   }
 
@@ -214,8 +227,12 @@ export class Parallel {
     }
     pen.fillStyle = style.getPropertyValue('--text');
     pen.textAlign = 'center';
-    let text = title.split('.').slice(-2).join('.');
-    while (text.length > 4 && pen.measureText(text).width > this.x(1) - this.x(0) - 6) text = `${text.slice(0, -2)}…`;
-    pen.fillText(text, x, 14);
+
+    // A title that is too wide takes two lines, because its last word tells it from its neighbors.
+    const fits = (text) => pen.measureText(text).width <= Math.min(this.x(1) - this.x(0), 2 * room.left) - 6;
+    for (let [i, text] of (fits(title) ? [title] : title.split(/[. ](?=[^. ]*$)/)).reverse().entries()) {
+      while (text.length > 4 && !fits(text)) text = `${text.slice(0, -2)}…`;
+      pen.fillText(text, x, 19 - 12 * i);
+    }
   }
 }

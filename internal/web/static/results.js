@@ -6,6 +6,12 @@ const splits = ['validation', 'test', 'training'];
 // metricText formats a result: null is a metric that is undefined, undefined one that a run lacks.
 export const metricText = (v) => (v === null ? 'undefined' : number(v));
 
+// resultText formats a result of a run. A run that has failed has no result, rather than an undefined one.
+export const resultText = (run, v) => metricText(run.state === 'failed' ? v ?? undefined : v);
+
+// overridden returns the names of the settings that the user or a search has set in any of these runs.
+export const overridden = (runs) => [...new Set(runs.flatMap((r) => r.overridden ?? []))].sort();
+
 // measures returns the results that any of these runs has, each { split, metric, name, title, value }:
 // split by split, the loss last.
 export function measures(runs) {

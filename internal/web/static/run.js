@@ -1,13 +1,13 @@
 // The page of one run.
 import { about } from './about.js';
+import { state } from './columns.js';
 import { ask } from './data.js';
 import { ago, count, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
 import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
-import { measures, metricText, trialText } from './results.js';
+import { measures, metricText, resultText, trialText } from './results.js';
 import { edit, justSubmitted } from './submit.js';
-import { state } from './table.js';
 
 export class RunPage {
   constructor(runs, id) {
@@ -127,7 +127,7 @@ function steering(found, runs) {
     !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];
 }
 
-function heading({ summary: s, run, steps }) {
+function heading({ summary: s, run, steps, train_command: command }) {
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
     `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
   return [
@@ -137,11 +137,12 @@ function heading({ summary: s, run, steps }) {
     s.state === 'interrupted' && s.reason ? h('pre', { className: 'error' }, s.reason) : null,
     ended(s) && s.state !== 'succeeded' ? stopLine(s, steps.at(-1), run.advice) : null,
     ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),
-    h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, metricText(m.value(s))))),
+    h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, resultText(s, m.value(s))))),
       s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
       h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, ago(s.submitted_at)))),
     keptLine(run, s),
     startLine(run),
+    command && h('div', { className: 'command' }, 'This is the best trial. A search keeps no models, but this command trains it again:', h('pre', {}, command)),
   ].filter(Boolean);
 }
 
@@ -172,7 +173,7 @@ function startLine({ job: { history }, result }) {
 
 function facts({ run, summary: s, file }, events) {
   const j = run.job;
-  const rows = [['job file', run.file], ['settings', Object.entries(s.settings ?? {}).map((f) => f.join('=')).join('\n')], ['workers', s.workers?.join(' ')], ['model', run.model], ['owner', j.owner], ['weights sha256', j.weights_sha256 && h('code', {}, j.weights_sha256)],
+  const rows = [['job file', run.file], ['settings', Object.entries(s.overrides ?? {}).map((f) => f.join('=')).join('\n')], ['workers', s.workers?.join(' ')], ['model', run.model], ['owner', j.owner], ['weights sha256', j.weights_sha256 && h('code', {}, j.weights_sha256)],
     ['parameters', number(j.parameters)], ['records', number(j.records)], ['lanes', j.lanes],
     ['machine', `${run.machine.host}, ${run.machine.system}, ${run.machine.cores} cores`], ['version', run.machine.version]];
   return [

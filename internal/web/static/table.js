@@ -1,66 +1,19 @@
 // A table of runs. Only the rows that are in view have elements, so ten thousand runs are no
 // more work than thirty.
 import { colors } from './chosen.js';
-import { ago, begun, duration, ended, h, number, progress, took } from './dom.js';
-import { measures, metricText, trialName, trialText } from './results.js';
+import { columns, informative, narrow } from './columns.js';
+import { h } from './dom.js';
+import { filter } from './filter.js';
+import { trialName } from './results.js';
 import { ranked } from './trials.js';
 
 const rowHeight = 30;
 
-// columns returns what the table can show of these runs: each { name, title, value, text }.
-// value sorts, text is shown.
-export function columns(all) {
-  const settings = new Set();
-  for (const r of all) for (const name in r.settings) settings.add(name);
-  const plain = (v) => (v === undefined || v === '' || Number.isNaN(Number(v)) ? v : Number(v));
-  const numeric = (name) => all.every((r) => typeof plain(r.settings?.[name] ?? 0) === 'number');
-  return [
-    { name: 'id', title: 'Run', value: (r) => r.id, wide: true },
-    { name: 'state', title: 'State', value: (r) => r.state, text: (r) => state(r) },
-    ...(all.some((r) => r.owner) ? [{ name: 'owner', title: 'Owner', value: (r) => r.owner }] : []),
-    ...(all.some((r) => r.trial) ? [{ name: 'trial', title: 'Trial', value: (r) => r.trial?.number, text: (r) => (r.trial ? trialText(r.trial) : '–') }] : []),
-    ...measures(all).map((m) => ({ ...m, text: (r) => metricText(m.value(r)), number: true })),
-    ...[...settings].sort().map((name) => ({ name: `set ${name}`, title: short(name), hint: name, value: (r) => plain(r.settings?.[name]), number: numeric(name) })),
-    { name: 'epoch', title: 'Epochs', value: (r) => r.epoch, text: (r) => `${r.epoch}/${r.epochs}`, number: true },
-    { name: 'time', title: 'Time', value: took, text: (r) => duration(took(r)), number: true },
-    { name: 'begun', title: 'Submitted', value: begun, text: (r) => ago(begun(r)), number: true },
-  ];
-}
-
-// ownResult returns one column for the result of each run: for a trial what its search ranks by, and otherwise the
-// first of these columns that it has. If those differ between the runs, each cell names its own.
-function ownResult(rows, results) {
-  const own = (r) => (r.trial ? results.find((c) => c.split === r.trial.split && c.metric === r.trial.metric) : results.find((c) => c.value(r) !== undefined));
-  const all = new Set(rows.map(own).filter(Boolean));
-  const [first] = all;
-  if (all.size < 2) return first;
-  const named = (c, r) => (c?.value(r) === undefined ? '–' : [h('small', { className: 'dim' }, c.title), ' ', c.text(r)]);
-  return { ...first, title: 'Result', hint: `Sort by ${first.title}`, text: (r) => named(own(r), r) };
-}
-
-// short leaves out the sections of a field's path, which the title of the column then has.
-const short = (path) => path.split('.').slice(-2).join('.');
-
-export function state(r) {
-  const text = ended(r) || r.state !== 'running' ? r.state : `running ${Math.floor(100 * progress(r))} %`;
-  return h('span', { className: `state ${r.state}`, title: r.reason || r.state }, text);
-}
-
-const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${r.trial ? `${r.trial.search} ${trialText(r.trial)}` : ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();
-
-// condition returns the test for one word of the filter: a comparison with the value of a column, such as
-// test.accuracy>0.9, or a text that a run has somewhere. Without its split, accuracy means the first such
-// column that the run has.
-function condition(word, all) {
-  const [, name, sign, limit] = word.match(/^([^<>]+)([<>]=?)([-+.\de]+)$/) ?? [];
-  const exact = all.find((c) => c.name.toLowerCase() === name || c.title === name);
-  const named = exact ? [exact] : all.filter((c) => c.name.toLowerCase().endsWith(`.${name}`));
-  if (!named.length) return (r) => text(r).includes(word);
-  return (r) => {
-    const v = named.map((c) => c.value(r)).find((found) => found !== undefined);
-    if (typeof v !== 'number' || Number.isNaN(v)) return false;
-    return (sign[0] === '<' ? v < limit : v > limit) || (sign.length > 1 && v === Number(limit));
-  };
+// label returns the name of a run in parts. Similar names differ at their ends, so the style sheet moves the time of a
+// run to a second line if space is short, and cuts a part that is still too long in its middle.
+function label(r, grouped) {
+  const [stem, rest] = r.trial ? [trialName(r.trial), grouped ? '' : ` of ${r.trial.search}`] : r.id.split(/(-\d{8}-\d{6}.*)/);
+  return [stem, rest].filter(Boolean).map((part) => h('span', { className: 'part' }, h('span', {}, part.slice(0, -10)), part.slice(-10)));
 }
 
 let names; // orders texts as people do: digits-9 before digits-10
@@ -75,35 +28,37 @@ function compare(a, b) {
 const collapsed = new Set(); // searches whose trials are hidden; stays while the user looks at other pages
 
 // grouped returns the lines of the table: runs, and for each search { search, trials } followed by its trials, where
-// the first of them was. They keep their order unless byNumber is set.
-function grouped(runs, byNumber) {
+// the first of them was.
+function grouped(runs) {
   const searches = Map.groupBy(runs.filter((r) => r.trial), (r) => r.trial.search);
   return runs.flatMap((r) => {
     if (!r.trial) return r;
     const { search } = r.trial;
     const trials = searches.get(search);
     if (trials[0] !== r) return [];
-    return [{ search, trials }, ...(collapsed.has(search) ? [] : byNumber ? trials.toSorted((a, b) => a.trial.number - b.trial.number) : trials)];
+    return [{ search, trials }, ...(collapsed.has(search) ? [] : trials.toSorted((a, b) => a.trial.number - b.trial.number))];
   });
 }
 
 export class Table {
   rows = []; // the runs that pass the filter
-  lines = []; // the same, grouped
-  sort = { name: 'begun', up: false };
+  lines = []; // the same, with the headings of searches
 
-  // chosen says which runs are drawn; changed is called after the user has changed that, or the
-  // filter.
-  constructor(chosen, changed) {
+  // chosen says which runs are drawn; changed is called after the user has changed that, or anything else that
+  // parameters returns. query has the parameters of the URL.
+  constructor(chosen, changed, query) {
     this.chosen = chosen;
     this.changed = changed;
-    this.filter = h('input', { type: 'search', placeholder: 'Filter: test.accuracy>0.9', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
-    const wide = h('button', { type: 'button', className: 'quiet', title: 'All columns', 'aria-label': 'All columns', onclick: () => this.element.parentElement.classList.toggle('wide-table') }, '⤢');
+    this.sort = { name: query.get('sort') ?? 'begun', up: query.get('order') === 'up' };
+    this.wide = query.get('columns') === 'all';
+    this.filter = h('input', { type: 'search', value: query.get('filter'), placeholder: 'Filter: lr<0.01 accuracy>0.9', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
+    const wide = h('button', { type: 'button', className: 'quiet', title: 'All columns', 'aria-label': 'All columns', onclick: () => { this.wide = !this.wide; this.draw(true); this.changed(); } }, '⤢');
+    this.hint = h('p', { className: 'empty', role: 'status' });
     this.count = h('span', { className: 'dim' });
     this.head = h('thead');
     this.body = h('tbody');
     this.table = h('table', {}, this.head, this.body);
-    this.view = h('div', { className: 'scroll', tabIndex: 0, role: 'region', 'aria-label': 'Runs: arrow keys move, Space draws, Enter opens', onscroll: () => this.draw(), onkeydown: (e) => this.key(e) }, this.table);
+    this.view = h('div', { className: 'scroll', tabIndex: 0, role: 'region', 'aria-label': 'Runs: arrow keys move, Space draws, Enter opens', onscroll: () => this.draw(), onkeydown: (e) => this.key(e) }, this.table, this.hint);
     this.element = h('section', { className: 'runs' }, h('div', { className: 'controls' }, this.filter, this.count, wide), this.view);
     this.sizes = new ResizeObserver(() => this.draw());
     this.sizes.observe(this.view);
@@ -111,21 +66,34 @@ export class Table {
 
   close() { this.sizes.disconnect(); }
 
+  // parameters returns what the URL needs to restore the table.
+  parameters() {
+    const sorted = this.sort.name !== 'begun' || this.sort.up;
+    return { filter: this.filter.value || undefined, ...(sorted && { sort: this.sort.name, order: this.sort.up ? 'up' : 'down' }), columns: this.wide ? 'all' : undefined };
+  }
+
   // set shows these runs, sorted and filtered.
   set(all) {
     this.all = all;
-    this.columns = columns(all);
-    this.element.classList.toggle('owned', this.columns.some((c) => c.name === 'owner'));
-    const tests = this.filter.value.toLowerCase().split(/\s+/).filter(Boolean).map((word) => condition(word, this.columns));
-    this.rows = all.filter((r) => tests.every((test) => test(r)));
-    const by = this.columns.find((c) => c.name === this.sort.name);
+    const every = columns(all);
+    const { rows, read, hint } = filter(this.filter.value, all, every);
+    const by = every.find((c) => c.name === this.sort.name);
+    this.rows = rows;
+    this.hint.textContent = hint;
+    this.hint.hidden = !hint;
     if (by && (by.name !== 'begun' || this.sort.up)) {
       const keyed = this.rows.map((r) => [by.value(r), r]);
       const missing = ([v]) => v === undefined || v === null || Number.isNaN(v);
       keyed.sort((a, b) => (missing(a) || missing(b) || this.sort.up ? compare(a[0], b[0]) : compare(b[0], a[0])));
       this.rows = keyed.map(([, r]) => r);
     }
-    this.lines = grouped(this.rows, this.sort.name === 'begun');
+
+    // In any order but that of time, each trial takes its own place among the other runs.
+    this.grouped = !by || by.name === 'begun';
+    this.lines = this.grouped ? grouped(this.rows) : this.rows;
+    this.columns = informative(every, this.rows, [by, ...read]);
+    this.few = narrow(this.columns, this.rows, by, read);
+    this.element.classList.toggle('owned', this.columns.some((c) => c.name === 'owner'));
     this.count.textContent = this.rows.length === all.length ? `${all.length} runs` : `${this.rows.length} of ${all.length}`;
     this.draw(true);
   }
@@ -133,7 +101,7 @@ export class Table {
   header(shown) {
     this.head.replaceChildren(h('tr', {}, h('th', { className: 'check' }, this.several()), ...shown.map((c) => {
       const active = this.sort.name === c.name;
-      const flip = () => { this.sort = { name: c.name, up: active ? !this.sort.up : !c.number }; this.set(this.all); };
+      const flip = () => { this.sort = { name: c.name, up: active ? !this.sort.up : c.up }; this.set(this.all); this.changed(); };
       return h('th', { className: c.number ? 'number' : '', 'aria-sort': active ? (this.sort.up ? 'ascending' : 'descending') : null },
         h('button', { type: 'button', id: `sort ${c.name}`, title: c.hint ?? '', onclick: flip }, c.title, active ? (this.sort.up ? ' ↑' : ' ↓') : ''));
     })));
@@ -146,15 +114,6 @@ export class Table {
     const all = drawn > 0 && drawn === first.length;
     const title = all ? 'Draw none' : `Draw the first ${first.length}`;
     return h('input', { type: 'checkbox', id: 'draw several', color: 'var(--accent)', checked: all, indeterminate: drawn > 0 && !all, title, 'aria-label': title, onchange: () => { this.chosen.only(all ? [] : first); this.draw(true); this.changed(); } });
-  }
-
-  // shown leaves out what a narrow table has no room for. Its one result is the column that it is sorted by,
-  // or else each run's own.
-  shown() {
-    if (this.view.clientWidth > 620) return this.columns;
-    const results = this.columns.filter((c) => c.split);
-    const result = results.find((c) => c.name === this.sort.name) ?? ownResult(this.rows, results);
-    return [...this.columns.filter((c) => ['id', 'state', 'owner'].includes(c.name)), ...(result ? [result] : [])];
   }
 
   // draw is called often; the rows are made once, just before the browser shows the next frame.
@@ -170,7 +129,7 @@ export class Table {
     const key = `${top} ${end} ${this.view.clientWidth}`;
     if (key === this.drawn || !this.columns) return;
     this.drawn = key;
-    const shown = this.shown(); // before anything changes, because it asks for sizes
+    const shown = this.wide || this.view.clientWidth > 620 ? this.columns : this.few; // before anything changes, because it asks for sizes
     const focused = document.activeElement?.id;
     this.header(shown);
     this.element.classList.toggle('compact', shown !== this.columns);
@@ -198,11 +157,10 @@ export class Table {
   row(r, shown) {
     const box = h('input', { type: 'checkbox', checked: this.chosen.has(r.id), color: this.chosen.color(r.id), 'aria-label': `Draw ${r.id}`, id: `draw ${r.id}`, tabIndex: r.id === this.current ? 0 : -1, onfocus: () => this.enter(box), onchange: () => { this.chosen.toggle(r.id); this.draw(true); this.changed(); } });
     box.dataset.run = r.id;
-    return h('tr', { className: r.trial && (r.trial.best ? 'trial best' : 'trial') }, h('td', { className: 'check' }, box), ...shown.map((c) => {
-      if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, r.trial ? trialName(r.trial) : r.id));
+    return h('tr', { className: `${r.trial && this.grouped ? 'trial' : ''} ${r.trial?.best ? 'best' : ''}` }, h('td', { className: 'check' }, box), ...shown.map((c) => {
+      if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, label(r, this.grouped)));
       if (c.name === 'owner') return h('td', { className: 'owner', title: r.owner }, r.owner ?? '–');
-      const value = c.value(r);
-      return h('td', { className: c.number || (!c.text && typeof value === 'number') ? 'number' : '' }, c.text ? c.text(r) : typeof value === 'number' ? number(value) : value ?? '–');
+      return h('td', { className: c.number ? 'number' : '', title: c.setting && c.text(r) }, c.text(r));
     }));
   }
 

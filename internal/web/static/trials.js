@@ -15,12 +15,12 @@ export function ranked(runs) {
   return runs.toSorted(({ trial: a }, { trial: b }) => group(a) - group(b) || (a.maximize ? b.result - a.result : a.result - b.result) || a.number - b.number);
 }
 
-// trials returns a table of the runs of one search, with the values of these settings.
-export function trials(runs, settings) {
-  const by = objective(runs[0].trial);
+// trials returns a table of the runs of one search, with their objective and the values of these settings.
+export function trials(runs, by, settings) {
+  const result = (r) => (Number.isFinite(by.value(r)) || r.state === 'succeeded' ? metricText(by.value(r)) : h('span', { title: r.reason }, r.state));
   return h('div', { className: 'wide tall' }, h('table', { className: 'plain dense' },
     h('thead', {}, h('tr', {}, h('th', {}, 'Trial'), h('th', { className: 'number' }, by.title), ...settings.map((s) => h('th', {}, s)))),
     h('tbody', {}, ...ranked(runs).slice(0, maxRows).map((r) => h('tr', { className: r.trial.best ? 'best' : '' },
       h('td', {}, h('a', { href: `#/run/${encodeURIComponent(r.id)}` }, trialText(r.trial))),
-      h('td', { className: 'number' }, metricText(by.value(r))), ...settings.map((s) => h('td', {}, r.settings?.[s] ?? '–')))))));
+      h('td', { className: 'number' }, result(r)), ...settings.map((s) => h('td', {}, r.settings?.[s] ?? '–')))))));
 }
