@@ -23,6 +23,15 @@ export class Group {
   }
 }
 
+// crossing returns the height at which the line of a curve passes x, or null if it does not.
+function crossing({ x: xs, line }, x, log) {
+  const i = xs.findIndex((v) => v >= x);
+  const [a, b] = [line[i - 1], line[i]];
+  if (!Number.isFinite(a) || !Number.isFinite(b)) return null;
+  const part = (x - xs[i - 1]) / (xs[i] - xs[i - 1]);
+  return log && a > 0 && b > 0 ? a * (b / a) ** part : a + (b - a) * part;
+}
+
 export class Chart {
   // curves is a list of { label, color, x, y, marks, exact, outlier }: marks are measured rarely and get
   // dots, exact curves are never smoothed, and the y axis does not stretch to fit an outlier.
@@ -104,7 +113,8 @@ export class Chart {
     const g = this.group;
     const x = g.range ?? extent(this.curves.map((c) => c.x)) ?? [0, 1];
     const fitted = drawn.some((c) => !c.outlier) ? drawn.filter((c) => !c.outlier) : drawn;
-    const inside = fitted.map((c) => c.line.filter((_, i) => c.x[i] >= x[0] && c.x[i] <= x[1]));
+    // A zoom between two epochs contains no point, so the y axis also fits the lines where they enter and leave.
+    const inside = fitted.map((c) => [...c.line.filter((_, i) => c.x[i] >= x[0] && c.x[i] <= x[1]), ...x.map((edge) => crossing(c, edge, g.log))]);
     const log = g.log && extent(inside, true) !== null;
     let y = extent(inside, log) ?? [0, 1];
     if (y[0] === y[1]) y = log ? [y[0] / 2, y[1] * 2] : [y[0] - (Math.abs(y[0]) || 1) / 10, y[1] + (Math.abs(y[1]) || 1) / 10];
@@ -235,10 +245,13 @@ export class Chart {
     pen.lineTo(x, height - room.bottom);
     pen.stroke();
     if (this.tip.hidden) return;
-    const rows = drawn.filter((c) => c.x.length).map((c) => ({ c, i: nearest(c.x, cursor) })).map(({ c, i }) => ({ c, v: c.line[i], raw: c.line === c.y ? null : c.y[i] })).filter(({ v }) => v !== null && v !== undefined);
+    const reached = drawn.filter((c) => x >= to.x(c.x[0]) - gap && x <= to.x(c.x.at(-1)) + gap);
+    const rows = reached.map((c) => ({ c, i: nearest(c.x, cursor) })).map(({ c, i }) => ({ c, at: c.x[i], v: c.line[i], raw: c.line === c.y ? null : c.y[i] })).filter(({ v }) => v !== null && v !== undefined);
+    const place = (v) => `${this.unit} ${number(this.unit === 'step' ? Math.round(v) : v)}`;
+    const label = (c, at) => (place(at) !== place(cursor) && (c.marks || cursor > c.x.at(-1)) ? `${c.label} at ${place(at)}` : c.label);
     rows.sort((a, b) => b.v - a.v);
-    this.tip.replaceChildren(h('b', {}, `${this.unit} ${number(this.unit === 'step' ? Math.round(cursor) : cursor)}`),
-      ...rows.slice(0, 12).map(({ c, v, raw }) => h('div', { color: c.color }, h('i'), h('span', {}, c.label), h('output', {}, number(v)), raw === null ? null : h('small', { title: 'not smoothed' }, number(raw)))),
+    this.tip.replaceChildren(h('b', {}, place(cursor)),
+      ...rows.slice(0, 12).map(({ c, at, v, raw }) => h('div', { color: c.color }, h('i'), h('span', {}, label(c, at)), h('output', {}, number(v)), raw === null ? null : h('small', { title: 'not smoothed' }, number(raw)))),
       ...this.moments.filter((m) => Math.abs(to.x(m.x) - x) <= gap).slice(-3).map((m) => h('p', {}, m.text)));
     const edge = this.canvas.getBoundingClientRect().left; // the tip stays inside the window, beside the cursor
     const width = this.tip.offsetWidth;
