@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache, partial
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -162,7 +162,7 @@ def _visible(kind: type) -> frozenset[str] | None:
     return frozenset({"optimizer", "lr_scheduler", "args", *(name for x in methods for name in x.__code__.co_names)} - {"state", "control"})
 
 
-def is_installed(kind: type | FunctionType) -> bool:
+def is_installed(kind: type | FunctionType | MethodType) -> bool:
     """Report whether a class or a function belongs to Python or to a package."""
     file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
     return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
