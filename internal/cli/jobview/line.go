@@ -165,16 +165,12 @@ func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 	if slow := float64(uncachedSteps(p.specs.Spec(j), j)); slow > 0 && step <= slow && slow < end {
 		end, label = slow, "epoch ETA "
 	}
-	done := step - p.first.step
-	if done < minDone || end <= step {
+	left, ok := p.eta.Left(now, step, end)
+	if !ok {
 		return nil
 	}
-	left := time.Duration(float64(now.Sub(p.first.at)) / done * (end - step))
 	return always(label + left.Round(time.Second).String())
 }
-
-// minDone is the progress, in steps, that must be observed before the remaining time is estimated.
-const minDone = 0.05
 
 // NaiveTexts formats the metrics of a job's naive baseline, a trivial predictor to compare the model with. The first
 // argument holds the baseline's metrics, and the second holds the model's.

@@ -46,18 +46,11 @@ type progress struct {
 	slowSteps bool          // slowSteps is true if steps are so slow that progress within a step is shown.
 	bar       bool          // bar is true while a progress bar occupies the current line.
 	drawn     time.Time
-	// first is the job's progress at the start of the speed measurement, which is used to estimate the remaining time.
-	first sample
+	eta       runs.ETA
 }
 
 // maxListedEpochs is the largest number of epochs for which a terminal still shows one line per epoch.
 const maxListedEpochs = 5
-
-// sample records how many steps were done at a point in time.
-type sample struct {
-	at   time.Time
-	step float64
-}
 
 // NewProgress returns a progress display that prints to out. Call Close after the last update.
 func NewProgress(r job.Reader, out io.Writer) *progress {
@@ -199,12 +192,7 @@ func (p *progress) draw(j *pb.Job) {
 		return
 	}
 	p.drawn = now
-	step, slow := p.position(j), float64(uncachedSteps(p.specs.Spec(j), j))
-	// Restart the speed measurement if the job has returned to an earlier step. Also restart it after the slow first
-	// epoch in which the job caches the outputs of its frozen layers.
-	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
-		p.first = sample{now, step}
-	}
+	p.eta.Observe(now, j.GetGeneration(), p.position(j), float64(uncachedSteps(p.specs.Spec(j), j)))
 	text := p.status(j, now, max(width-1, 0))
 	if width == 0 {
 		fmt.Fprintln(p.out, display.OneLine(text))

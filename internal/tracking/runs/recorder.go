@@ -41,6 +41,7 @@ type Recorder struct {
 	before  []jobjson.Epoch // the epochs of the earlier jobs that the current job continues
 	job     *pb.Job
 	steps   Series
+	eta     ETA
 	epochs  int       // the number of epochs that have been written for TensorBoard
 	board   string    // the path of the TensorBoard event file
 	lock    io.Closer // holds the run's lock file while it is being recorded
@@ -152,6 +153,7 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 	urgent := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
 	if job != nil {
 		rec.job = job
+		rec.run.estimate(&rec.eta, now, job)
 	}
 	for _, e := range Since(rec.job.GetHistory(), rec.epochs) {
 		rec.boardEpoch(now, e)

@@ -23,6 +23,8 @@ type Run struct {
 	Job jobjson.Job `json:"job"`
 	// Result holds the metrics of the epoch that produced the model. It is nil until the first epoch has ended.
 	Result *jobjson.Epoch `json:"result,omitempty"`
+	// SecondsLeft estimates how long the job will still train. It is 0 if the job is not running, or its speed is unknown.
+	SecondsLeft jobjson.Number `json:"seconds_left,omitempty"`
 	// File is the path of the job file as the user gave it. Settings lists the --set overrides.
 	File     string   `json:"file,omitempty"`
 	Settings []string `json:"settings,omitempty"`

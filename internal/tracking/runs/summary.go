@@ -39,6 +39,8 @@ type Summary struct {
 	Settings   map[string]string `json:"settings,omitempty"`
 	Overridden []string          `json:"overridden,omitempty"`
 	Trial      *Trial            `json:"trial,omitempty"`
+	// SecondsLeft is [Run.SecondsLeft] while the run has not ended.
+	SecondsLeft jobjson.Number `json:"seconds_left,omitempty"`
 	// WaitsForClient is true if the job is blocked until its client answers a callback or sends a batch.
 	WaitsForClient bool `json:"waits_for_client,omitempty"`
 	// Results holds the model's loss and metrics on each split that was evaluated.
@@ -89,6 +91,7 @@ func (r *Run) Summary() Summary {
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
 		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
 	if j.EndedAt == nil {
+		s.SecondsLeft = r.SecondsLeft
 		s.StepFraction, s.WaitsForClient = float64(j.StepFraction), j.WaitsForClient
 		if n := len(j.History); n > 0 {
 			s.RefitSteps = j.History[n-1].RefitSteps
