@@ -31,6 +31,8 @@ type tab struct {
 	*browser.Page
 	t   *testing.T
 	ctx context.Context
+	// expected lists parts of the console errors that the test provokes.
+	expected []string
 }
 
 // open shows the web UI in a browser. At the end of the test the web UI
@@ -45,7 +47,7 @@ func open(t *testing.T, conf Config) *tab {
 		conf.Announce = func(context.Context, *pb.AnnounceRequest) error { return nil }
 	}
 	if conf.Withdraw == nil {
-		conf.Withdraw = func(context.Context, string) error { return nil }
+		conf.Withdraw = func(context.Context, string) (string, error) { return "", nil }
 	}
 	server := httptest.NewServer(Handler(conf))
 	t.Cleanup(server.Close)
@@ -56,16 +58,16 @@ func open(t *testing.T, conf Config) *tab {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The browser counts a job file that is refused, and a sign-in form, as errors.
+	b := &tab{page, t, ctx, []string{"status of 422", "status of 401"}}
 	t.Cleanup(func() {
-		// The browser counts a job file that is refused, and a sign-in form, as errors.
 		logged := slices.DeleteFunc(page.Close(), func(e string) bool {
-			return strings.Contains(e, "status of 422") || strings.Contains(e, "status of 401")
+			return slices.ContainsFunc(b.expected, func(part string) bool { return strings.Contains(e, part) })
 		})
 		if len(logged) > 0 {
 			t.Errorf("the console shows %s", strings.Join(logged, "\n"))
 		}
 	})
-	b := &tab{page, t, ctx}
 	b.check(page.Emulate(1280, 800, false))
 	b.check(page.Navigate(server.URL))
 	return b

@@ -34,7 +34,7 @@ func (c uploadCluster) Submit(_ context.Context, r *pb.SubmitRequest) (*pb.Submi
 }
 
 func (c uploadCluster) CheckRoom(_ context.Context, r *pb.SubmitRequest) error {
-	if string(r.JobYaml) == "too large" {
+	if string(r.JobYaml) == "too large: a.csv" {
 		return errors.New("no room")
 	}
 	return nil
@@ -49,10 +49,10 @@ func (c uploadCluster) Describe(_ context.Context, r *pb.DescribeUploadRequest) 
 		Splits: []*pb.UploadSplit{{Name: "train", Path: r.Upload.Files[0].Path, Records: 1234}}}, nil
 }
 
-// openForm is openNewForm after the user has written a job file.
+// openForm is openNewForm after the user has written a job file that names the path.
 func openForm(t *testing.T, path string, store *memoryFiles) (*tab, chan *pb.Upload) {
 	b, uploads := openNewForm(t, path, store)
-	b.write("mine")
+	b.write("train: " + path)
 	return b, uploads
 }
 
@@ -172,7 +172,7 @@ func TestBrowserSaysHowToContinueAFailedUpload(t *testing.T) {
 
 func TestBrowserStopsASubmission(t *testing.T) {
 	c, withdrawn := slowCluster{jobs: make(chan *pb.SubmitRequest, 1)}, make(chan string, 1)
-	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c, Withdraw: func(_ context.Context, id string) error { withdrawn <- id; return nil }})
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c, Withdraw: func(_ context.Context, id string) (string, error) { withdrawn <- id; return "", nil }})
 	b.run(`location.hash = '#/submit'`)
 	b.wait(`document.querySelector('textarea')`)
 	b.submit("Submitting")
@@ -201,20 +201,20 @@ func TestBrowserSuggestsAJobFile(t *testing.T) {
 	b.run(`const target = document.querySelector('select'); target.value = 'a'; target.dispatchEvent(new Event('change'))`)
 	b.shows("textarea", "target: a")
 
-	b.choose("files", "b.csv", map[string][]byte{"b.csv": []byte("c,d\n")})
+	b.choose("more", "b.csv", map[string][]byte{"b.csv": []byte("c,d\n")})
 	b.shows(".result", "the columns differ")
 	b.submit("the columns differ") // and not the job for the first file
 
-	b.write("mine")
+	b.write("train: test.csv")
 	b.choose("files", "test.csv", map[string][]byte{"test.csv": []byte("a,b\n")})
 	b.submit("cannot fetch hf://owner/model")
-	b.wait(`document.querySelector('textarea').value === 'mine' && !document.querySelector('select').checkVisibility()`)
+	b.wait(`document.querySelector('textarea').value === 'train: test.csv' && !document.querySelector('select').checkVisibility()`)
 }
 
 func TestBrowserSendsNothingWithoutRoom(t *testing.T) {
 	store := &memoryFiles{}
 	b, _ := openForm(t, "a.csv", store)
-	b.write("too large")
+	b.write("too large: a.csv")
 	b.choose("files", "a.csv", map[string][]byte{"a.csv": []byte("a,b\n")})
 	b.submit("no room")
 	if store.has([]byte("a,b\n")) {

@@ -8,12 +8,19 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // maxJobFile is the maximum size of a submitted job file, in bytes.
 const maxJobFile = 4 << 20
+
+// Unavailable is the error that the cluster returns if it cannot answer now, for example because a coordinator is
+// restarting. The request may have taken effect. The web UI repeats it.
+type Unavailable struct{ Message string }
+
+func (u *Unavailable) Error() string { return u.Message }
 
 // nodes responds with the status of the coordinators and workers. The response's "next" field maps each training worker
 // to its successor in the all-reduce ring.
@@ -79,7 +86,8 @@ type submission struct {
 	// listing lists the files that the user has uploaded for the job. If there are any, they are used instead of
 	// DataRoot and DataOf.
 	listing
-	// RequestID identifies the submission, so that the web UI can poll its progress.
+	// RequestID identifies the submission, so that the web UI can poll its progress, and can repeat the request without
+	// queuing a second job.
 	RequestID string `json:"request_id"`
 	// AllMachines adapts the job's settings to all machines of the cluster, as --machines all does.
 	AllMachines bool `json:"all_machines"`
@@ -118,7 +126,21 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return
 	}
-	answer(w, map[string]any{"id": made.GetJobId(), "notes": append([]string{}, made.GetNotes()...)})
+	answer(w, map[string]any{"id": made.GetJobId(), "notes": notesForJobFile(made.GetNotes())})
+}
+
+// forJobFile spells the settings that a message recommends as in a job file, because the web UI has no flags.
+func forJobFile(message string) string {
+	return remedy.SpellAdjust(remedy.JobFile.Spell(message), "add that to the job file, and submit it again")
+}
+
+// notesForJobFile applies forJobFile to each note. The result is never nil.
+func notesForJobFile(notes []string) []string {
+	spelled := make([]string, len(notes))
+	for i, note := range notes {
+		spelled[i] = forJobFile(note)
+	}
+	return spelled
 }
 
 // progress responds with the cluster's progress in preparing a submitted job.
@@ -153,13 +175,19 @@ func (s *server) announce(w http.ResponseWriter, r *http.Request) {
 	answer(w, struct{}{})
 }
 
-// withdraw drops a job that is not queued yet.
+// withdraw drops a job that is not queued yet. If the job is already queued, it responds with the job's ID.
 func (s *server) withdraw(w http.ResponseWriter, r *http.Request) {
-	if err := s.conf.Withdraw(r.Context(), r.PathValue("id")); err != nil {
+	queued, err := s.conf.Withdraw(r.Context(), r.PathValue("id"))
+	if err != nil {
 		refuse(w, http.StatusConflict, err)
 		return
 	}
-	answer(w, struct{}{})
+	answer(w, map[string]string{"id": queued})
+}
+
+// job responds with whether the cluster has deleted the job of a recorded run.
+func (s *server) job(w http.ResponseWriter, r *http.Request) {
+	answer(w, map[string]bool{"deleted": s.conf.Deleted != nil && s.conf.Deleted(r.PathValue("id"))})
 }
 
 // steer returns the handler that cancels or resumes a job.

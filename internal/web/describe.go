@@ -54,5 +54,6 @@ func (s *server) describe(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return
 	}
+	found.Notes = notesForJobFile(found.Notes)
 	answer(w, found)
 }

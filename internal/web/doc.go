@@ -17,6 +17,7 @@
 //
 //	GET  /api/nodes                coordinators, workers, and each user's usage
 //	GET  /api/data                 named datasets
+//	GET  /api/jobs/ID              whether the cluster has deleted the job
 //	GET  /api/jobs/ID/model        the job's trained model file
 //	POST /api/files/missing        which of the listed files must be uploaded
 //	POST /api/files                receives the content of files (upload.go)
@@ -24,7 +25,7 @@
 //	POST /api/files/describe       the splits of an upload, and a job file for it
 //	GET  /api/submissions/ID       the progress of a job that is not queued yet
 //	POST /api/submissions/ID       lists a job as pending while its files are uploaded
-//	POST /api/submissions/ID/withdraw    drops a pending job
+//	POST /api/submissions/ID/withdraw    drops a pending job, or returns its ID if it is queued
 //	POST /api/jobs                 checks or submits a job file
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume
 //

@@ -40,6 +40,8 @@ type Config struct {
 	// model to the returned writer. If unfinished is true and the job has not succeeded, Model streams the model from
 	// the job's last checkpoint.
 	Model func(ctx context.Context, job string, unfinished bool, begin func(size int64) io.Writer) error
+	// Deleted, if not nil, reports whether the cluster has deleted a job. The job's run stays.
+	Deleted func(job string) bool
 	// Users, if not nil, returns each user's current usage of the cluster and the user's limits.
 	Users func() []*pb.UserLimit
 	// Data, if not nil, returns the named datasets of the cluster.
@@ -53,8 +55,9 @@ type Config struct {
 	// Announce lists a job as pending while the user uploads its files. It fails if the job was cancelled or exceeds
 	// the user's limits.
 	Announce func(context.Context, *pb.AnnounceRequest) error
-	// Withdraw drops one of the user's jobs that is not queued yet. It must be set if Announce is set.
-	Withdraw func(ctx context.Context, requestID string) error
+	// Withdraw drops one of the user's jobs that is not queued yet. If the job is already queued, Withdraw keeps it
+	// and returns its ID. It must be set if Announce is set.
+	Withdraw func(ctx context.Context, requestID string) (queued string, err error)
 	// SeesData reports whether the requesting user may read the data of the named owner's runs. If not, the web UI
 	// hides everything that could quote those data. If SeesData is nil, everything is shown.
 	SeesData func(ctx context.Context, owner string) bool
@@ -100,6 +103,7 @@ func Handler(conf Config) http.Handler {
 	} else {
 		mux.HandleFunc("GET /api/nodes", s.nodes)
 		mux.HandleFunc("GET /api/data", s.data)
+		mux.HandleFunc("GET /api/jobs/{id}", s.job)
 		if conf.Model != nil {
 			mux.HandleFunc("GET /api/jobs/{id}/model", s.download)
 		}
@@ -146,7 +150,10 @@ func answer(w http.ResponseWriter, v any) {
 
 // refuse responds with the given status code and the error message as JSON.
 func refuse(w http.ResponseWriter, code int, err error) {
-	refusal := map[string]any{"error": err.Error()}
+	refusal := map[string]any{"error": forJobFile(err.Error())}
+	if _, ok := errors.AsType[*Unavailable](err); ok {
+		refusal["unavailable"] = true
+	}
 	if missing, ok := errors.AsType[*MissingFiles](err); ok {
 		refusal["missing"] = append([]string{}, missing.Paths...)
 	}

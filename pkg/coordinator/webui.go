@@ -22,7 +22,7 @@ import (
 func newWebUI(c *Coordinator) *http.Server {
 	backend := c.webBackend()
 	server := web.Server(web.Handler(web.Config{Runs: c.recorder.Store, Index: c.recorder.Index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: backend, Model: backend.Model, Users: c.users, Data: c.files.DataVersions, SeesData: visitorSeesData,
+		Cluster: backend, Model: backend.Model, Deleted: backend.Deleted, Users: c.users, Data: c.files.DataVersions, SeesData: visitorSeesData,
 		Files: backend, Uploads: backend, DataRoot: backend.DataRoot, Progress: backend.Progress, Pending: backend.Pending, Announce: backend.Announce, Withdraw: backend.Withdraw}))
 	server.Handler = gate{c.identity, c.raft}.webUI(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {

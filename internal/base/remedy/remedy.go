@@ -2,7 +2,7 @@
 //
 // The code that writes a message seldom knows whether the job came from flags, a file or an API. It may run on a
 // worker, and the cluster stores the message for any client. [Set] therefore always writes a command-line flag in
-// backquotes, which needs no translation in logs, JSON, the web UI and older clients. The program that displays the
+// backquotes, which needs no translation in logs, JSON and older clients. The program that displays the
 // message then calls [Way.Spell] to convert the flag into the user's syntax:
 //
 //	Flag      `--set data.header=false`, quoted for a POSIX shell on every system

@@ -69,7 +69,7 @@ func TestBrowserTrainsOnAFileOfTheUser(t *testing.T) {
 	submit("your certificate has the role view")
 
 	fillIn("anna", "submit")
-	noError(t, page.Wait(`document.querySelector('select')`))
+	noError(t, page.Wait(`document.querySelector('select option')`))
 	noError(t, page.Run(`const target = document.querySelector('select'); target.value = 'rent'; target.dispatchEvent(new Event('change'))`))
 	h.run("first", "", "cluster", "limit", "anna", "--max-jobs", "0")
 	submit("may have 0")

@@ -1,5 +1,5 @@
 // What the server knows: the list of all runs, and the curves of those that are shown.
-import { begun } from './dom.js';
+import { begun, h } from './dom.js';
 
 const live = 1000; // milliseconds between two looks while a run goes on
 const idle = 4000;
@@ -7,13 +7,16 @@ const first = 100; // runs that are shown at once, before the others arrive
 
 export class NoAnswer extends Error {
   message = 'lockstep does not answer.';
+  unavailable = true; // as in a refusal of the server that may not last
 }
+
+const lost = () => { throw new NoAnswer(); };
 
 // ask sends a request and returns the answer, or throws an error with the server's words.
 export async function ask(path, body, signal) {
   const options = body === undefined ? {} : { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
-  const answer = await fetch(path, { ...options, signal }).catch(() => { throw new NoAnswer(); });
-  return valueOf(answer.status, await answer.text());
+  const answer = await fetch(path, { ...options, signal }).catch(lost);
+  return valueOf(answer.status, await answer.text().catch(lost));
 }
 
 // askPatiently is ask for an answer that may take long. The server keeps proxies from giving up: see keepalive.go.
@@ -21,6 +24,14 @@ export async function askPatiently(path, body, signal) {
   const value = await ask(`${path}?keep_alive`, body, signal);
   if (value.error) throw Object.assign(new Error(value.error), value, { status: 422 });
   return value;
+}
+
+// download saves the file of a link. It first tries the request, because browsers do not show why a server has refused a download.
+export async function download(link) {
+  const answer = await fetch(link.href).catch(lost);
+  if (!answer.ok) valueOf(answer.status, await answer.text());
+  await answer.body.cancel();
+  h('a', { href: link.href, download: link.download }).click();
 }
 
 // valueOf returns the value of a response. For a refusal, in JSON or plain text, it throws an error with its status and fields.

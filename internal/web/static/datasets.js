@@ -17,12 +17,19 @@ export async function choice(use) {
   return newest.size ? [h('span', { className: 'dim' }, 'Datasets of the cluster'), ...[...newest.values()].map((d) => h('button', { type: 'button', title: `${d.files} files, ${bytes(d.bytes)}`, onclick: () => use(d.name) }, d.name))] : [];
 }
 
+const nameField = /([{,\n]\s*name:\s*)[^,}\n]+/; // within a data section
+
+// dataSection returns the data section of a job file, or '' if it has none.
+export const dataSection = (file) => file.match(/^data:.*(?:\n[ \t]+.*)*/m)?.[0] ?? '';
+
+export const namesDataset = (file) => nameField.test(dataSection(file));
+
 // refer returns a job file whose data section names a dataset.
-export function refer(file, name) {
-  const section = file.match(/^data:.*(?:\n[ \t]+.*)*/m)?.[0];
+export function refer(file, dataset) {
+  const name = /^(?!(true|false|null)$)[a-z][\w.-]*$/i.test(dataset) ? dataset : JSON.stringify(dataset); // YAML reads 2024 as a number
+  const section = dataSection(file);
   if (!section) return `${file.replace(/\n*$/, '\n')}data: {name: ${name}}\n`;
-  const old = /([{,\n]\s*name:\s*)[^,}\n]+/; // of another one
-  const named = old.test(section) ? section.replace(old, `$1${name}`)
+  const named = namesDataset(file) ? section.replace(nameField, (_, key) => key + name)
     : section.includes('{') && /^data:\s*\{/.test(section) ? section.replace('{', `{name: ${name}, `)
       : section.replace(/^data:.*\n([ \t]+)/, (line, indent) => `${line.slice(0, -indent.length)}${indent}name: ${name}\n${indent}`);
   return file.replace(section, () => named);

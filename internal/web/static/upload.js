@@ -82,7 +82,7 @@ async function hashAll(files, show, signal) {
       try {
         await hash(file, read);
       } catch (cause) {
-        throw new Error(`${path} cannot be read, or has changed since you chose it: choose it again.`, { cause });
+        throw new Error(`${path} cannot be read, or has changed since you chose it: choose the data again.`, { cause });
       }
     }
   }));

@@ -48,10 +48,14 @@ func (b Backend) jobs(ctx context.Context) (context.Context, pb.JobsClient, erro
 
 // withoutStatus converts a gRPC status to a plain error, without the "rpc error: code = …" prefix.
 func withoutStatus(err error) error {
-	if s, ok := status.FromError(err); ok && err != nil {
+	switch s, ok := status.FromError(err); {
+	case err == nil || !ok:
+		return err
+	case s.Code() == codes.Unavailable:
+		return &web.Unavailable{Message: s.Message()}
+	default:
 		return errors.New(s.Message())
 	}
-	return err
 }
 
 // Nodes lists the cluster's coordinators and workers. It implements [web.Cluster].
@@ -201,13 +205,19 @@ func (b Backend) Announce(ctx context.Context, r *pb.AnnounceRequest) error {
 }
 
 // Withdraw drops one of the visitor's jobs that is not queued yet. It implements [web.Config.Withdraw].
-func (b Backend) Withdraw(ctx context.Context, requestID string) error {
+func (b Backend) Withdraw(ctx context.Context, requestID string) (queued string, err error) {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
-	_, err = pb.NewPendingClient(conn).Withdraw(ctx, &pb.WithdrawRequest{RequestId: requestID})
-	return withoutStatus(err)
+	answer, err := pb.NewPendingClient(conn).Withdraw(ctx, &pb.WithdrawRequest{RequestId: requestID})
+	return answer.GetJobId(), withoutStatus(err)
+}
+
+// Deleted reports whether the cluster no longer has a job. It implements [web.Config.Deleted].
+func (b Backend) Deleted(job string) bool {
+	_, err := b.Job(job)
+	return errors.Is(err, cluster.ErrNotFound)
 }
 
 // Steer resumes a job if resume is true, and cancels the job otherwise. It implements [web.Cluster].
