@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -99,13 +98,13 @@ func TestBrowserShowsAHundredWorkers(t *testing.T) {
 	nodes, _ := hundred{}.Nodes(t.Context())
 	for id, fraction := range map[string]float64{"chats": 0.37, "photos": 0} {
 		j := &pb.Job{Id: id, State: pb.JobState_JOB_STATE_RUNNING, Epochs: 1, StepsPerEpoch: 10, Cursor: &pb.Cursor{Step: 3}, StepFraction: fraction,
-			StartedAt: timestamppb.New(time.Now().Add(-337 * time.Minute))}
+			StartedAt: timestamppb.Now()}
 		for _, w := range nodes.Workers {
 			if w.JobId == id {
 				j.Members = append(j.Members, &pb.Member{WorkerId: w.Id})
 			}
 		}
-		r, err := s.Begin(runs.Run{ID: id})
+		r, err := s.Begin(runs.Run{ID: id, SecondsLeft: 663 * 60})
 		if err == nil {
 			defer r.Close(nil, "")
 			err = r.Update(j, nil)
@@ -141,7 +140,7 @@ func TestBrowserOffersDataSets(t *testing.T) {
 	b.wait(`[...document.querySelectorAll('button')].filter((e) => e.textContent === 'wine').length === 1`)
 	b.run(`[...document.querySelectorAll('button')].find((e) => e.textContent === 'wine').click()`)
 	b.wait(`document.querySelector('textarea').value.includes('data: {name: wine, format: csv')`)
-	b.run(`const file = document.querySelector('textarea'); file.value = 'data:\n  format: csv\n  name: old@3\nepochs: 1\n'; [...document.querySelectorAll('button')].find((e) => e.textContent === 'wine').click()`)
+	b.run(`const file = document.querySelector('textarea'); file.value = 'data:\n  format: csv\n  name: old@3\nepochs: 1\n'; file.dispatchEvent(new Event('input')); [...document.querySelectorAll('button')].find((e) => e.textContent === 'wine').click()`)
 	b.wait(`document.querySelector('textarea').value === 'data:\n  format: csv\n  name: wine\nepochs: 1\n'`)
 }
 

@@ -1,5 +1,5 @@
 // The page: its address after # says what it shows.
-import { h, progress } from './dom.js';
+import { ago, h, progress } from './dom.js';
 import { Runs } from './data.js';
 import { ClusterPage } from './cluster.js';
 import { CurvesPage } from './curves.js';
@@ -82,6 +82,7 @@ for (const end of ['pointerup', 'pointercancel']) {
   window.addEventListener(end, () => setTimeout(() => { pressed = false; if (late) changed(); }), true);
 }
 runs.addEventListener('change', changed);
+setInterval(() => { for (const e of main.querySelectorAll('time[datetime]')) e.textContent = ago(e.dateTime); }, 1000);
 theme(localStorage.getItem('theme'));
 route();
 runs.follow();

@@ -2,7 +2,7 @@
 import { state } from './columns.js';
 import { ask } from './data.js';
 import { datasets } from './datasets.js';
-import { duration, ended, h, left, progress, withinStep } from './dom.js';
+import { duration, ended, h, progress, refill, withinStep } from './dom.js';
 import { WorkerTable, diskFree, health, totals } from './workers.js';
 
 const every = 2000; // milliseconds between two looks
@@ -35,10 +35,10 @@ export class ClusterPage {
   update() {
     const open = this.runs.all.filter((r) => !ended(r));
     const owned = open.some((r) => r.owner);
-    this.jobs.replaceChildren(h('h2', {}, 'Jobs'), open.length
+    refill(this.jobs, h('h2', {}, 'Jobs'), open.length
       ? table(['Job', 'State', 'Reason', 'Progress', 'Left', 'Workers', ...(owned ? ['Owner'] : [])], open.map((r) => [h('a', { href: `#/run/${encodeURIComponent(r.id)}` }, r.id), state(r),
-        h('div', { className: 'reason' }, r.reason || '–'), h('div', { className: 'progress' }, h('progress', { value: progress(r), 'aria-label': 'Progress' }), withinStep(r)),
-        duration(left(r)), names(r.workers ?? []), ...(owned ? [r.owner ?? '–'] : [])]))
+        r.reason ? h('div', { className: 'reason' }, r.reason) : '–', h('div', { className: 'progress' }, h('progress', { value: progress(r), 'aria-label': 'Progress' }), withinStep(r)),
+        duration(r.seconds_left), names(r.workers ?? []), ...(owned ? [r.owner ?? '–'] : [])]))
       : h('p', { className: 'dim' }, 'None. ', h('a', { href: '#/submit' }, 'Submit a job file'), '.'));
   }
 
@@ -48,22 +48,22 @@ export class ClusterPage {
       if (this.looks++ % 10 === 0) { // datasets change rarely
         const data = await datasets(table);
         this.data.hidden = !data.length;
-        this.data.replaceChildren(...data);
+        refill(this.data, ...data);
       }
       const { nodes, next, users, pending = [] } = await ask('api/nodes');
       this.pending.hidden = !pending.length;
-      this.pending.replaceChildren(...notQueued(pending));
+      refill(this.pending, ...notQueued(pending));
       this.totals.hidden = false;
       this.totals.replaceChildren(totals(nodes.workers, this.runs.all.filter((r) => !ended(r))));
       if (nodes.upgrade) this.totals.append(h('p', {}, nodes.upgrade.summary));
       this.workers.show(nodes.workers, next);
-      this.machines.replaceChildren(...usage(users), h('h2', {}, 'Coordinators'),
+      refill(this.machines, ...usage(users), h('h2', {}, 'Coordinators'),
         table(['Coordinator', 'State', 'Stored files', 'Role', 'Disk free', 'Address', 'Version'],
           nodes.coordinators.map((c) => [c.id, health(c), copies(c), c.leader ? 'leader' : 'follower', diskFree(c), c.address, c.version])));
     } catch (error) {
       this.totals.hidden = true;
       this.workers.element.hidden = true;
-      this.machines.replaceChildren(h('p', { className: 'error' }, error.message));
+      refill(this.machines, h('p', { className: 'error' }, error.message));
     }
   }
 }
@@ -75,6 +75,7 @@ function notQueued(jobs) {
   if (!jobs.length) return [];
   const cancel = (j) => h('button', {
     type: 'button',
+    'data-key': j.id,
     onclick: (e) => ask(`api/jobs/${encodeURIComponent(j.id)}/cancel`, {}).catch((error) => e.target.replaceWith(h('span', { className: 'error' }, error.message))),
   }, 'Cancel');
   return [h('h2', {}, 'Not queued yet'), table(['Job', 'State', 'Progress', 'Owner', ''],

@@ -1,5 +1,5 @@
 // The columns of the list of runs. Each is { name, title, value, text }: value sorts and filters, and text is shown.
-import { ago, begun, duration, ended, h, progress, took } from './dom.js';
+import { age, begun, duration, ended, h, progress, took } from './dom.js';
 import { measures, overridden, resultText, trialText } from './results.js';
 
 // state returns the badge with a run's state.
@@ -24,7 +24,7 @@ export function columns(all) {
     ...measures(all).map((m) => ({ ...m, text: (r) => resultText(r, m.value(r)), number: true, up: !higherIsBetter.has(m.metric) })),
     { name: 'epoch', title: 'Epochs', value: (r) => r.epoch, text: (r) => `${r.epoch}/${r.epochs}`, number: true },
     { name: 'time', title: 'Time', value: took, text: (r) => duration(took(r)), number: true },
-    { name: 'begun', title: 'Submitted', value: begun, text: (r) => ago(begun(r)), number: true },
+    { name: 'begun', title: 'Submitted', value: begun, text: (r) => age(begun(r)), number: true },
     ...[...settings].sort().sort((a, b) => depth(a) - depth(b))
       .map((name) => ({ name: `set ${name}`, setting: name, title: name, value: (r) => plain(r.settings?.[name]), text: (r) => r.settings?.[name] ?? '–', up: true })),
   ];

@@ -15,6 +15,17 @@ export function h(tag, props = {}, ...children) {
   return e;
 }
 
+// refill replaces the children of an element, but keeps the sideways scroll of its table and the focus. It recognizes
+// the focused element by its data-key or its link.
+export function refill(element, ...children) {
+  const keyOf = (e) => e.dataset.key ?? e.href;
+  const focused = element.contains(document.activeElement) && keyOf(document.activeElement);
+  const scrolled = [...element.querySelectorAll('.wide')].map((e) => e.scrollLeft);
+  element.replaceChildren(...children);
+  element.querySelectorAll('.wide').forEach((e, i) => { e.scrollLeft = scrolled[i] ?? 0; });
+  if (focused) [...element.querySelectorAll('a, button')].find((e) => keyOf(e) === focused)?.focus({ preventScroll: true });
+}
+
 // count formats a whole number as 12,345. toLocaleString would take 50 ms the first time.
 export const count = (v) => String(v).replace(/\B(?=(\d{3})+$)/g, ',');
 
@@ -66,6 +77,9 @@ export function ago(time) {
   return seconds < 5 ? 'now' : `${duration(seconds)} ago`;
 }
 
+// age returns an element that says how long ago a time was. app.js keeps its text current.
+export const age = (time) => h('time', { dateTime: time }, ago(time));
+
 // took returns the seconds that a run has taken so far.
 export function took(run) {
   if (!run.started_at) return NaN;
@@ -86,12 +100,6 @@ export function progress(run) {
 
 // withinStep says how far a run has come in a long step; it is empty for short ones.
 export const withinStep = (run) => (run.step_fraction ? `step ${count(run.step + 1)} of ${count(run.steps_per_epoch)} at ${Math.floor(100 * run.step_fraction)} %` : '');
-
-// left estimates the seconds that a run still needs, from its speed so far.
-export function left(run) {
-  const done = progress(run);
-  return done > 0 ? (took(run) * (1 - done)) / done : NaN;
-}
 
 // words turns a name of a field into words: learning_rate is "learning rate".
 export const words = (name) => name.replaceAll('_', ' ');

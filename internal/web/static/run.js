@@ -2,12 +2,13 @@
 import { about } from './about.js';
 import { state } from './columns.js';
 import { ask } from './data.js';
-import { ago, count, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
+import { age, count, duration, ended, h, number, progress, took, withinStep, words } from './dom.js';
 import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
 import { measures, metricText, resultText, trialText } from './results.js';
-import { edit, justSubmitted } from './submit.js';
+import { steering, steeringKey } from './steering.js';
+import { justSubmitted } from './submit.js';
 
 export class RunPage {
   constructor(runs, id) {
@@ -73,7 +74,7 @@ export class RunPage {
       this.head.replaceChildren(...heading(found));
       this.panels.show([{ run: found, label: found.id }]);
       // What the user may have focused or selected is replaced only if it differs.
-      replace(this.buttons, `${found.summary.state} ${resumable(found.summary)} ${this.runs.cluster} ${found.steps.length > 0} ${hasUnfinishedModel(found)}`, () => steering(found, this.runs));
+      replace(this.buttons, steeringKey(found, this.runs), () => steering(found, this.runs));
       replace(this.facts, `${found.run.events?.length} ${found.run.events?.at(-1)?.at} ${found.run.model} ${found.summary.workers}`, () => facts(found, this.events));
       await this.describe(ended(found.summary) ? found.summary.updated_at : 'goes on');
     } catch (error) {
@@ -91,45 +92,9 @@ function replace(element, key, make) {
   element.replaceChildren(...make());
 }
 
-// resumable reports whether to offer Resume. A job that waits for its client would gain nothing, or lose its callback.
-const resumable = (s) => ['cancelled', 'failed', 'waiting'].includes(s.state) && !s.waits_for_client;
-
-// hasUnfinishedModel reports whether to offer the model of a job's last checkpoint.
-const hasUnfinishedModel = ({ summary, run }) => summary.state !== 'succeeded' && run.job.checkpoints?.length > 0;
-
-// steering returns the buttons for a run: those for jobs of a cluster, or one that deletes it.
-function steering(found, runs) {
-  const { id, summary: s, file, steps } = found;
-  const { cluster } = runs;
-  const told = h('span', { role: 'status', className: 'error' });
-  const order = (path, then) => async (e) => {
-    e.target.disabled = true;
-    try {
-      await ask(path, {});
-      then?.();
-    } catch (error) {
-      told.textContent = error.message;
-      e.target.disabled = false;
-    }
-  };
-  const job = `api/jobs/${encodeURIComponent(id)}`;
-  const run = `api/runs/${encodeURIComponent(id)}`;
-  const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
-  const remove = order(`${run}/delete`, () => { runs.look(); location.hash = '#/'; });
-  return [h('div', { className: 'buttons' },
-    cluster && !ended(s) ? button('Cancel', order(`${job}/cancel`)) : null,
-    cluster && resumable(s) ? button('Resume', order(`${job}/resume`)) : null,
-    cluster && s.state === 'succeeded' ? h('a', { className: 'button', href: `${job}/model`, download: `${id}.safetensors` }, 'Download the model') : null,
-    cluster && hasUnfinishedModel(found)
-      ? h('a', { className: 'button', href: `${job}/model?unfinished`, download: `${id}-unfinished.safetensors` }, 'Download the unfinished model') : null,
-    steps.length ? h('a', { className: 'button', href: `${run}/steps.csv`, download: `${id}.csv` }, 'Steps as CSV') : null,
-    cluster ? button('Edit and submit again', () => edit(file, id)) : null,
-    !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];
-}
-
 function heading({ summary: s, run, steps, train_command: command }) {
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
-    `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
+    `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${s.seconds_left ? `, ${duration(s.seconds_left)} left` : ''}`);
   return [
     h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error && s.state !== 'interrupted' ? h('span', { className: 'dim' }, s.reason) : null),
     bar || null,
@@ -139,7 +104,7 @@ function heading({ summary: s, run, steps, train_command: command }) {
     ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),
     h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, resultText(s, m.value(s))))),
       s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
-      h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, ago(s.submitted_at)))),
+      h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, age(s.submitted_at)))),
     keptLine(run, s),
     startLine(run),
     command && h('div', { className: 'command' }, 'This is the best trial. A search keeps no models, but this command trains it again:', h('pre', {}, command)),

@@ -1,5 +1,5 @@
 // The workers of a cluster: their totals, and a table in which they are grouped by job.
-import { ago, bytes, count, duration, h, number } from './dom.js';
+import { ago, bytes, count, duration, h, number, refill } from './dom.js';
 
 const maxUnfolded = 16; // workers of a cluster whose groups are all open at first
 const stragglerFactor = 1.25; // a worker that computes so much longer than the mean of its job is named
@@ -44,20 +44,16 @@ export class WorkerTable {
 
   // show draws the workers. next names the worker to which each sends.
   show(workers, next) {
-    const focused = this.element.contains(document.activeElement) && document.activeElement.dataset.group;
-    const scrolled = this.element.querySelector('.wide')?.scrollLeft ?? 0;
     const bodies = groups(workers).map((group) => {
       const open = this.chosen.get(group.key) ?? (workers.length <= maxUnfolded || (group.key === 'lost' && group.members.length <= maxUnfolded));
-      const toggle = h('button', { className: 'fold', 'data-group': group.key, 'aria-expanded': String(open), onclick: () => { this.chosen.set(group.key, !open); this.show(workers, next); } },
+      const toggle = h('button', { className: 'fold', 'data-key': group.key, 'aria-expanded': String(open), onclick: () => { this.chosen.set(group.key, !open); this.show(workers, next); } },
         plural(group.members.length, 'worker'));
       return h('tbody', {}, groupRow(toggle, group), open ? group.members.map((w) => workerRow(w, next[w.id])) : null);
     });
     const table = h('div', { className: 'wide' }, h('table', { className: 'plain workers' }, h('thead', {}, h('tr', {}, ...titles.map((t) => h('th', {}, t)))), ...bodies));
     const legend = h('p', { className: 'legend' }, 'A step: ', ...Object.entries(phases).map(([name, color]) => h('span', { className: 'dot', color: `var(${color})` }, name)));
     this.element.hidden = false;
-    this.element.replaceChildren(h('h2', {}, 'Workers'), table, workers.some((w) => w.load?.step_seconds) ? legend : '');
-    table.scrollLeft = scrolled;
-    [...table.querySelectorAll('.fold')].find((e) => e.dataset.group === focused)?.focus({ preventScroll: true });
+    refill(this.element, h('h2', {}, 'Workers'), table, workers.some((w) => w.load?.step_seconds) ? legend : '');
   }
 }
 
