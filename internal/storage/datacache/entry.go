@@ -7,7 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"io"
 	"os"
@@ -95,12 +96,9 @@ func (d Dir) OpenEntry(key string) (*os.File, error) { return d.open(key + entry
 // Put stores a value under a key, as a checksum followed by JSON. It rejects a value that contains invalid UTF-8,
 // because JSON would not preserve it.
 func (d Dir) Put(key string, v any) error {
-	text, err := json.Marshal(v)
+	text, err := jsonv2.Marshal(v, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
 	if err != nil {
 		return err
-	}
-	if bytes.Contains(text, []byte(`\ufffd`)) { // json.Marshal writes this escape in place of invalid UTF-8.
-		return errors.New("the value has no exact form in JSON")
 	}
 	t, err := d.Create()
 	if err != nil {
