@@ -40,7 +40,7 @@ func (f *Folder) HasParts(ctx context.Context) bool {
 }
 
 func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
-	var inner Folder
+	inner := Folder{texts: new(textTree)}
 	_ = inner.addArchive(ctx, filepath.Join(f.root, f.archives[0])) // The dataset reader reports a damaged archive later.
 	return inner.hasImages
 }
@@ -79,7 +79,7 @@ func (f *Folder) Parts(ctx context.Context) Layout {
 // splitsInArchives detects splits that are folders inside the archives. It stops after the first archive if that has no
 // folder that is named like a split.
 func (f *Folder) splitsInArchives(ctx context.Context) Layout {
-	var inner Folder
+	inner := Folder{texts: new(textTree)}
 	isSplit := func(name string) bool { return SplitOf(name) != "" }
 	for _, name := range f.archives {
 		_ = inner.addArchive(ctx, filepath.Join(f.root, name)) // The dataset reader reports a damaged archive later.
