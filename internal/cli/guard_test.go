@@ -57,6 +57,7 @@ func destructiveLines() []string {
 		"predict m.safetensors --records new.csv --job job.yaml --out prices.csv",
 		"predict m.safetensors --data train --job job.yaml --out prices.csv",
 		"predict base --records new.csv --out base/tokenizer.json",
+		"eval m.safetensors --records new.csv --errors 1 --out new.csv",
 		"explain m.safetensors --records a.png --out a.png",
 		"sample m.safetensors --job a.png --out a.png",
 		"export m.safetensors --onnx m.safetensors",
