@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/andybalholm/brotli v1.4.0
-	github.com/ardanlabs/jinja v1.15.0
+	github.com/ardanlabs/jinja v1.8.0 // Later versions render some chat templates differently, which would change stored models.
 	github.com/cenkalti/backoff/v7 v7.1.5
 	github.com/chromedp/cdproto v0.162.8
 	github.com/chromedp/chromedp v0.25.0
