@@ -27,7 +27,7 @@ export class Compare {
     if (key !== this.key) return; // the user has chosen others in the meantime
     const runs = shown.map((s) => s.run.summary);
     const row = (name, values, kind) => h('tr', {}, h('th', { scope: 'row' }, name), ...values.map((v) => h('td', { className: kind }, v)));
-    this.element.replaceChildren(h('div', { className: 'card wide tall' }, h('table', { className: 'plain' },
+    this.element.replaceChildren(h('div', { className: 'card wide' }, h('table', { className: 'plain' },
       h('thead', {}, h('tr', {}, h('th'), ...shown.map((s) => h('th', { className: 'dot', color: s.color }, h('a', { href: `#/run/${encodeURIComponent(s.run.id)}` }, s.label))))),
       h('tbody', {}, ...fields.map((f) => row(f.field, f.values.map((v) => v || '–'), 'setting')),
         ...measures(runs).map((m) => row(m.title, runs.map((r) => resultText(r, m.value(r))), 'result')),
