@@ -1,5 +1,6 @@
-// These tables are those of Go 1.26, from the Unicode Character Database 15.0.0. Never change them, because the hashes
-// of released jobs depend on them.
+// Code generated from the Unicode Character Database 15.0.0. DO NOT EDIT.
+
+// These tables are copies of those in Go 1.26. The hashes of released jobs depend on them, so they never change.
 
 package unicode15
 
