@@ -27,7 +27,7 @@ var noClass = regexp.MustCompile(`(?i)^(unsup|unsupervised|unlabell?ed)$`)
 
 // partitioned matches a path with a Hive-style folder such as year=2024, which holds a part of a table. A class such as
 // >=4 does not match.
-var partitioned = regexp.MustCompile(`[\pL\pN]=`)
+var partitioned = unicode15.CompileOnce(`[\pL\pN]=`)
 
 // isText reports whether a file may hold plain text, judging by its name. Unknown extensions count, because collections
 // of mails have names such as 49960 or 00001.7c53336b.
@@ -98,7 +98,7 @@ type textTree struct {
 func (t *textTree) add(name string) {
 	switch dir := path.Dir(name); {
 	case isClutter(name), noClass.MatchString(path.Base(dir)):
-	case !isText(name), partitioned.MatchString(dir):
+	case !isText(name), partitioned().MatchString(dir):
 		if t.others == 0 {
 			t.other = name
 		}
