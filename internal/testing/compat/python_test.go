@@ -16,7 +16,7 @@ func pythonNames(t *testing.T) []string {
 	files := sources(t, "python/src/lockstep", ".py")
 	// A definition reaches to the next line that begins with a name, a comment or a decorator.
 	definitions := regexp.MustCompile(`(?m)^(?:class|def) (\w+).*\n(?:[ )].*\n|\n)*`).FindAllStringSubmatch(joined(files), -1)
-	function := regexp.MustCompile(`(?ms)^(    )?def (__init__|[a-z]\w*)\((.*?)\)(?: -> [^\n]*)?:$`)
+	function := regexp.MustCompile(`(?ms)^(    )?def (__init__|[a-z]\w*)(?:\[[^(]*\])?\((.*?)\)(?: -> [^\n]*)?:$`)
 
 	var names []string
 	for pkg, file := range map[string]string{"lockstep": "__init__.py", "lockstep.torch": "torch/__init__.py"} {
