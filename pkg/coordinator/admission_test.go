@@ -251,7 +251,7 @@ func TestWhatJoinersMayCall(t *testing.T) {
 		for _, method := range g.callAll(g.dialWith(files, "c1"), codes.PermissionDenied) {
 			service, _, _ := strings.Cut(method, "/")
 			if !slices.Contains([]string{"Sessions", "Files", "Tunnels", "Renewal", "grpc.health.v1.Health"}, service) &&
-				!slices.Contains([]string{"Storage/Commit", "Storage/MakeRoom", "Feed/Await", "Feed/Read"}, method) {
+				!slices.Contains([]string{"Storage/Commit", "Storage/MakeRoom", "Feed/Await", "Feed/Read", "KeptShards/Remake"}, method) {
 				t.Errorf("a worker may call %s", method)
 			}
 		}
