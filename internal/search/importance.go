@@ -10,11 +10,15 @@ import (
 // Importance is the fraction of the variance in the results that one hyperparameter explains on its own.
 type Importance = runs.Importance
 
+// maxExplained is the largest number of trials to which Importances fits a Gaussian process. The time of the fit grows
+// with the cube of that number, and every coordinator computes it at the end of a search.
+const maxExplained = 200
+
 // Importances estimates how much each hyperparameter of the search affects the results of the given trials. It fits a
 // Gaussian process to the results, and compares the variance of its predictions along each hyperparameter with their
 // total variance. It returns nil for fewer than five results.
 func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
-	x, results := observations(trials)
+	x, results := observations(explained(trials, seed))
 	const levels, others = 16, 64
 	if len(x) < 5 {
 		return nil
@@ -56,6 +60,18 @@ func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
 		return 1
 	})
 	return out
+}
+
+// explained returns the finished trials, or a random sample of maxExplained of them. The first trials would not do,
+// because those of a grid all have the same value of its first hyperparameter.
+func explained(trials []Trial, seed uint64) []Trial {
+	done := slices.DeleteFunc(slices.Clone(trials), func(t Trial) bool { return !t.Done })
+	if len(done) <= maxExplained {
+		return done
+	}
+
+	philox.New(seed, drawExplained, 0, 0, 0).Shuffle(len(done), func(i, j int) { done[i], done[j] = done[j], done[i] })
+	return done[:maxExplained]
 }
 
 func variance(x []float64) float64 {

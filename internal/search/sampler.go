@@ -15,6 +15,7 @@ const (
 	drawStart
 	drawLengths
 	drawCandidates
+	drawExplained
 )
 
 // maxRedraws limits how often the hyperparameter values of a trial are drawn again because they repeat an earlier

@@ -241,6 +241,22 @@ func TestImportances(t *testing.T) {
 	}
 }
 
+// A fit to all of these trials would take hours, and the first thousands of them share the value that matters.
+func TestImportancesOfALargeGrid(t *testing.T) {
+	s, err := Parse([]byte("search: {method: grid, fields: {a: [1, 2], b: {from: 1, to: 10000, step: 1}}}"), 0, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	trials := make([]Trial, s.Trials)
+	for i := range trials {
+		at := s.gridPlace(i)
+		trials[i] = Trial{Number: i, Places: at, Done: true, Outcome: Outcome{Result: jobjson.Number(at[0] + at[1]/100)}}
+	}
+	if all := s.Importances(trials, 0); all[0].Field != "a" || all[0].Share < 0.95 {
+		t.Errorf("got %v, want almost all for a", all)
+	}
+}
+
 func TestBadSections(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: x":                    ErrNoSearch.Error(),
