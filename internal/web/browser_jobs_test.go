@@ -19,7 +19,7 @@ func TestBrowserSaysThatAJobWasDeleted(t *testing.T) {
 	s := runs.Store{Dir: t.TempDir()}
 	record(t, s, "a", "digits", 0.75)
 	var deleted atomic.Bool
-	b := open(t, Config{Runs: s, Cluster: cluster{nil}, Deleted: func(string) bool { return deleted.Load() },
+	b := open(t, Config{Runs: s, Cluster: cluster{nil}, Deleted: func(context.Context, string) bool { return deleted.Load() },
 		Model: func(context.Context, string, bool, func(int64) io.Writer) error { return errors.New("it was deleted") }})
 	b.expected = append(b.expected, "status of 404")
 	b.run(`location.hash = '#/run/a'`)

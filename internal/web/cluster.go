@@ -187,7 +187,7 @@ func (s *server) withdraw(w http.ResponseWriter, r *http.Request) {
 
 // job responds with whether the cluster has deleted the job of a recorded run.
 func (s *server) job(w http.ResponseWriter, r *http.Request) {
-	answer(w, map[string]bool{"deleted": s.conf.Deleted != nil && s.conf.Deleted(r.PathValue("id"))})
+	answer(w, map[string]bool{"deleted": s.conf.Deleted != nil && s.conf.Deleted(r.Context(), r.PathValue("id"))})
 }
 
 // steer returns the handler that cancels or resumes a job.

@@ -40,8 +40,9 @@ type Config struct {
 	// model to the returned writer. If unfinished is true and the job has not succeeded, Model streams the model from
 	// the job's last checkpoint.
 	Model func(ctx context.Context, job string, unfinished bool, begin func(size int64) io.Writer) error
-	// Deleted, if not nil, reports whether the cluster has deleted a job. The job's run stays.
-	Deleted func(job string) bool
+	// Deleted, if not nil, reports whether the cluster has deleted a job, or false if that is unknown. The job's run
+	// stays.
+	Deleted func(ctx context.Context, job string) bool
 	// Users, if not nil, returns each user's current usage of the cluster and the user's limits.
 	Users func() []*pb.UserLimit
 	// Data, if not nil, returns the named datasets of the cluster.

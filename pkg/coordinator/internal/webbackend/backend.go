@@ -215,9 +215,17 @@ func (b Backend) Withdraw(ctx context.Context, requestID string) (queued string,
 }
 
 // Deleted reports whether the cluster no longer has a job. It implements [web.Config.Deleted].
-func (b Backend) Deleted(job string) bool {
-	_, err := b.Job(job)
-	return errors.Is(err, cluster.ErrNotFound)
+func (b Backend) Deleted(ctx context.Context, job string) bool {
+	if _, err := b.Job(job); !errors.Is(err, cluster.ErrNotFound) {
+		return false
+	}
+
+	// A coordinator that has restarted lacks recent jobs until it has caught up with the log, so only the leader can tell.
+	ctx, jobs, err := b.jobs(ctx)
+	if err == nil {
+		_, err = jobs.Get(ctx, &pb.GetRequest{JobId: job})
+	}
+	return status.Code(err) == codes.NotFound
 }
 
 // Steer resumes a job if resume is true, and cancels the job otherwise. It implements [web.Cluster].
