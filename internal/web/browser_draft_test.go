@@ -214,6 +214,19 @@ func TestBrowserQueuesADraftOnce(t *testing.T) {
 	}
 }
 
+// The cluster answers here before the second half of a double click, and before a held key repeats.
+func TestBrowserQueuesOneJobForADoubleClick(t *testing.T) {
+	b := openDraft(t)
+	b.chooseTable("a.csv", "x,y")
+	b.trains(proposal("a.csv", "y"), "a.csv", nil)
+
+	b.run(`var submit = document.querySelector('button.main'), held = { key: 'Enter', repeat: true, cancelable: true };
+		submit.dispatchEvent(new MouseEvent('click', { detail: 2 }));
+		document.querySelector('textarea').dispatchEvent(new KeyboardEvent('keydown', { ...held, ctrlKey: true }));
+		if (submit.dispatchEvent(new KeyboardEvent('keydown', held))) submit.click();`)
+	b.wait(`!document.querySelector('fieldset').disabled && document.querySelector('.good a')`)
+}
+
 func TestBrowserKeepsATypedJob(t *testing.T) {
 	b := openDraft(t)
 	b.chooseTable("a.csv", "x,y")

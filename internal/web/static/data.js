@@ -7,7 +7,7 @@ const first = 100; // runs that are shown at once, before the others arrive
 
 export class NoAnswer extends Error {
   message = 'lockstep does not answer.';
-  unavailable = true; // as in a refusal of the server that may not last
+  unavailable = true; // the request may be repeated, as if the server had answered that the cluster is unavailable
 }
 
 const lost = () => { throw new NoAnswer(); };

@@ -7,6 +7,10 @@ import { Submission } from './submission.js';
 
 let page = null; // stays, with its upload, while the user looks at other pages
 
+// The draft lists every uploaded file, so storing it after each keystroke would make typing slow.
+document.addEventListener('visibilitychange', () => page?.draft.save());
+window.addEventListener('pagehide', () => page?.draft.save());
+
 // justSubmitted reports whether the page has submitted a job last. A coordinator records its run a moment later.
 export const justSubmitted = (id) => page?.draft.outcome?.id === id;
 
@@ -64,8 +68,8 @@ class SubmitPage {
       this.changed();
     };
 
-    this.text = h('textarea', { spellcheck: false, 'aria-label': 'Job file', placeholder: 'Write a job file here, or choose data to get a proposal.', wrap: 'off', oninput: () => { draft.type(this.text.value); this.draw(); },
-      onscroll: () => { this.lines.scrollTop = this.text.scrollTop; }, onkeydown: (e) => { if (e.key === 'Enter' && (e.ctrlKey || e.metaKey)) this.send(false); } });
+    this.text = h('textarea', { spellcheck: false, 'aria-label': 'Job file', placeholder: 'Write a job file here, or choose data to get a proposal.', wrap: 'off', oninput: () => { draft.type(this.text.value); this.drawUnsaved(); },
+      onscroll: () => { this.lines.scrollTop = this.text.scrollTop; }, onkeydown: (e) => { if (e.key === 'Enter' && (e.ctrlKey || e.metaKey) && !e.repeat) this.send(false); } });
     this.lines = h('div', { className: 'lines', 'aria-hidden': 'true' });
     this.columns = h('select', { onchange: on((e) => draft.change({ target: e.value })) });
     this.target = h('div', { className: 'controls' }, h('label', {}, 'Column to predict', this.columns));
@@ -78,7 +82,10 @@ class SubmitPage {
     const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onclick: () => { open.value = ''; },
       onchange: on(async () => { if (open.files[0]) draft.replace(await open.files[0].text(), 'user'); }) });
     const plan = h('label', { title: 'Plans the batch and the epochs for this cluster, which changes the result. Check shows the plan.' }, this.allMachines, 'Use all machines');
-    const buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
+    // The cluster may answer before the second half of a double click, or before a held key repeats. Neither means another job.
+    const submit = h('button', { type: 'button', className: 'main', onclick: (e) => { if (e.detail < 2) this.send(false); },
+      onkeydown: (e) => { if (e.key === 'Enter' && e.repeat) e.preventDefault(); } }, 'Submit');
+    const buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), submit];
     this.inputs = h('fieldset', {},
       h('div', { className: 'controls' }, h('h1', { className: 'grow' }, 'Submit a job'), plan, h('label', { className: 'button' }, 'Open a job file…', open), ...buttons),
       this.source.element, this.datasets, this.earlier);
@@ -87,10 +94,15 @@ class SubmitPage {
     this.draw();
   }
 
-  // draw shows the draft, and stores it. It keeps the elements that can have the focus.
+  // draw stores the draft and shows it.
   draw() {
+    if (page === this) this.draft.save();
+    this.drawUnsaved();
+  }
+
+  // drawUnsaved shows the draft. It keeps the elements that can have the focus.
+  drawUnsaved() {
     const { draft, busy } = this;
-    if (page === this) draft.save();
     this.inputs.disabled = Boolean(busy);
     this.source.draw();
     this.allMachines.checked = draft.allMachines;
