@@ -31,7 +31,12 @@ func Compare(files [][]byte) ([]Difference, error) {
 
 // CompareSettings returns the settings in which the given job files differ, under the names of [Summary.Settings].
 func CompareSettings(files [][]byte) ([]Difference, error) {
-	return compareBy(files, newKinds().settings)
+	known := newKinds()
+	return compareBy(files, func(file []byte) (map[string]string, error) {
+		settings, err := known.settings(file)
+		addOmitted(settings)
+		return settings, err
+	})
 }
 
 // compareBy returns the differences between the values that read finds in each job file.

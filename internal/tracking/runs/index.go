@@ -22,8 +22,8 @@ import (
 // Index lists the runs in a store. It caches their summaries, both in memory and in a file that all processes share,
 // and rereads only the runs that have changed. It is safe for concurrent use.
 type Index struct {
-	store Store
-	kinds kinds
+	store  Store
+	lister *lister
 
 	name string // a random name, which lets Since recognize a Listing.At token that another index has issued
 
@@ -63,7 +63,7 @@ func (r *Row) Summary() (s Summary) {
 
 // NewIndex returns an index of the store.
 func NewIndex(s Store) *Index {
-	x := &Index{store: s, kinds: newKinds(), name: rand.Text(), known: map[string]*Row{}, unsaved: map[string]bool{}}
+	x := &Index{store: s, lister: newLister(), name: rand.Text(), known: map[string]*Row{}, unsaved: map[string]bool{}}
 	x.load()
 	return x
 }
@@ -265,10 +265,10 @@ func (x *Index) row(f file) *Row {
 
 	summary := r.Summary()
 	job, _ := x.store.Job(f.id) // A coordinator of release 0.11 lists runs without their job files.
-	summary.Settings, summary.Overridden = x.kinds.listed(job, r.Overrides())
+	summary.Settings, summary.Overridden = x.lister.listed(job, r.Overrides())
 	if t := summary.Trial; t != nil {
 		for i, importance := range t.Importance {
-			t.Importance[i].Field = x.kinds.name(importance.Field)
+			t.Importance[i].Field = x.lister.name(importance.Field)
 		}
 	}
 	row.Text, _ = json.Marshal(summary) // A Summary can always be marshaled.

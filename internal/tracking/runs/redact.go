@@ -67,10 +67,12 @@ func (r Row) TextFor(seesData func(owner string) bool) []byte {
 	if seesData("") { // Only administrators see the data of runs without an owner, and they see all others too.
 		return r.Text
 	}
-	var s Summary
-	if json.Unmarshal(r.Text, &s) != nil || !explainsFailure(s.State) || seesData(s.Owner) {
+	var job struct{ State, Owner string } // Most rows stay as they are, so do not decode all their settings.
+	if json.Unmarshal(r.Text, &job) != nil || !explainsFailure(job.State) || seesData(job.Owner) {
 		return r.Text
 	}
+
+	s := r.Summary()
 	s.Reason = HiddenReason
 	text, _ := json.Marshal(s) // This cannot fail, because the summary has just been read from JSON.
 	return text

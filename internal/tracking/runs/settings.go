@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"regexp"
@@ -23,13 +22,6 @@ import (
 //	schedule: {step: {every: 2}}  schedule=step schedule.every=2
 //	global_batch: 32              batch_size=32
 //	- {dense: {units: 8}}         model[0].dense=8
-
-// These limits keep the lists of runs small and quick, because the job file of a large model may have megabytes.
-const (
-	maxListedSection = 16 << 10 // bytes in one top-level field of the job file
-	maxListedValue   = 200      // bytes in the value of one setting
-	maxListedLayers  = 40       // settings of the model's layers
-)
 
 // kinds holds the catalogue's entries, keyed by the job field that selects one and by its name, as in "optimizer.adam".
 type kinds map[string]nn.Entry
@@ -88,7 +80,14 @@ func (k kinds) name(path string) string {
 	return path
 }
 
-// settings returns all settings of a job file by name.
+// addOmitted adds the default of a top-level field that a resolved job omits, although users often compare it.
+func addOmitted(settings map[string]string) {
+	if len(settings) > 0 && settings["seed"] == "" {
+		settings["seed"] = "0"
+	}
+}
+
+// settings returns the settings of a job file, or of some of its top-level fields, by name.
 func (k kinds) settings(file []byte) (map[string]string, error) {
 	var job map[string]any
 	if err := yaml.Unmarshal(file, &job); err != nil {
@@ -96,9 +95,6 @@ func (k kinds) settings(file []byte) (map[string]string, error) {
 	}
 
 	all := map[string]string{}
-	if len(job) > 0 {
-		all["seed"] = "0"
-	}
 	for _, section := range []string{"optimizer", "schedule", "loss"} {
 		kind, _ := job[section].(string)
 		if mapping, _ := job[section].(map[string]any); len(mapping) == 1 {
@@ -169,59 +165,4 @@ func valueText(value any) string {
 		return "[" + strings.Join(texts, ", ") + "]"
 	}
 	return fmt.Sprint(value)
-}
-
-// topLevelField matches a top-level field of a job file, including its indented lines.
-var topLevelField = regexp.MustCompile(`(?m)^\w.*(?:\n[ \t-].*)*\n?`)
-
-// listedPart returns the part of a job file from which a list takes the run's settings. It quotes no training data.
-func listedPart(file []byte) []byte {
-	file = RedactJobFile(file)
-	if len(file) <= maxListedSection {
-		return file
-	}
-	fields := slices.DeleteFunc(topLevelField.FindAll(file, -1), func(field []byte) bool { return len(field) > maxListedSection })
-	return bytes.Join(fields, nil)
-}
-
-// listed returns the settings that lists show for a run, and the sorted names of those that the user or a search has
-// overridden. It leaves out the columns of a table and the layers of a large model, unless they were overridden.
-func (k kinds) listed(file []byte, overrides []string) (settings map[string]string, overridden []string) {
-	all, err := k.settings(listedPart(file))
-	if err != nil {
-		all = map[string]string{} // A run with a damaged job file is still listed, with its overrides.
-	}
-
-	for _, override := range overrides {
-		path, value, _ := strings.Cut(override, "=")
-		name, before := k.name(path), len(overridden)
-		for other := range all {
-			// If the name is a setting itself, as "optimizer" is, then the settings below it merely follow from it.
-			if other == name || all[name] == "" && isBelow(other, name) {
-				overridden = append(overridden, other)
-			}
-		}
-		if len(overridden) == before {
-			all[name], overridden = value, append(overridden, name)
-		}
-	}
-	overridden = slices.Compact(slices.Sorted(slices.Values(overridden)))
-
-	layers := 0
-	for name := range all {
-		if isBelow(name, "model") {
-			layers++
-		}
-	}
-	maps.DeleteFunc(all, func(name, value string) bool {
-		bulky := isBelow(name, "data.columns") || isBelow(name, "data.inputs") || isBelow(name, "model") && layers > maxListedLayers
-		return (bulky || len(value) > maxListedValue) && !slices.Contains(overridden, name)
-	})
-	return all, overridden
-}
-
-// isBelow reports whether a setting is a field or an element of another.
-func isBelow(name, parent string) bool {
-	rest, ok := strings.CutPrefix(name, parent)
-	return ok && (strings.HasPrefix(rest, ".") || strings.HasPrefix(rest, "["))
 }

@@ -75,7 +75,7 @@ func (s Store) sendJob(id string, whole bool, seesData func(owner string) bool, 
 		return err
 	}
 	if !whole {
-		text = listedPart(text)
+		text = bytes.Join(listedFields(text), nil)
 	}
 	return sendPieces(id, jobFile, bytes.NewReader(text), send)
 }

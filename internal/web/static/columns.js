@@ -37,7 +37,7 @@ export function informative(all, rows, asked) {
   const useful = all.filter((c) => {
     if (c.name === 'id' || asked.includes(c) || changed.includes(c.setting)) return true;
     const first = rows.find((r) => c.value(r) !== undefined);
-    return first && (!c.setting || (c.setting !== 'name' && rows.some((r) => c.value(r) !== c.value(first))));
+    return first && (!c.setting || (c.setting !== 'name' && rows.some((r) => c.text(r) !== c.text(first))));
   });
   const rank = (c) => (!c.setting ? 0 : asked.includes(c) || changed.includes(c.setting) ? 1 : 2);
   return useful.sort((a, b) => rank(a) - rank(b));
