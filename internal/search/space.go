@@ -168,10 +168,15 @@ func (f *Field) locate(x float64) (value, place float64) {
 		v = rounded(v, 3)
 	}
 	v = min(max(v, f.From), f.To)
+	return v, f.placeOf(v)
+}
+
+// placeOf returns the position of a value in a continuous range, from 0 to 1.
+func (f *Field) placeOf(v float64) float64 {
 	if f.Log {
-		return v, detmath.Log(v/f.From) / detmath.Log(f.To/f.From)
+		return detmath.Log(v/f.From) / detmath.Log(f.To/f.From)
 	}
-	return v, (v - f.From) / (f.To - f.From)
+	return (v - f.From) / (f.To - f.From)
 }
 
 // rounded rounds v to a number of significant digits.

@@ -152,3 +152,26 @@ func TestBrowserPlotsTheBaselineAndFiltersTheTrials(t *testing.T) {
 	b.run(`document.querySelector('.parallel canvas').dispatchEvent(new Event('dblclick'))`)
 	b.wait(texts(".trials td:first-child", "baseline, best|1|2|3"))
 }
+
+// A search shows an estimate of its importances until it has recorded them.
+func TestBrowserShowsTheImportancesOfARunningSearch(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	finish := func(trial runs.Trial) {
+		lr := float64(trial.Number) / 10
+		settings := []string{fmt.Sprint("optimizer.adam.lr=", lr), fmt.Sprint("seed=", trial.Number%2), "epochs=1"}
+		trained(t, s, runs.Run{ID: fmt.Sprint("t", trial.Number), Trial: &trial, Settings: settings}, "optimizer: adam", lr)
+	}
+	for n := 1; n <= 4; n++ {
+		finish(runs.Trial{Number: n})
+	}
+	b := open(t, Config{Runs: s})
+	b.run(`location.hash = '#/?view=search'`)
+	b.shows(".importance", "needs at least five finished trials")
+
+	finish(runs.Trial{Number: 5})
+	b.shows(".importance", "Estimated from the values that 5 trials have tried.")
+	b.wait(texts(".importance td:first-child", "lr|seed"))
+
+	finish(runs.Trial{Number: 6, Best: true, Importance: []runs.Importance{{Field: "optimizer.adam.lr", Share: 0.42}, {Field: "seed", Share: 0.25}}})
+	b.wait(texts(".importance tr", "lr42 %|seed25 %") + `&& !document.querySelector('.importance p')`)
+}

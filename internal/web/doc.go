@@ -11,6 +11,7 @@
 //	GET  /api/runs/ID/steps.csv    the run's steps, as stored in its file
 //	GET  /api/runs/ID/model        the run's network, its data, and the error analysis of its model
 //	GET  /api/compare?run=ID&run=ID      the settings and data in which runs differ
+//	GET  /api/importance?search=ID the importance of each hyperparameter of a search
 //	POST /api/runs/ID/delete       deletes the run; only without a cluster
 //
 // On a cluster it also has these routes:

@@ -99,6 +99,7 @@ func Handler(conf Config) http.Handler {
 	mux.HandleFunc("GET /api/runs/{id}/model", s.model)
 	mux.HandleFunc("GET /api/runs/{id}/steps.csv", s.table)
 	mux.HandleFunc("GET /api/compare", s.compare)
+	mux.HandleFunc("GET /api/importance", s.importance)
 	if conf.Cluster == nil {
 		mux.HandleFunc("POST /api/runs/{id}/delete", s.remove)
 	} else {

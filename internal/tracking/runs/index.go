@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
@@ -100,6 +101,24 @@ func (x *Index) List() (Listing, error) {
 	all := x.rows(files)
 	return x.listing(all, len(all)), nil
 }
+
+// Trials returns the runs of a hyperparameter search.
+func (x *Index) Trials(search string) (trials []Summary, err error) {
+	all, err := x.List()
+	quoted, _ := json.Marshal(search) // Marshaling a string cannot fail.
+	for _, row := range all.Rows {
+		if !bytes.Contains(row.Text, quoted) { // This is much faster than decoding every row.
+			continue
+		}
+		if s := row.Summary(); s.Trial != nil && s.Trial.Search == search {
+			trials = append(trials, s)
+		}
+	}
+	return trials, err
+}
+
+// SettingName returns the name that [Summary.Settings] uses for a path of a job file, such as lr for optimizer.adam.lr.
+func (x *Index) SettingName(path string) string { return x.lister.name(path) }
 
 // Prune deletes the finished runs that are not among the newest limit runs. It spares the runs that the callback
 // reports as in use.
@@ -266,11 +285,6 @@ func (x *Index) row(f file) *Row {
 	summary := r.Summary()
 	job, _ := x.store.Job(f.id) // A coordinator of release 0.11 lists runs without their job files.
 	summary.Settings, summary.Overridden = x.lister.listed(job, r.Overrides())
-	if t := summary.Trial; t != nil {
-		for i, importance := range t.Importance {
-			t.Importance[i].Field = x.lister.name(importance.Field)
-		}
-	}
 	row.Text, _ = json.Marshal(summary) // A Summary can always be marshaled.
 	return row
 }

@@ -1,7 +1,7 @@
 // Parallel coordinates of a hyperparameter search: one axis for each setting that differs, one for the result,
 // and a line for each run. Drag along an axis to keep only the runs that pass there.
 import { begun, h, number } from './dom.js';
-import { importance } from './importance.js';
+import { Importance } from './importance.js';
 import { measures, metricText, overridden } from './results.js';
 import { bulk, extent, logTicks, ticks } from './scale.js';
 import { objective, trials } from './trials.js';
@@ -45,7 +45,7 @@ function positions(distinct, ends) {
 }
 
 export class Parallel {
-  importance = h('section', { className: 'card importance', hidden: true });
+  importance = new Importance();
   kept = new Map(); // title of an axis -> the part that is kept
 
   // pick is called with the run that the user clicks on, changed when the user has chosen another search or result.
@@ -59,7 +59,7 @@ export class Parallel {
     this.note = h('span', { className: 'dim', role: 'status' });
     this.canvas = h('canvas', { role: 'img' });
     this.element = h('section', { className: 'search' }, h('div', { className: 'controls' }, h('label', {}, 'Search', this.of), h('label', {}, 'Result', this.by), this.note,
-      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.trials, this.importance);
+      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.trials, this.importance.element);
     this.sizes = new ResizeObserver(() => this.draw());
     this.sizes.observe(this.canvas.parentElement);
     this.listen(pick);
@@ -87,7 +87,7 @@ export class Parallel {
   }
 
   // set shows these runs: those of one search, by default the newest, or all. unfiltered has the runs that the list's
-  // filter hides too, because the best trial holds the importances.
+  // filter hides too, because the importances are those of the whole search.
   set(all, unfiltered) {
     const searches = [...new Set(all.filter((r) => r.trial).sort((a, b) => (begun(a) < begun(b) ? 1 : -1)).map((r) => r.trial.search))];
     const search = offer(this.of, [...searches.map((s) => [s, s]), ['', 'all runs']], this.wantedSearch);
@@ -104,8 +104,7 @@ export class Parallel {
     if (last) this.axes.push(last);
     this.lines = rows.map((run) => ({ run, at: this.axes.map((a) => a.at(run)) }));
     this.search = search ? { runs, settings } : null;
-    this.importance.replaceChildren(...(search ? importance(unfiltered.filter((r) => r.trial?.search === search)) : []));
-    this.importance.hidden = !this.importance.firstChild;
+    this.importance.show(unfiltered.filter((r) => r.trial?.search === search));
     this.draw();
   }
 

@@ -77,8 +77,8 @@ func (r *Labeler) Update(recording func(job string) bool) {
 	r.trials = all
 }
 
-// importance returns the importances that `lockstep tune` prints for a search that has ended. They take seconds to
-// compute for a large search, so it reuses those that the run of the best job has already.
+// importance returns the importances that `lockstep tune` prints for a search that has ended. It reuses those that
+// the run of the best job has already, so that a restart does not compute them again for every search.
 func (r *Labeler) importance(h *cluster.Search, best string) []runs.Importance {
 	for _, run := range r.Runs.Read([]string{best}) {
 		if run.Trial != nil && run.Trial.Importance != nil {
