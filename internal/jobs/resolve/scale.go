@@ -246,7 +246,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 		if i := slices.Index(kept, "epochs"); i >= 0 && r.given.Has("steps") {
 			kept[i] = "steps"
 		}
-		d.Note(fmt.Sprintf("scale keeps your %s, so its choice of %s may differ; --adjust or %s lets it change all of them",
+		d.Note(fmt.Sprintf("scale keeps your %s, so its choice of %s and the planned number of machines may differ; --adjust or %s lets it change all of them",
 			strings.Join(kept, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}
 	d.Replace("scale.adjust", nil)
