@@ -45,7 +45,7 @@ type candidate struct {
 
 // fastest returns the plan with the lowest estimated time.
 func (p *planner) fastest() choice {
-	one, best := p.unchanged(1), p.unchanged(p.base.fewestMachines(p.scale))
+	one, best := p.unchanged(1), p.unchanged(p.requiredMachines())
 	forced := best.machines > 1
 	// A plan must also repay its machines, compared with leaving the job on one. That time does not depend on the link.
 	improves := func(c choice) bool {
@@ -53,7 +53,7 @@ func (p *planner) fastest() choice {
 	}
 
 	for _, n := range p.nestedCounts() {
-		if c := p.unchanged(n); n <= p.base.Spec.Workers.Max && p.isUneven(n) && improves(c) {
+		if c := p.unchanged(n); n <= p.base.Spec.Lanes && p.isUneven(n) && improves(c) {
 			best = c
 		}
 	}
@@ -75,6 +75,14 @@ func (p *planner) fastest() choice {
 	}
 	best.base, best.speedup, best.tunesWithMuon = p.base, one.seconds/best.seconds, by.tunesWithMuon()
 	return best
+}
+
+// requiredMachines returns the fewest machines that a plan may use.
+//
+// A plan changes the model, so it must not depend on workers.prefer or workers.max. Users change those fields to move a
+// job between clusters, and expect the same model. A warning reports if they contradict the plan.
+func (p *planner) requiredMachines() int {
+	return max(min(p.base.Spec.Workers.Min, p.scale.Machines), 1)
 }
 
 // candidates returns all variants of the job, with its own optimizer and with Muon, in ascending order of their bounds.
@@ -104,7 +112,7 @@ func (p *planner) candidates() (all []candidate) {
 // to change the job is a switch to Muon.
 func (p *planner) layouts() (all []variant) {
 	base := p.base.Spec
-	if p.switched && p.base.fewestMachines(p.scale) == 1 {
+	if p.switched && p.requiredMachines() == 1 {
 		all = append(all, variant{machines: 1, lanes: base.Lanes})
 	}
 
@@ -126,7 +134,7 @@ func (p *planner) layouts() (all []variant) {
 // nestedCounts returns the numbers of machines above one that a plan may use, in ascending order. They are all numbers up
 // to 32, and then 16 numbers for each doubling. The counts for a cluster include those for every smaller cluster.
 func (p *planner) nestedCounts() (counts []int) {
-	least, drops := p.base.fewestMachines(p.scale), p.speedDrops()
+	least, drops := p.requiredMachines(), p.speedDrops()
 	for n := max(least, 2); n <= p.scale.Machines; n++ {
 		if n == least || n == roundMachines(n) || slices.Contains(drops, n) {
 			counts = append(counts, n)

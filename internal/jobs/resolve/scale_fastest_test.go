@@ -117,9 +117,38 @@ func TestPlansUseAtLeastTheWorkersThatTheJobDemands(t *testing.T) {
 	t.Parallel()
 	root := scaleRoot(t)
 	const distant = "scale={machines: 4, cores: 1, network: 1Mbit, latency: 100ms}"
-	for set, want := range map[string]int{"seed=1": 1, "workers.min=4": 4, "workers.prefer=2": 2} {
+	for set, want := range map[string]int{"seed=1": 1, "workers.min=4": 4} {
 		if s := resolved(t, root, tunedLayers, "lanes=4", distant, set).Spec; s.Scale.Planned != want {
 			t.Errorf("%s: the plan is for %d machines, want %d", set, s.Scale.Planned, want)
+		}
+	}
+}
+
+// The manual promises that these fields do not change the model.
+func TestPlansDoNotDependOnWhereAJobPrefersToRun(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	for _, cluster := range []string{
+		"scale={machines: 4, cores: 1, network: 1Mbit, latency: 100ms}",
+		"scale={machines: 4, cores: 1, network: 100Gbit, latency: 0s, speeds: [0.01, 0.01, 0.005]}",
+	} {
+		want := planSummary(resolved(t, root, tunedLayers, "lanes=4", cluster))
+		for _, set := range []string{"workers.prefer=4", "workers.max=1", "workers.verify=1"} {
+			if got := planSummary(resolved(t, root, tunedLayers, "lanes=4", cluster, set)); got != want {
+				t.Errorf("%s with %s: got the plan %s, want %s", cluster, set, got, want)
+			}
+		}
+	}
+}
+
+func TestAPlanWarnsOfAPreferenceForMoreMachines(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	const distant = "scale={machines: 4, cores: 1, network: 1Mbit, latency: 100ms}"
+	for set, want := range map[string]bool{"workers.prefer=4": true, "workers={min: 4, prefer: 4}": false, "workers.verify=1": false} {
+		warnings := fmt.Sprint(resolved(t, root, tunedLayers, "lanes=4", distant, set).Warnings())
+		if got := strings.Contains(warnings, "is 4, but the plan is for 1 machine"); got != want {
+			t.Errorf("%s: the warnings are %s", set, warnings)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (p Scaling) Warnings() []dataset.Warning {
 	if p.choice == nil {
 		return nil
 	}
-	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings(), p.choice.extrapolationWarnings())
+	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.preferWarnings(p.job), p.choice.qualityWarnings(), p.choice.extrapolationWarnings())
 }
 
 // Note returns a line that describes how the job's settings were adapted to its cluster. It is empty if the job
@@ -198,6 +198,18 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 		return nil
 	}
 	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+}
+
+// preferWarnings reports that the job asks for more workers than its plan is for, which makes the plan's estimate untrue.
+func (c *choice) preferWarnings(j *Fitted) []dataset.Warning {
+	s := j.Spec
+	used := min(s.Workers.Prefer, s.Workers.Max, s.Scale.Machines)
+	if !s.Has("workers.prefer") || used <= c.machines {
+		return nil
+	}
+	return []dataset.Warning{{Field: "workers.prefer", Message: fmt.Sprintf(
+		"is %d, but the plan is for %s, so the job may take longer than estimated; remove it, or plan for %d with %s",
+		s.Workers.Prefer, machines(c.machines), used, remedy.Set("workers.min", used))}}
 }
 
 // batchLimit returns the part of a warning that explains why a larger batch cannot make up for a slow network.
