@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,21 +28,19 @@ type pool struct {
 	active  map[string]bool // the ids of the jobs whose workers count against their owner's quota
 	busy    map[string]int  // user -> the number of workers that count against the user's quota
 
-	commonLevel uint32 // the lowest feature level among the workers
+	commonLevel uint32 // the lowest feature level among the workers, or the highest possible one if there are none
 }
 
 // newPool returns a pool in which all workers are free. It takes ownership of the slice.
 func newPool(workers []Worker) pool {
 	p := pool{
 		alive: make(map[string]Worker, len(workers)), rank: make(map[string]int, len(workers)), owner: make(map[string]*Job, len(workers)),
-		owned: map[string][]int{}, active: map[string]bool{}, busy: map[string]int{},
+		owned: map[string][]int{}, active: map[string]bool{}, busy: map[string]int{}, commonLevel: math.MaxUint32,
 	}
 	p.ranked, p.machines = fastestFirst(workers)
 	for i, w := range p.ranked {
 		p.alive[w.ID], p.rank[w.ID] = w, i
-		if i == 0 || w.Level < p.commonLevel {
-			p.commonLevel = w.Level
-		}
+		p.commonLevel = min(p.commonLevel, w.Level)
 	}
 	return p
 }
