@@ -52,11 +52,17 @@ Column types, splits, the model and its training are then chosen from the data.
 // scale adds --machines and its related flags. They are shorthands for using --set on the job's scale field, which
 // describes the machines for which the job is planned.
 func scale(flags *pflag.FlagSet) {
+	cleared := false
 	set := func(field, value string) error {
 		all := flags.Lookup("set").Value
+		if err := all.Set("scale." + field + "=" + value); err != nil || cleared {
+			return err
+		}
+
 		// scale.planned holds the result of planning the job for its machines. Clear it, so that a job that already has
-		// a plan is planned again.
-		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null"))
+		// a plan is planned again. Do so only once, because `lockstep jobs` lists every override.
+		cleared = true
+		return all.Set("scale.planned=null")
 	}
 	add := func(name, field, usage string) {
 		flags.Func(name, usage, func(value string) error {
