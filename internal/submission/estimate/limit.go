@@ -22,8 +22,8 @@ const tolerable = 1.3
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	setting, advice = unplannedLimit(spec, c, machines, workers, link)
 	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
-		advice = fmt.Sprintf("the plan was made for --machines %d --network %s; change these to plan for another cluster, "+
-			"and add --adjust to let the plan change your own settings", s.Machines, bitrate.Rate(s.BitsPerSecond))
+		advice = fmt.Sprintf("the plan was made for --machines %d --network %s; change these to plan for another cluster. "+
+			"A plan changes your own settings only with --adjust", s.Machines, bitrate.Rate(s.BitsPerSecond))
 	}
 	return setting, advice
 }
