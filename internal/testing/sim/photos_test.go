@@ -240,6 +240,15 @@ func TestKeptPhotos(t *testing.T) {
 			s.loseWorkers()
 			s.addWorkers(1)
 			s.trainsTo(id, want)
+
+			var log strings.Builder
+			s.check(s.client.Logs(s.t.Context(), id, false, func(e *pb.Event) error {
+				fmt.Fprintln(&log, e.GetMessage())
+				return nil
+			}))
+			if strings.Count(log.String(), "decode images again") != 1 {
+				t.Errorf("the job's log should explain the wait once:\n%s", &log)
+			}
 		})
 	})
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io/fs"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/shardcache"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -93,12 +95,22 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 		}
 		return m.sources(firstPeers, lanes...)
 	}
+
+	// Decoding lost shards again can take minutes, in which the job makes no progress. Explain that in the job's log.
+	var explained sync.Once
+	remake := func(ctx context.Context, name string) error {
+		explained.Do(func() {
+			d.conf.Outbox.Note(session.Note(a.JobId, "waits for a coordinator to decode images again, because no worker could send their shards"))
+		})
+		return d.coordinators.remake(ctx, a.JobId, name)
+	}
+
 	return &Shards{shardcache.New(ctx, shardcache.Config{
 		List: a.Shards, Store: d.shards, From: from, Online: d.conf.Cluster.Online, Rebuild: rebuild,
 		Dial: func(k blobstore.KeptShard) []blobstore.Source {
 			return m.dial([]*pb.Member{{WorkerId: k.Worker, Address: k.Address}})
 		},
-		Remake: func(ctx context.Context, name string) error { return d.coordinators.remake(ctx, a.JobId, name) },
+		Remake: remake,
 		Local:  []datacache.Dir{datacache.Dir(d.conf.DataCache), datacache.Dir(d.path("cache"))},
 		Warn: func(advice string) {
 			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
