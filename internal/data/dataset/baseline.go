@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -41,7 +42,15 @@ func (b *Baseline) String() string {
 	if b.Target != "" {
 		answer += " for " + b.Target
 	}
-	return fmt.Sprintf("to beat: always predicting %s has %s %.6g on the %s data", answer, b.Metric, b.Value, b.Data)
+	return fmt.Sprintf("to beat: always predicting %s has %s %s on the %s data", answer, b.Metric, sixDigits(b.Value), b.Data)
+}
+
+// sixDigits formats a number with six significant digits, but writes millions in full, as the model's results are.
+func sixDigits(v float64) string {
+	if math.Abs(v) >= 1e5 {
+		return number.Text(v)
+	}
+	return fmt.Sprintf("%.6g", v)
 }
 
 // baselineOf computes the Baseline of a dataset. It is measured on the last split that exists, in the order training,
@@ -104,7 +113,7 @@ func columnBaselines(s *Summary) (all []*Baseline) {
 			continue
 		}
 		if train.Mean != nil && test.Mean != nil {
-			b.Metric, b.Answer = "rmse", fmt.Sprintf("%.6g", *train.Mean)
+			b.Metric, b.Answer = "rmse", sixDigits(*train.Mean)
 			// The mean squared error of a constant prediction is the variance plus the squared bias.
 			b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
 		}
