@@ -27,6 +27,15 @@ func DidYouMean(word string, known []string) string {
 	return ""
 }
 
+// DidYouMeanThen is like [DidYouMean], for a message that goes on with a clause. The clause must begin with an
+// ASCII letter. It follows a suggestion as a new sentence, and otherwise follows a semicolon.
+func DidYouMeanThen(word string, known []string, clause string) string {
+	if question := DidYouMean(word, known); question != "" {
+		return question + " " + strings.ToUpper(clause[:1]) + clause[1:]
+	}
+	return "; " + clause
+}
+
 // Word returns the known word that is closest to the given word, or "" if none is close. In a tie, the first word wins.
 func Word(word string, known []string) string {
 	word = fold(word)

@@ -15,6 +15,14 @@ func TestWord(t *testing.T) {
 	}
 }
 
+func TestDidYouMeanThen(t *testing.T) {
+	for word, want := range map[string]string{"modle": `; did you mean "model"? Correct it`, "zzz": "; correct it"} {
+		if got := DidYouMeanThen(word, []string{"model"}, "correct it"); got != want {
+			t.Errorf("%s: got %q, want %q", word, got, want)
+		}
+	}
+}
+
 func TestDidYouMean(t *testing.T) {
 	if got := DidYouMean("modle", []string{"model"}); got != `; did you mean "model"?` {
 		t.Errorf("got %q", got)

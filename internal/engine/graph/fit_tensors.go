@@ -39,7 +39,7 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 		case s.Int("lora_rank") > 0:
 			s.Fail(field, "cannot be combined with lora_rank, whose tensors have the name of their layer; use name instead")
 		case !slices.Contains(own, key):
-			s.Fail(field, "the layer has no tensor %q%s; it has %s", key, suggest.DidYouMean(key, own), cmp.Or(strings.Join(own, ", "), "none"))
+			s.Fail(field, "the layer has no tensor %q%s", key, suggest.DidYouMeanThen(key, own, "it has "+cmp.Or(strings.Join(own, ", "), "none")))
 		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }):
 			s.Fail(field, "is %q; expected a name of printable characters", name)
 		}

@@ -131,7 +131,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 		site := &augmentSite{in: features[0].Value, targets: in.AllTargets(), path: n.Path}
 		i := slices.Index(names, n.Kind)
 		if i < 0 {
-			site.fail("", "there is no augmentation %q%s; expected one of %s", n.Kind, suggest.DidYouMean(n.Kind, names), strings.Join(names, ", "))
+			site.fail("", "there is no augmentation %q%s", n.Kind, suggest.DidYouMeanThen(n.Kind, names, "expected one of "+strings.Join(names, ", ")))
 			errs = append(errs, site.errs...)
 			continue
 		}

@@ -145,7 +145,7 @@ func (r *Row) Find(names []string) ([]int, error) {
 	for i, name := range names {
 		at[i] = findColumn(r.Names, name)
 		if at[i] < 0 {
-			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))
+			return nil, r.Source.Errorf("has no column %q to keep%s", name, r.ColumnsHint(name))
 		}
 	}
 	return at, nil
@@ -172,8 +172,7 @@ func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	for i, name := range names {
 		at[i] = slices.Index(r.Names, name)
 		if at[i] < 0 {
-			return nil, &datafile.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
-				r.Source.Name, name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))}
+			return nil, &datafile.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s", r.Source.Name, name, r.ColumnsHint(name))}
 		}
 	}
 	return at, nil
@@ -227,4 +226,10 @@ func (r *Row) NoRecord() string {
 		return ""
 	}
 	return "holds units"
+}
+
+// ColumnsHint returns the ending for a message about an unknown column. It suggests the closest name, and lists the
+// table's columns.
+func (r *Row) ColumnsHint(name string) string {
+	return suggest.DidYouMeanThen(name, r.Names, "its columns are "+wording.ClipList(r.Names))
 }

@@ -280,8 +280,8 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 		col.Accumulator.AddCategory(r.Index)
 	case missing:
 	case c.Opts.Unknown == "error":
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %s %q is not in the training set%s; correct it, or use %s",
-			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories), remedy.Set("data.unknown", "zero"))
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %s %q is not in the training set%s",
+			col.Name, col.Type, wording.Clip(field), suggest.DidYouMeanThen(field, col.Categories, "correct it, or use "+remedy.Set("data.unknown", "zero")))
 	default:
 		col.Unknown++
 		c.warnRow(col, "%s %q is not in the training set, so %s", col.Type, wording.Clip(field), c.Opts.describeUnknown())
@@ -378,8 +378,8 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class -1 is not in the training set; if it means no label, use %s", col.Name, remedy.Set("data.skip_unlabeled", true))
 	}
 	if r.Invalid {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
-			col.Name, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s",
+			col.Name, wording.Clip(field), suggest.DidYouMeanThen(field, col.Categories, "correct it, or add records of it there"))
 	}
 	col.Accumulator.AddCategory(r.Index)
 	return nil

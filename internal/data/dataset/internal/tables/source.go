@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
-	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -81,11 +80,11 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 		}
 		reported[name] = true
 
-		e := &core.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s", cmp.Or(rows.FileName(), s.Files.Path), name, suggest.DidYouMean(name, rows.Names))}
-		if len(errs) == 0 {
-			e.Msg += "; its columns are " + wording.ClipList(rows.Names) + headerRemedy(rows, name)
+		hint := suggest.DidYouMean(name, rows.Names)
+		if len(errs) == 0 { // List the columns only once.
+			hint = rows.ColumnsHint(name) + headerRemedy(rows, name)
 		}
-		errs = append(errs, e)
+		errs = append(errs, &core.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s", cmp.Or(rows.FileName(), s.Files.Path), name, hint)})
 	}
 	for _, name := range TargetNames(o) {
 		unknown("data.target", name)
