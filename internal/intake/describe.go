@@ -97,8 +97,27 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 	if err := u.FindSplits(ctx, u.local(u.Path)); err != nil {
 		return err
 	}
+	if u.IsImages() && !u.Contents.Images && !u.NamesModel() {
+		if err := u.retryAsTables(ctx); err != nil {
+			return err
+		}
+	}
 	u.DropReplacedSplits(u.local)
 	return nil
+}
+
+// retryAsTables looks for tables with unknown extensions, such as iris.data, in a folder that has no classes of images.
+// Such files count as tables only if the command names a target, but a user of the web UI picks the target afterwards,
+// from the columns that the description lists.
+func (u *uploaded) retryAsTables(ctx context.Context) error {
+	withTarget := u.Command
+	withTarget.Target, withTarget.Contents = "any", new(inventory.Contents)
+	err := withTarget.FindSplits(ctx, u.local(u.Path))
+	if !withTarget.Contents.Tables {
+		return nil
+	}
+	u.Contents = withTarget.Contents
+	return err
 }
 
 // describe fills in the response with the splits, the table's columns and the generated job file.
@@ -120,6 +139,10 @@ func (u *uploaded) describe(ctx context.Context, found *pb.DescribeUploadRespons
 		found.Splits = append(found.Splits, split)
 		if split.Records, err = u.count(ctx, name, needsTarget); err != nil {
 			return err
+		}
+		if name == inventory.Train && split.Records == 0 && u.IsImages() && !u.Contents.Images {
+			return fmt.Errorf("%s has no data to train on; choose a table such as a CSV file, or a folder with a subfolder of images or texts for each class",
+				inventory.Subject(u.Path))
 		}
 	}
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	spelling "github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -32,6 +33,7 @@ func TestDescribe(t *testing.T) {
 		{files{"d/train_1.csv": table, "d/train_2.csv": table, "d/test.csv": table, "d/other.csv": table}, "",
 			`y of ["a" "y"], train d/train_[0-9]*.csv 4, test d/test.csv 2`, "left out other.csv"},
 		{files{"train.csv": table, "test.csv": "a\n1\n"}, "", `y of ["a" "y"], train train.csv 2`, "test.csv is left out"},
+		{files{"uci/iris.data": table}, "", `y of ["a" "y"], train uci 2`, ""},
 		{files{"p/train/cat/1.ppm": image, "p/train/dog/1.ppm": image, "p/train/dog/notes.md": "no", "p/val/cat/1.ppm": image}, "",
 			` of [], train p/train 2, validation p/val 1`, ""},
 		{files{"m/ham/1.txt": "a", "m/ham/2.txt": "b", "m/spam/1.txt": "c", "m/spam/2.txt": "d"}, "", ` of [], train m 4`, ""},
@@ -81,6 +83,36 @@ func TestDescribeRefusesMistakes(t *testing.T) {
 	} {
 		if _, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: parent + "/tree"}, Describe: r}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %q", r, err, want)
+		}
+	}
+}
+
+// The web UI has no flags, so what it shows about an unclear folder must not advise any.
+func TestDescribeAdvisesWithoutFlags(t *testing.T) {
+	for names, want := range map[string]string{
+		"a_train.csv a_test.csv b_train.csv b_test.csv":                 "the folder: has several training splits: a_train.csv, b_train.csv; use only one of them",
+		"train_fold1.csv train_fold2.csv test_fold1.csv test_fold2.csv": "has the folds",
+		"train_jan.csv train_feb.csv test.csv":                          "trained on together",
+		"xtrain.csv xtest.csv":                                          "may be meant to be held out",
+		"d/adult.data d/adult.test":                                     "rename the two files",
+		"d/train/good/1.png d/test/good/1.png d/test/crack/1.png":       "no training split with a subfolder",
+		"d/report.pdf": "d has no data to train on",
+	} {
+		tree, content := t.TempDir(), fstest.MapFS{}
+		for name := range strings.FieldsSeq(names) {
+			content[name] = &fstest.MapFile{Data: []byte("a,y\n1,2\n3,4\n")}
+		}
+		if err := os.CopyFS(tree, content); err != nil {
+			t.Fatal(err)
+		}
+
+		found, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: tree}, Describe: &pb.DescribeUploadRequest{}})
+		shown := spelling.JobFile.Spell(fmt.Sprintln(err) + strings.Join(found.GetNotes(), "\n"))
+		if !strings.Contains(shown, want) {
+			t.Errorf("%s: got %q, want %q", names, shown, want)
+		}
+		if strings.Contains(shown, "--") {
+			t.Errorf("%s: %q advises a flag", names, shown)
 		}
 	}
 }

@@ -57,6 +57,14 @@ func SpellAdjust(message, advice string) string {
 	return adjustHint.ReplaceAllLiteralString(message, advice)
 }
 
+const onCommandLine = ". On the command line, "
+
+var commandLineAdvice = regexp.MustCompile(regexp.QuoteMeta(onCommandLine) + `.*`)
+
+// OnCommandLine returns a sentence of advice that only works with command-line flags. It must end the message, and
+// follow advice that works everywhere, because [Way.Spell] removes it for users who have no flags.
+func OnCommandLine(advice string) string { return onCommandLine + advice }
+
 // Way is the way in which the user specified a job. It determines the syntax in which settings are recommended.
 type Way int
 
@@ -75,11 +83,15 @@ var (
 )
 
 // Spell rewrites the --set flags that [Set] has put into a message, using the syntax in which the user specified the
-// job.
+// job. It removes the advice of [OnCommandLine] if the user has no flags.
 func (w Way) Spell(message string) string {
 	if w == Flag {
 		return message
 	}
+	if w != Cmd {
+		message = commandLineAdvice.ReplaceAllLiteralString(message, "")
+	}
+
 	return setting.ReplaceAllStringFunc(message, func(flag string) string {
 		override := strings.TrimPrefix(strings.Trim(flag, "`"), "--set ")
 		if override[0] == '\'' {

@@ -100,6 +100,16 @@ func TestOtherTextStays(t *testing.T) {
 	}
 }
 
+func TestAdviceForTheCommandLine(t *testing.T) {
+	const plain = "use one file\nthe next message"
+	message := "use one file" + remedy.OnCommandLine("name the other with --test") + "\nthe next message"
+	for way, want := range map[remedy.Way]string{remedy.Flag: message, remedy.Cmd: message, remedy.JobFile: plain, remedy.Go: plain} {
+		if got := way.Spell(message); got != want {
+			t.Errorf("way %d: got %q, want %q", way, got, want)
+		}
+	}
+}
+
 func FuzzSettings(f *testing.F) {
 	for _, name := range awkwardNames() {
 		f.Add(name)

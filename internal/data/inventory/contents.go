@@ -74,7 +74,7 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	default:
 		c.Layout = f.tableSplits(h)
 		if len(c.placeholders) > 0 {
-			c.Err = fmt.Errorf("has %s, whose labels are placeholders; move it away, or name the training files instead of the folder", c.placeholders[0])
+			c.Err = fmt.Errorf("has %s, whose labels are placeholders; move it away, or use the training files instead of the folder", c.placeholders[0])
 		} else if h.Language {
 			c.Err = c.nameFormats(f.tables)
 			c.Unused = append(c.Unused, withShardsJoined(filter(f.documents, func(name string) bool { return !c.reads(name) }))...)
@@ -157,7 +157,8 @@ func heldOutByExtension(files []string) string {
 		extension := path.Ext(name)
 		train := strings.TrimSuffix(name, extension) + ".data"
 		if isHeldOut(extension) && slices.Contains(files, train) {
-			return "has " + name + " beside " + train + "; name " + train + " instead of the folder, and the held-out file with --test"
+			return "has " + name + " beside " + train + "; rename the two files to train.csv and test.csv" +
+				remedy.OnCommandLine("you can also name "+train+" instead of the folder, and the held-out file with --test")
 		}
 	}
 	return ""
@@ -184,6 +185,15 @@ func (l *Layout) nameFormats(files []string) error {
 	return nil
 }
 
+// Subject returns what a message calls the folder. The path "." would read as punctuation, and means nothing to a user
+// who has chosen several files in the web UI.
+func Subject(folder string) string {
+	if folder == "." {
+		return "the folder"
+	}
+	return folder
+}
+
 // Within joins a folder and a relative name into a slash-separated path.
 func Within(folder, name string) string { return path.Join(filepath.ToSlash(folder), name) }
 
@@ -207,7 +217,7 @@ func (c *Contents) Ambiguity(folder string) string {
 	if c.doubt == "" {
 		return ""
 	}
-	return "warning: " + folder + " is read as a whole, because it " + c.doubt
+	return "warning: " + Subject(folder) + " is read as a whole, because it " + c.doubt
 }
 
 // Summary returns a message that lists which data are used for which split, or "" if there is nothing to list.
@@ -247,14 +257,14 @@ func (c *Contents) Warnings(folder string) (all []finding.Finding) {
 		all = append(all, finding.Finding{Kind: finding.LeftOut, Problem: Within(folder, name) + " is left out, because it has " + lack, Remedy: "`lockstep predict` can label it afterwards"})
 	}
 	if len(c.Unused) > 0 {
-		all = append(all, finding.Finding{Kind: finding.LeftOut, Problem: folder + ": left out " + suggest.Shortened(c.Unused) + "; only its splits are read"})
+		all = append(all, finding.Finding{Kind: finding.LeftOut, Problem: Subject(folder) + ": left out " + suggest.Shortened(c.Unused) + "; only its splits are read"})
 	}
 	if c.Doubtful != "" {
 		all = append(all, finding.Finding{Kind: finding.Ambiguous, Place: finding.At("data.train"), Problem: Within(folder, c.Doubtful) + " counts as one class",
 			Remedy: "if its subfolders are the classes, add " + remedy.Set("data.train.under", c.Doubtful)})
 	}
 	for _, note := range c.notes {
-		note.Problem = folder + ": " + note.Problem
+		note.Problem = Subject(folder) + ": " + note.Problem
 		all = append(all, note)
 	}
 	return all

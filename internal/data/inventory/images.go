@@ -76,8 +76,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		// train_station and test_tube may be classes, and only cause a warning.
 		related, _ := belongingTo(groups[Train], heldOut, path.Base, false)
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
-			"sort the images into train/CLASS, or train on a table of their names and labels, with --target. If these folders are the classes, use %s",
-			strings.Join(top.classes(), ", "), remedy.Set("data.train.under", cmp.Or(top.path, "."))))
+			"sort the images into train/CLASS, or train on a table of their names and labels. If these folders are the classes, use %s%s",
+			strings.Join(top.classes(), ", "), remedy.Set("data.train.under", cmp.Or(top.path, ".")), remedy.OnCommandLine("name a table's column of labels with --target")))
 	}
 
 	// The top level has no splits. Reject the folder if most subfolders have splits of their own, because treating

@@ -138,7 +138,7 @@ func TestSplitsOfFolders(t *testing.T) {
 		{"a/train.csv a/test.csv b/train.csv b/test.csv", "", table, "||", "refused: has configurations with their own splits: a, b"},
 		{"a/train.jsonl a/test.jsonl b/train.jsonl b/test.jsonl", "", language, "||", "refused: has configurations with their own splits: a, b"},
 		{"a_train.csv a_test.csv b_train.csv b_test.csv", "", table, "||", "refused: has several training splits"},
-		{"w.data w.names w.test", "", table, "||", "refused: has w.test beside w.data; name w.data"},
+		{"w.data w.names w.test", "", table, "||", "refused: has w.test beside w.data; rename the two files"},
 		{"w.train w.test", "", table, "w.train||w.test", ""},
 		{"w.data w.latest", "", table, "||", ""},
 		{"w.data blood.test", "", table, "||", "include blood.test"},

@@ -13,9 +13,9 @@
 package inventory
 
 import (
-	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 )
@@ -49,13 +49,13 @@ type Layout struct {
 	placeholders []string
 }
 
-func (l *Layout) note(problem, remedy string) {
-	l.notes = append(l.notes, finding.Finding{Kind: finding.Ambiguous, Place: finding.At("data.train"), Problem: problem, Remedy: remedy})
+func (l *Layout) note(problem, advice string) {
+	l.notes = append(l.notes, finding.Finding{Kind: finding.Ambiguous, Place: finding.At("data.train"), Problem: problem, Remedy: advice})
 }
 
 func (l *Layout) suspect(names []string) {
 	l.note("the training data include "+suggest.Shortened(names)+", which may be meant to be held out",
-		"if so, move that out of the folder, and name it with --test")
+		"if so, move that out of the folder"+remedy.OnCommandLine("you can then name it with --test"))
 }
 
 // unclear returns the Layout of a folder whose training data cannot be identified. The reason becomes an error if the
@@ -68,9 +68,14 @@ func unclear(hasHeldOut bool, reason string) Layout {
 }
 
 func severalConfigurations(subfolders []string) Layout {
-	return Layout{Ambiguous: "has configurations with their own splits: " + suggest.Shortened(subfolders) + "; name one of these subfolders instead"}
+	return Layout{Ambiguous: "has configurations with their own splits: " + suggest.Shortened(subfolders) + "; use one of these subfolders instead"}
 }
 
 func severalTrains(names []string) Layout {
-	return Layout{Ambiguous: fmt.Sprintf("has several training splits: %s; name one of them instead of the folder, and the test data with --test", strings.Join(names, ", "))}
+	return Layout{Ambiguous: "has several training splits: " + strings.Join(names, ", ") + "; " + useOnlyOne()}
+}
+
+// useOnlyOne returns the advice for a folder that has several candidates for the training data.
+func useOnlyOne() string {
+	return "use only one of them, with its test data" + remedy.OnCommandLine("name it instead of the folder, and the test data with --test")
 }

@@ -58,7 +58,7 @@ func (f *Folder) besideTable(ctx context.Context, folder string) string {
 	}
 
 	tables := filter(files, func(name string) bool { return extension(name) == extension(table) && !slices.Contains(others, name) })
-	return "has " + suggest.Shortened(others) + " beside the table " + table + "; to leave out other tables, notes and scripts, name the table instead of the folder: " +
+	return "has " + suggest.Shortened(others) + " beside the table " + table + "; to leave out other tables, notes and scripts, use the table instead of the folder: " +
 		remedy.ShellPath(Within(folder, cmp.Or(patternOf(tables, files), table)))
 }
 

@@ -135,10 +135,10 @@ func byNames(dir string, files []string) Layout {
 	// declared splits.
 	l := assign(joined, stemOf, len(subfolders) == 0 && !slices.ContainsFunc(files, lacksShardCount))
 	if train := l.Splits[Train]; len(joined) < len(names) && train != "" {
-		l.note(suggest.Shortened(withShardsJoined(matching(train, files)))+" are trained on together", "if they are versions of the same data, name one instead of the folder, and the test data with --test")
+		l.note(suggest.Shortened(withShardsJoined(matching(train, files)))+" are trained on together", "if they are versions of the same data, "+useOnlyOne())
 	}
 	if train := l.Splits[Train]; len(l.Splits) > 1 && strings.Contains(train, anyShard) && slices.Contains(strings.Fields(subjectOf(stemOf(train))), "fold") {
-		return Layout{Ambiguous: "has the folds " + train + "; name one of them instead of the folder, and its test data with --test"}
+		return Layout{Ambiguous: "has the folds " + train + "; " + useOnlyOne()}
 	}
 
 	// Make sure that each split's shard pattern matches no other file.
@@ -245,7 +245,7 @@ func besideTrain(train string, others []string, stem func(string) string) Layout
 	if len(others) == 0 {
 		return Layout{}
 	}
-	return Layout{doubt: "has " + suggest.Shortened(others) + " beside " + train + "; if only " + train + " is for training, name it instead of the folder"}
+	return Layout{doubt: "has " + suggest.Shortened(others) + " beside " + train + "; if only " + train + " is for training, use it instead of the folder"}
 }
 
 // belongingTo returns those validation and test file names that appear to belong to the same dataset as one of the

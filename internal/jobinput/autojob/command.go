@@ -84,7 +84,7 @@ func (c *Command) FindSplits(ctx context.Context, local string) error {
 		Texts:      top.HasTextClasses() && c.classifiesTexts(),
 	})
 	if err := c.Contents.Err; err != nil {
-		return fmt.Errorf("%s: %w", c.Path, err)
+		return fmt.Errorf("%s: %w", inventory.Subject(c.Path), err)
 	}
 	return nil
 }
