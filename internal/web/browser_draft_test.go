@@ -240,6 +240,12 @@ func TestBrowserKeepsATypedJob(t *testing.T) {
 	b.shows(".source", "Uses the data of old")
 	b.clickButton("Restore it")
 	b.trains(typed, "a.csv", nil)
+
+	// A job that gave way to a proposal for other data also comes back with its own data.
+	b.chooseTable("b.csv", "u,v")
+	b.shows(".source", "b.csv (3 B)")
+	b.clickButton("Restore it")
+	b.trains(typed, "a.csv", nil)
 }
 
 func TestBrowserShowsTheOutcomeInView(t *testing.T) {

@@ -136,6 +136,25 @@ func TestBrowserShowsTheEndsOfLongNames(t *testing.T) {
 	})`)
 }
 
+func TestBrowserKeepsNamesAndResultsInViewOnAPhone(t *testing.T) {
+	b := open(t, Config{Runs: mixedRuns(t)})
+	b.check(b.Emulate(360, 640, false))
+
+	// The runs are ranked by different results, so each cell names its own.
+	b.wait(`document.querySelector('td.number small') && document.querySelector('td.number').getBoundingClientRect().right <= innerWidth`)
+	b.wait(`document.querySelector('td.name').parentElement.offsetHeight === 30`)
+
+	b.run(`document.querySelector('[title="All columns"]').click()`)
+	b.wait(`(document.querySelector('.runs .scroll').scrollLeft = 400) && document.querySelector('.runs .scroll').scrollLeft === 400`)
+	b.wait(`document.querySelector('td.name').getBoundingClientRect().left === 0`)
+}
+
+func TestBrowserComparesTrialsUnderTheirNames(t *testing.T) {
+	b := open(t, Config{Runs: mixedRuns(t)})
+	b.run(`location.hash = '#/?view=compare&run=flag&run=t2'`)
+	b.wait(texts(".compare thead a", "flag|Trial 2"))
+}
+
 func TestBrowserPlotsTheBaselineAndFiltersTheTrials(t *testing.T) {
 	b := open(t, Config{Runs: mixedRuns(t)})
 	b.run(`location.hash = '#/?view=search'`)

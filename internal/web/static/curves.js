@@ -84,7 +84,8 @@ export class CurvesPage {
     if (this.view === 'Search') return;
     const ids = [...chosen.slots.keys()].filter((id) => this.runs.known.has(id));
     const trials = ids.map((id) => this.runs.known.get(id).trial);
-    const labels = trials.every((t) => t && t.search === trials[0].search) ? trials.map(trialName) : ids;
+    const oneSearch = new Set(trials.filter(Boolean).map((t) => t.search)).size === 1;
+    const labels = trials.map((t, i) => (!t ? ids[i] : oneSearch ? trialName(t) : `${trialName(t)} of ${t.search}`)); // as in the list
     const found = await Promise.allSettled(ids.map((id) => this.runs.detail(id)));
     const shown = found.flatMap((f, i) => (f.status === 'fulfilled' && chosen.has(ids[i]) ? [{ run: f.value, color: chosen.color(ids[i]), label: labels[i] }] : []));
     if (this.view === 'Compare') this.compare.show(shown, this.runs.all.length);

@@ -54,6 +54,7 @@ export function short(v) {
 
 // bytes formats a size as 1.5 GiB.
 export function bytes(v) {
+  if (v < 1024) return `${Math.round(v)} B`;
   const [power, unit] = v >= 2 ** 40 ? [40, 'TiB'] : v >= 2 ** 30 ? [30, 'GiB'] : v >= 2 ** 20 ? [20, 'MiB'] : [10, 'KiB'];
   return `${Number((v / 2 ** power).toPrecision(3))} ${unit}`;
 }

@@ -79,12 +79,16 @@ export class Draft {
   choose(files) {
     const names = [...new Set([...files.keys()].map(topOf))];
     const again = String(names) === String(this.data.names) && !namesDataset(this.text);
+    const before = this.data;
     this.change({ data: { files, names, count: files.size, size: sizeOf(files.values()) }, proposal: null });
     if (this.author !== 'page') {
       if (again || this.mentionsFiles()) return;
       this.target = dataSection(this.text).match(/\btarget:\s*["']?([^[,}\n"'#]+)/)?.[1].trim() ?? this.target; // the user may have typed it
     }
+
+    const written = this.author === 'user' && this.text;
     this.replace('', 'page');
+    if (written && (before.names || before.job)) this.earlier.data = before; // the restored job must find its files
   }
 
   clear() { this.change({ data: {}, proposal: null }); }
