@@ -51,7 +51,8 @@ func TestValidateComparesAPlanForFineTuning(t *testing.T) {
 	model := hubtest.Folder(t, "bert")
 	t.Chdir(t.TempDir())
 	write(t, "texts.csv", hubtest.Texts(4000))
-	out := typedLine(t, "validate texts.csv --target category --set data.columns.text=text --machines 4 --set scale.cores=1 --model "+model)
+	// The model is tiny, so it gains from further machines only with a large batch.
+	out := typedLine(t, "validate texts.csv --target category --set data.columns.text=text --set global_batch=1024 --machines 4 --set scale.cores=1 --model "+model)
 	if !strings.Contains(out, "without plan  this one") {
 		t.Errorf("the job without a plan is missing:\n%s", out)
 	}
