@@ -67,8 +67,15 @@ func TestCallAttachesToItsJobOfAnEarlierVersion(t *testing.T) {
 		return answer.GetJobId()
 	}
 
+	// Version 0.12 holds out other records by default, which gives a different model.
+	const sameSplit = "data.splitter=2"
 	first := submit("version=0.8")
-	if changed, repeated := submit("seed=1"), submit(); changed == first || repeated != first {
-		t.Errorf("after %s, another call got %s, and the same call %s", first, changed, repeated)
+	for _, overrides := range [][]string{{sameSplit, "seed=1"}, nil} {
+		if submit(overrides...) == first {
+			t.Errorf("a call with the overrides %q got the job %s, which trains a different model", overrides, first)
+		}
+	}
+	if repeated := submit(sameSplit); repeated != first {
+		t.Errorf("the call with the same settings got %s, want %s", repeated, first)
 	}
 }
