@@ -267,7 +267,7 @@ func TestBrowserShowsOnlyTheCurrentReason(t *testing.T) {
 		}
 		b.check(r.Update(j, nil))
 		b.run(`location.hash = '#/cluster'`)
-		b.wait(`document.querySelector('.reason').textContent === '` + c.row + `'`)
+		b.wait(`document.querySelector('tr:has(progress) td:nth-child(3)').textContent === '` + c.row + `'`)
 		b.run(`location.hash = '#/run/a'`)
 		b.wait(`document.querySelector('.title').textContent === '` + c.title + `'`)
 	}
