@@ -24,7 +24,7 @@ func TestRollingUpgradeServesBothClients(t *testing.T) {
 
 	t.Run("new client, old cluster", func(t *testing.T) {
 		out, err := newClient.command(t, "submit "+oneLineJob, at).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "version=0.11") {
+		if err == nil || !strings.Contains(string(out), `version="0.11"`) {
 			t.Errorf("a job with the new defaults is not refused with the remedy: %v\n%s", err, out)
 		}
 		earlyClient.submitJobs(t, at)
