@@ -22,7 +22,6 @@ func (u unreachable) connect(context.Context, *pb.Assignment, int) (ring, func()
 }
 
 type closingBatches struct {
-	batches
 	events *[]string
 }
 
