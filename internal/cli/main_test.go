@@ -51,7 +51,7 @@ func TestUsageErrors(t *testing.T) {
 		{"submit a.csv --global-batch=8", "--set global_batch=VALUE"},
 		{"submit a.csv --learning-rate 1", "did you mean --lr?"},
 		{"train a.csv --batch_size 8", "did you mean --batch-size?"},
-		{"train a.csv --lr abc", `"--lr" flag: expected a number`},
+		{"train a.csv --lr abc", `"--lr" flag: must be a number`},
 		{"validate " + bad + " --set learning_rate=0.1", "--set lr=0.1"},
 		{"logs", "name a job"},
 		{"runs export --mlflow a --tensorboard b", "cannot be combined"},

@@ -171,13 +171,6 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 // Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
 // gave an unknown flag that has the name of a job field, the hint suggests --set instead.
 func Usage(cmd *cobra.Command, err error) error {
-	if bad, ok := errors.AsType[*strconv.NumError](err); ok && errors.Is(bad, strconv.ErrSyntax) {
-		expected := map[string]string{"ParseFloat": "expected a number", "ParseInt": "expected a whole number"}[bad.Func]
-		if expected != "" {
-			err = errors.New(strings.Replace(err.Error(), bad.Error(), expected, 1))
-		}
-	}
-
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AutoJob(new(jobfile.File), oneLine)
