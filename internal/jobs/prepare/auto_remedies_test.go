@@ -57,7 +57,7 @@ func TestOneColumnWithSpacesIsNotTakenForSeveral(t *testing.T) {
 		"the home address\n": "%d%d Main%d Street\n",
 		"review\n":           "Got %d.  Sent %d of %d back.\n",
 	} {
-		if _, err := autoJob(t, linesRoot(t, header, format)); !strings.Contains(fmt.Sprint(err), "its columns are "+strings.TrimSpace(header)) {
+		if _, err := autoJob(t, linesRoot(t, header, format)); !strings.Contains(fmt.Sprint(err), " columns are "+strings.TrimSpace(header)) {
 			t.Errorf("%q: %v, want its one column", header, err)
 		}
 	}
