@@ -185,7 +185,8 @@ func TestSecondSubmissionReadsNoTable(t *testing.T) {
 		{"shards that the store shares with the cache", func() { flip(t, store+"/prepared/*.shard", middle) }},
 		{"an upload that must be parsed again", func() {
 			flip(t, store+"/sent/files/*", digit)
-			noError(t, os.RemoveAll(store+"/prepared"))
+			// The leader may still be examining the last model and adding files, so deleting the folder could fail.
+			noError(t, os.Rename(store+"/prepared", filepath.Join(c.dir, "removed")))
 		}},
 		{"shards that only the cache has", func() {
 			submit()
