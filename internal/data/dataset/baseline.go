@@ -166,7 +166,7 @@ func isIndicator(c PartColumn) bool {
 		return false
 	}
 	mean, deviation := *c.Mean, *c.Deviation
-	return mean*(1-mean)-deviation*deviation < 1e-9
+	return float64(mean*(1-mean))-float64(deviation*deviation) < 1e-9
 }
 
 // labelBaseline finds the constant set of labels with the best micro F1 on the training records. It returns that set

@@ -53,7 +53,7 @@ func (r *Run) estimate(eta *ETA, now time.Time, j *pb.Job) {
 	}
 
 	perEpoch := float64(j.GetStepsPerEpoch())
-	step := float64(j.GetCursor().GetEpoch())*perEpoch + float64(j.GetCursor().GetStep()) + j.GetStepFraction()
+	step := float64(float64(j.GetCursor().GetEpoch())*perEpoch) + float64(j.GetCursor().GetStep()) + j.GetStepFraction()
 	end := float64(j.GetEpochs()) * perEpoch
 	if n := len(j.History); n > 0 && j.History[n-1].RefitSteps > 0 {
 		end = float64(j.History[n-1].GlobalStep + j.History[n-1].RefitSteps)

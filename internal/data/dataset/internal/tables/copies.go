@@ -42,14 +42,14 @@ func HasCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (bool
 		return nil
 	})
 
-	distinct := rows * distinctFraction(&ofInputs)
+	distinct := float64(rows * distinctFraction(&ofInputs))
 	repeats := rows - distinct
 	if err != nil || repeats < minCopies*rows || distinct < partition.FewDistinct {
 		return false, err
 	}
 
 	margin := float64(marginIfEqualTargets)
-	equalTargets := rows-rows*distinctFraction(&ofRows) >= 0.95*repeats
+	equalTargets := rows-float64(rows*distinctFraction(&ofRows)) >= 0.95*repeats
 	if !equalTargets {
 		margin = marginOtherwise
 	}
