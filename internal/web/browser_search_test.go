@@ -47,12 +47,12 @@ func TestBrowserLinksToAComparison(t *testing.T) {
 	b := open(t, Config{Runs: searched(t)})
 	b.wait(`document.getElementById('draw r1')?.checked`)
 	b.run(`document.getElementById('draw r9').click(); [...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Compare').click()`)
-	const compared = `!document.querySelector('.compare').hidden && document.querySelector('.compare thead')?.textContent === 'r1r9' && `
-	b.wait(compared + chart("loss", "loss: r1 validation 0.25, r9 validation 1.25") + "&& !" + chart("loss", "training"))
+	const compared = `!document.querySelector('.compare').hidden && document.querySelector('.compare thead')?.textContent === 'Trial 1r9' && `
+	b.wait(compared + chart("loss", "loss: Trial 1 validation 0.25, r9 validation 1.25") + "&& !" + chart("loss", "training"))
 	b.run(`document.getElementById('training curves').click()`)
 	b.wait(`location.hash === '#/?view=compare&run=r1&run=r9&training=1'`)
 	b.run(`window.old = true; history.replaceState(null, '', location.hash + '&run=deleted'); setTimeout(() => location.reload())`)
-	b.wait(`!window.old && ` + compared + chart("loss", "r9 training 7") + "&&" + chart("loss", "r1 validation 0.25"))
+	b.wait(`!window.old && ` + compared + chart("loss", "r9 training 7") + "&&" + chart("loss", "Trial 1 validation 0.25"))
 }
 
 // finished adds a run with one epoch to the store.
@@ -76,7 +76,7 @@ func TestBrowserLeavesADivergedRunOffTheScale(t *testing.T) {
 	b := open(t, Config{Runs: s})
 	b.wait(`document.getElementById('draw wild')?.checked`)
 	b.run(`document.getElementById('draw r0').click(); document.getElementById('draw r2').click()`)
-	b.wait(`document.querySelector('.legend').textContent === 'wild (off the scale)r0r2'`)
+	b.wait(`document.querySelector('.legend').textContent === 'wild (off the scale)BaselineTrial 2 ★'`)
 	b.wait(`document.querySelector('canvas[aria-label^="loss:"]').getAttribute('aria-description') === 'axis from 0.1167 to 0.3833'`)
 }
 
