@@ -23,7 +23,8 @@ import lockstep.torch
 pytestmark = pytest.mark.filterwarnings("ignore:scale", "ignore:the plan has", "error:.*lacks its evaluations", "error:.*has asked to stop")
 
 # With these, a plan raises the batch. The script has 24 epochs of 25 batches of 32 records.
-PLAN = {"machines": 2, "adjust": True, "overrides": {"scale": FAST_LINKS, "gradients": "int32"}} | LOCAL
+# The planner of version 0.12 would keep so short a job on one machine.
+PLAN = {"machines": 2, "adjust": True, "overrides": {"version": "0.11", "scale": FAST_LINKS, "gradients": "int32"}} | LOCAL
 RATE, STEPS = 0.002, 600
 
 

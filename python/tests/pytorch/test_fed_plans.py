@@ -113,7 +113,8 @@ def test_a_plan_joins_batches_until_another_job_follows(capsys: pytest.CaptureFi
 
     seen: list[tuple[int, int]] = []
     scale = {"machines": 2, "cores": 1, "network": "100Gbit", "adjust": ["global_batch", "lanes", "epochs"]}
-    overrides = {"scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
+    # The planner of version 0.12 would not enlarge the batch of so small a network.
+    overrides = {"version": "0.11", "scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
     with pytest.warns(UserWarning) as said:
         got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
     per_epoch = seen[0][1]
