@@ -37,6 +37,10 @@ func (p Progress) of(doing string) func(done, all int64) {
 // If the transfer is interrupted, it continues at the next coordinator with the files that are still incomplete. If the
 // cluster lacks the disk space for the files, they are rejected before they are sent. The cluster keeps the files at
 // least until all jobs that use them have ended.
+//
+// When SendData returns, the files may be on only one coordinator. [Client.Submit] copies them to a quorum before it
+// prepares the job's data. If that coordinator fails before then, Submit returns an [Error] with DataMissing set, and
+// you must call SendData and Submit again.
 func (c *Client) SendData(ctx context.Context, root string, paths []string, progress Progress) (dataRoot string, err error) {
 	return c.SendFiles(ctx, root, paths, nil, progress)
 }

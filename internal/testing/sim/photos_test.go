@@ -18,6 +18,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -224,6 +226,39 @@ func TestKeptPhotosSurviveKills(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The client uploads to the leader, which dies before its mirror has passed on any file. The next leader must still find
+// the upload, because the client only repeats its Submit RPC.
+func TestUploadSurvivesTheLeaderThatReceivedIt(t *testing.T) {
+	tier.From(t, tier.CI)
+	want := photosModel(t, "photos")
+	withPhotos(t, site{coordinators: 3, workers: 4}, func(s *scenario) {
+		leader := s.leaderID()
+		conf := client.Config{Security: secure.Config{Dialer: s.net.Port("10.0.3.2")}, Patience: time.Minute}
+		conf.Coordinators = []string{s.peers[leader]} // A client prefers its first address.
+		for id, address := range s.peers {
+			if id != leader {
+				conf.Coordinators = append(conf.Coordinators, address)
+			}
+		}
+		user, err := client.New(conf)
+		if err != nil {
+			s.t.Error(err)
+			return
+		}
+		s.check(s.client.Close())
+		s.client = user
+
+		root, queued := s.uploadPhotos("photos"), make(chan string, 1)
+		go func() {
+			id, _ := s.submitPhotos(root)
+			queued <- id
+		}()
+		s.await("the first shard", func() bool { return s.shardsIn("w", "cache") > 0 })
+		s.kill(fault{who: leader})
+		s.trainsTo(<-queued, want)
+	})
 }
 
 func TestKeptPhotos(t *testing.T) {

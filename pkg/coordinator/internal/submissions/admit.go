@@ -92,7 +92,7 @@ func (a *admission) listAndQueue(ctx context.Context) (answer *pb.SubmitResponse
 		return a.submitDetached(ctx, a.request, a.entry)
 	}
 	err = a.prepareInCall(ctx, a.entry, func(ctx context.Context) (err error) {
-		answer, err = a.queue(ctx, a.request, a.entry.Input, nil)
+		answer, err = a.replicateAndQueue(ctx, a.request, a.entry)
 		return err
 	})
 	return answer, err

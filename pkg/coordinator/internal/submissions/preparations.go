@@ -160,8 +160,18 @@ func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submi
 		return nil, status.Errorf(codes.Internal, "cannot read the request of %s: %v; submit it again", u.ID, err)
 	}
 
-	// Replicate the upload first, so that another leader could take over the preparation.
-	if u.Upload != "" && m.HasPeers() {
+	return m.replicateAndQueue(ctx, r, u)
+}
+
+// replicateAndQueue copies a submission's upload to a quorum of the coordinators, and then runs the queuing stages. Its
+// error is a gRPC status.
+//
+// The client has sent its files to only one coordinator, and the mirror passes them on with a delay and without any
+// guarantee. Preparing the data can take hours. The upload is therefore replicated first, so that the next leader can
+// take over the preparation if that coordinator fails meanwhile. A validate-only request queues no job, so it does not
+// wait for the copies.
+func (m *Manager) replicateAndQueue(ctx context.Context, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
+	if u.Upload != "" && !u.CheckOnly && m.HasPeers() {
 		if r.Upload != nil {
 			// Write the upload's file list again, because it may exist only on the previous leader. Ignore the error:
 			// FetchOwn below reports any problem.
