@@ -109,6 +109,21 @@ func TestBlockErrors(t *testing.T) {
 	}
 }
 
+// The limit on layers keeps a few lines of blocks from producing a huge model. It does not apply to a plain list, which
+// is limited by the size of the job file: programs generate longer lists, and stored models contain them.
+func TestLimitOnLayersAppliesToBlocks(t *testing.T) {
+	const block = "- repeat: {times: 4096, layers: [relu]}"
+	if _, err := blockJob(block); err != nil {
+		t.Errorf("a block of 4,096 layers: %v", err)
+	}
+	if _, err := blockJob(block + "\n- relu"); err == nil || !strings.Contains(err.Error(), "more than 4096 layers") {
+		t.Errorf("a block of 4,096 layers, and one more layer: got %v, want a refusal", err)
+	}
+	if _, err := blockJob(strings.Repeat("- relu\n", 4096) + "- relu"); err != nil {
+		t.Errorf("a plain list of 4,097 layers: %v", err)
+	}
+}
+
 // The examples with blocks train to the same bits as testdata/flat, which lists their layers one by one.
 func TestBlocksTrainLikePlainLayers(t *testing.T) {
 	class := nn.Target{Kind: nn.TargetClass, Classes: 10}
