@@ -173,8 +173,9 @@ func (f *Finder) Result() (r Result) {
 	const ratioSteps = 60
 	var best *link
 	scores, counted, bestScore := map[end]float64{}, map[shape]float64{}, 0.0
+	firstLacks := f.lacks(f.first.fields) // This reads the whole row, so it must not be repeated for each column.
 	for at, tracks := range f.tracks {
-		l, tail := f.chain(tracks)
+		l, tail := f.chain(tracks, firstLacks)
 		key := end{l.row, l.length}
 		if s := (shape{key, math.Round(ratioSteps * l.ratio)}); l.score > counted[s] {
 			scores[key] += l.score - counted[s]
@@ -211,14 +212,15 @@ func (l *link) result(column int, footer bool) Result {
 }
 
 // chain finds the highest-scoring sequence of subtotals and totals in a column. It returns the last of those sums, and
-// the number of rows after it. Rows that hold only a remark are not counted.
-func (f *Finder) chain(tracks []track) (best *link, tail int64) {
+// the number of rows after it. Rows that hold only a remark are not counted. firstLacks is the result of
+// [Finder.lacks] for the table's first row.
+func (f *Finder) chain(tracks []track, firstLacks bool) (best *link, tail int64) {
 	for i := range tracks {
 		t := &tracks[i]
 		if best == nil || t.best.score > best.score {
 			best, tail = t.best, f.wide-t.best.wide
 		}
-		if score := t.scoreOfFirst(f.lacks(f.first.fields)); t.firstRow == f.first.number && score > best.score {
+		if score := t.scoreOfFirst(firstLacks); t.firstRow == f.first.number && score > best.score {
 			best, tail = &link{parent: &link{}, row: f.first.number, line: f.first.line, length: 1, ratio: t.first / t.second, score: score}, 0
 		}
 	}

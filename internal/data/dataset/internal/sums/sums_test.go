@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // find returns the sums among lines of fields with commas between them. Rows count from 0.
@@ -148,5 +149,20 @@ func TestLabelAfterADate(t *testing.T) {
 	}
 	if got := find(lines); len(got.Rows) != 6 || !got.Category {
 		t.Errorf("got %+v", got)
+	}
+}
+
+// The search takes a fraction of a second if its cost is linear in the number of columns, and over a minute if it is
+// quadratic. The limit lies far from both, so that a busy machine does not fail the test.
+func TestWideTableTakesLinearTime(t *testing.T) {
+	const columns, limit = 500_000, 20 * time.Second
+	line := strings.Repeat("7,", columns-1) + "7"
+
+	began := time.Now()
+	if got := find([]string{line}); got.Rows != nil {
+		t.Errorf("got the sums %v in a table of one row", got.Rows)
+	}
+	if took := time.Since(began); took > limit {
+		t.Errorf("%d columns took %s", columns, took)
 	}
 }
