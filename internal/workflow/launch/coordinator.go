@@ -60,7 +60,7 @@ func (f *first) runCoordinator(ctx context.Context, listen string, security secu
 		conf.WorkerTTL = 10 * time.Second
 	}
 
-	if err := node.Run(ctx, log); err != nil {
+	if err := node.Run(ctx, &lossyLog{file: log, path: logPath, user: f.log}); err != nil {
 		return fmt.Errorf("the coordinator has failed: %w; its log is %s", err, logPath)
 	}
 	return nil
