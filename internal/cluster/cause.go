@@ -13,8 +13,8 @@ type Cause struct {
 	// too few workers.
 	Free  int `json:"free,omitempty"`
 	Alive int `json:"alive,omitempty"`
-	// Fault describes the failure that stopped the job's previous set of workers. The same text appears in parentheses
-	// at the end of Job.Reason.
+	// Fault describes the failure that stopped the job's previous set of workers. The same text appears in Job.Reason:
+	// at its start if the job is running again, and otherwise in parentheses at its end.
 	Fault string `json:"fault,omitempty"`
 }
 

@@ -126,3 +126,19 @@ func TestWaitNamesAStep(t *testing.T) {
 		t.Errorf("%+v: %s", j.Why(), j.Reason)
 	}
 }
+
+// A fault explains a restart, but is no longer the job's reason once the new workers have made progress.
+func TestRecoveredJobDropsItsFault(t *testing.T) {
+	s := newScript(t)
+	must(t, s.state, &Upgrade{LogVersion: callsVersion})
+	for _, step := range []struct{ script, want string }{
+		{"submit a\nmanual a-1\nup w1\nup w2\n----\n\nprogress a-1 0/10\nholds w1 a-1 0/10", "running"},
+		{"down w2\nwait 1s", "w2 is lost"},
+		{"progress a-1 0/11", "running"},
+	} {
+		s.run(step.script + "\n----\n")
+		if got := s.state.jobs["a-1"].WithOccupants(nil); got != step.want {
+			t.Errorf("after %q: got the reason %q, want %q", step.script, got, step.want)
+		}
+	}
+}

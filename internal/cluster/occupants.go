@@ -42,11 +42,14 @@ func firstOf(all []string, separator string) string {
 }
 
 // WithOccupants returns the job's Reason for display. If the job is waiting for workers that other jobs hold, the text
-// includes a summary of those jobs and their users, which the given function supplies. For a running job it omits how
-// many workers were free at the start, because that number soon becomes outdated.
+// includes a summary of those jobs and their users, which the given function supplies.
+//
+// For a running job, WithOccupants omits what has become outdated: how many workers were free at the start, and the
+// fault that caused a restart, once the job has made progress again. The job's log keeps both.
 func (j *Job) WithOccupants(occupants func() string) string {
 	why := j.Why()
-	if j.Phase == Running && why.Kind == workersReady {
+	recovered := j.Cause.Fault != "" && j.Attempts == 0
+	if j.Phase == Running && (why.Kind == workersReady || recovered) {
 		return string(Running)
 	}
 	if why.Kind != awaitsOtherJobs || occupants() == "" {

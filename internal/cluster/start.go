@@ -83,6 +83,8 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 		op := p.start(j, members, suspend, reason)
 		if fault == "" && why.Kind == workersReady {
 			op.Cause = p.logged(why.Cause)
+		} else if fault != "" {
+			op.Cause = p.logged(Cause{Kind: otherCause, Fault: fault})
 		}
 	} else {
 		late, _ := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
