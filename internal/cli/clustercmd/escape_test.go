@@ -21,7 +21,7 @@ func TestTextOfJobsStaysText(t *testing.T) {
 	for command, show := range map[string]func(io.Writer) error{
 		"logs":     func(w io.Writer) error { return showEvent(w, &pb.Event{Node: text, Message: text}, false) },
 		"jobs":     func(w io.Writer) error { return listJobs(w, []*pb.Job{j}, nil, false) },
-		"jobs JOB": func(w io.Writer) error { return showJob(w, j) },
+		"jobs JOB": func(w io.Writer) error { return showJob(w, j, false) },
 		"searches": func(w io.Writer) error { return showSearch(w, search) },
 		"watch": func(w io.Writer) error {
 			jobview.NewProgress(job.Reader{}, w).Update(j, nil)

@@ -46,7 +46,7 @@ func NewJobs() *cobra.Command {
 
 				out := cmd.OutOrStdout()
 				if len(args) == 1 {
-					return showOne(ctx, c, out, args[0], pending, asJSON)
+					return showOne(ctx, c, out, args[0], pending, asJSON, all)
 				}
 
 				jobs, archived, err := c.JobSummaries(ctx, all || asJSON)
@@ -69,12 +69,12 @@ func NewJobs() *cobra.Command {
 	}
 	cliflag.Session(&s, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
-	cmd.Flags().BoolVar(&all, "all", false, "also list the archived jobs, which succeeded before the last 1000; --json always does. With --json, also list the jobs that are not queued")
+	cmd.Flags().BoolVar(&all, "all", false, "also list the archived jobs, which succeeded before the last 1000; --json always does. With --json, also list the jobs that are not queued. With JOB, show all epochs instead of a summary")
 	return cmd
 }
 
 // showOne prints the details of one job, which may be a pending submission that has not been queued yet.
-func showOne(ctx context.Context, c *client.Client, out io.Writer, id string, pending []*pb.PendingJob, asJSON bool) error {
+func showOne(ctx context.Context, c *client.Client, out io.Writer, id string, pending []*pb.PendingJob, asJSON, allEpochs bool) error {
 	if i := slices.IndexFunc(pending, func(p *pb.PendingJob) bool { return p.Id == id }); i >= 0 {
 		p := jobjson.PendingOf(pending[i])
 		if asJSON {
@@ -92,7 +92,7 @@ func showOne(ctx context.Context, c *client.Client, out io.Writer, id string, pe
 	if asJSON {
 		return display.JSONLine(out, jobjson.JobOf(j))
 	}
-	return showJob(out, j)
+	return showJob(out, j, allEpochs)
 }
 
 func listJobs(out io.Writer, jobs []*pb.Job, pending []*pb.PendingJob, asJSON bool) error {
@@ -175,7 +175,7 @@ func errorRows(text string) (rows [][]string) {
 	return rows
 }
 
-func showJob(out io.Writer, j *pb.Job) error {
+func showJob(out io.Writer, j *pb.Job, allEpochs bool) error {
 	rows := [][]string{
 		{"job", j.GetId()},
 		{"state", jobjson.State(j.GetState())},
@@ -222,13 +222,37 @@ func showJob(out io.Writer, j *pb.Job) error {
 	if err := display.Table(out, rows); err != nil {
 		return err
 	}
-	if start := runs.Start(j.GetHistory()); start != nil {
+	showEpochs(out, j, allEpochs)
+	return nil
+}
+
+// A history of more than maxUnabridged epochs is summarized, and the summary ends with its latestEpochs last epochs.
+const (
+	maxUnabridged = 6
+	latestEpochs  = 3
+)
+
+// showEpochs prints the results of a job's epochs. Unless all is set, it summarizes a long history: it prints only the
+// first epoch, the epoch whose model the job keeps, and the latest epochs.
+func showEpochs(out io.Writer, j *pb.Job, all bool) {
+	history := j.GetHistory()
+	if start := runs.Start(history); start != nil {
 		fmt.Fprintln(out, jobview.EpochLine(start, j.GetEpochs(), 0))
 	}
-	for _, e := range j.GetHistory() {
-		fmt.Fprintln(out, jobview.EpochLine(e, j.GetEpochs(), 0))
+
+	all = all || len(history) <= maxUnabridged
+	kept := runs.Result(j).GetEpoch()
+	omitted := 0
+	for i, e := range history {
+		if all || i == 0 || e.GetEpoch() == kept || i >= len(history)-latestEpochs {
+			fmt.Fprintln(out, jobview.EpochLine(e, j.GetEpochs(), 0))
+		} else {
+			omitted++
+		}
 	}
-	return nil
+	if omitted > 0 {
+		fmt.Fprintf(out, "--all also shows %s\n", display.Plural(omitted, "other epoch"))
+	}
 }
 
 // holders lists the places that have a copy of a checkpoint.

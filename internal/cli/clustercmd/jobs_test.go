@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func TestWorkersOfJobs(t *testing.T) {
 		if err := listJobs(&list, []*pb.Job{j}, nil, false); err != nil {
 			t.Fatal(err)
 		}
-		if err := showJob(&one, j); err != nil {
+		if err := showJob(&one, j, false); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(list.String(), want) || strings.Contains(one.String(), "w1 at here") != (want[0] == '1') {
@@ -100,10 +101,46 @@ func TestAnOrdinaryStartIsNoReason(t *testing.T) {
 
 func TestShowJobNamesBothBaselines(t *testing.T) {
 	var out strings.Builder
-	err := showJob(&out, &pb.Job{Naive: map[string]float64{"rmse": 2, "seasonal_rmse": 3}})
+	err := showJob(&out, &pb.Job{Naive: map[string]float64{"rmse": 2, "seasonal_rmse": 3}}, false)
 	for _, want := range []string{"last-value baseline rmse 2.0000", "last-season baseline rmse 3.0000"} {
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("error %v, output:\n%s\nwant %q", err, &out, want)
+		}
+	}
+}
+
+func TestShowJobSummarizesEpochs(t *testing.T) {
+	epochNumber := regexp.MustCompile(`(?m)^epoch +(\d+)/`)
+	for _, c := range []struct {
+		name         string
+		epochs, kept int32 // kept counts from 1, and is 0 for a job without early stopping.
+		all          bool
+		want, hint   string
+	}{
+		{name: "no epochs"},
+		{name: "short", epochs: 6, want: "1 2 3 4 5 6"},
+		{name: "long", epochs: 100, want: "1 98 99 100", hint: "96 other epochs\n"},
+		{name: "stopped early", epochs: 100, kept: 40, want: "1 40 98 99 100", hint: "95 other epochs\n"},
+		{name: "--all", epochs: 8, all: true, want: "1 2 3 4 5 6 7 8"},
+	} {
+		j := &pb.Job{Epochs: 100}
+		for epoch := range c.epochs {
+			j.History = append(j.History, &pb.EpochResult{Epoch: epoch, Kept: epoch < c.kept})
+		}
+		var out strings.Builder
+		if err := showJob(&out, j, c.all); err != nil {
+			t.Fatal(err)
+		}
+
+		var shown []string
+		for _, match := range epochNumber.FindAllStringSubmatch(out.String(), -1) {
+			shown = append(shown, match[1])
+		}
+		if got := strings.Join(shown, " "); got != c.want {
+			t.Errorf("%s: got the epochs %q, want %q", c.name, got, c.want)
+		}
+		if _, hint, _ := strings.Cut(out.String(), "--all also shows "); hint != c.hint {
+			t.Errorf("%s: got the hint %q, want %q", c.name, hint, c.hint)
 		}
 	}
 }
