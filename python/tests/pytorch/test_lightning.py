@@ -3,6 +3,7 @@
 import csv
 import re
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,7 @@ from test_guide import LIGHTNING, run
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, IterableDataset, TensorDataset
+from torch.utils.data import DataLoader, IterableDataset, RandomSampler, TensorDataset
 
 import lockstep.torch
 
@@ -190,6 +191,7 @@ CASES = {
     "uneven validation": {"val_check_interval": 4, "max_epochs": 2},
     "checkpoints by steps": {"callbacks": lambda: [pl.callbacks.ModelCheckpoint(every_n_train_steps=4, save_top_k=-1)]},
     "min_epochs": {"callbacks": lambda: [pl.callbacks.EarlyStopping("val_loss", min_delta=9, patience=1)], "min_epochs": 3, "max_epochs": -1},
+    "clipping by value": {"gradient_clip_val": 0.05, "gradient_clip_algorithm": "value"},
     "unfreezing": {"kind": Unfreezing},
     "summed loss": {"kind": Summed},
     "sum and mean": {"kind": SumAndMean},
@@ -202,13 +204,50 @@ def test_settings(case: str) -> None:
     assert_same(*compare(**CASES[case]), "train_loss_step", "train_loss_epoch", "val_loss")
 
 
-@pytest.mark.parametrize(
-    ("kind", "records", "options"),
-    [(Classifier, 48, {}), (Summed, 36, {}), (Classifier, 44, {"limit_train_batches": 4}), (Classifier, 44, {"max_steps": 2})],
-)
-def test_accumulation(kind: Any, records: int, options: dict[str, int]) -> None:
-    ours, theirs = compare(kind, accumulate_grad_batches=2, data=lambda: [loader(records), validation()], **options)
+class Balanced(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return F.cross_entropy(self.net(batch[0]), batch[1], torch.tensor([1.0, 2.0, 5.0]))
+
+
+class Masked(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        mask = (batch[0][:, 3:] > 0).float()
+        return (self.net(batch[0]).square() * mask).sum() / mask.sum().clamp(min=1e-9)
+
+
+ACCUMULATIONS = {
+    "full updates": (Classifier, 48, {}),
+    "full updates up to max_steps": (Classifier, 44, {"max_steps": 2}),
+    "short batch": (Classifier, 44, {}),
+    "short batch on its own": (Classifier, 33, {}),
+    "too few batches": (Classifier, 44, {"accumulate_grad_batches": 3, "limit_train_batches": 5}),
+    "one short update": (Classifier, 44, {"accumulate_grad_batches": 8}),
+    "sum": (Summed, 36, {}),
+    "class weights": (Balanced, 44, {"accumulate_grad_batches": 4}),
+    "mask": (Masked, 44, {}),
+    "further jobs": (scheduled(lambda x: [plateau(x)]), 44, {"accumulate_grad_batches": 4, "gradient_clip_val": 0.3}),
+}
+
+
+@pytest.mark.parametrize("case", ACCUMULATIONS)
+def test_accumulation(case: str) -> None:
+    kind, records, options = ACCUMULATIONS[case]
+    ours, theirs = compare(kind, data=lambda: [loader(records), validation()], **{"accumulate_grad_batches": 2} | options)
     assert_same(ours, theirs, *(() if "max_steps" in options else ["val_loss"]))
+
+
+def test_accumulation_logs_the_mean_loss_of_the_batches_of_an_update() -> None:
+    class Collecting(Classifier):
+        losses: list[float]
+
+        def on_train_start(self) -> None:
+            self.losses = []
+
+        def on_train_batch_end(self, outputs: Any, *_: Any) -> None:
+            self.losses.append(outputs["loss"].item())
+
+    ours, theirs = (torch.tensor(x.lightning_module.losses) for x in compare(Collecting, accumulate_grad_batches=4, max_epochs=1))
+    torch.testing.assert_close(ours, torch.cat([x.mean().expand(len(x)) for x in theirs.split(4)]))
 
 
 class FrozenStatistics(Classifier):
@@ -228,11 +267,34 @@ def test_accumulation_with_batch_norm_only_in_eval_mode() -> None:
         lockstep.torch.fit(*build("ours", ThawedStatistics, accumulate_grad_batches=2, limit_train_batches=4), loader())
 
 
-def test_accumulation_refuses_an_ignored_label_after_the_sample_batches() -> None:
-    labels = Y.clone()
+def test_accumulation_with_an_ignored_label_after_the_first_steps() -> None:
+    inputs, labels = X.repeat(4, 1), Y.repeat(4)
     labels[-1] = -100
-    with pytest.raises(lockstep.InvalidJob, match="count unequally"):
-        lockstep.torch.fit(*build("ours", accumulate_grad_batches=2), DataLoader(TensorDataset(X, labels), 4))
+    ours, theirs = compare(accumulate_grad_batches=2, max_epochs=2, data=lambda: [DataLoader(TensorDataset(inputs, labels), 2), validation()])
+    assert_same(ours, theirs, "val_loss")
+
+
+class Tagger(Classifier):
+    def __init__(self) -> None:
+        super().__init__()
+        self.net = nn.Sequential(nn.Embedding(7, 8), nn.Linear(8, 7))
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return F.cross_entropy(self.net(batch[:, :-1]).flatten(0, 1), batch[:, 1:].flatten(), ignore_index=0)
+
+
+def test_accumulation_of_padded_batches() -> None:
+    texts = [(torch.arange(2 + 7 * i % 23) * i) % 6 + 1 for i in range(19)]
+    collate = partial(nn.utils.rnn.pad_sequence, batch_first=True)
+    assert_same(*compare(Tagger, accumulate_grad_batches=3, limit_val_batches=0, data=lambda: [DataLoader(texts, 4, collate_fn=collate)]))
+
+
+def test_accumulation_follows_the_batches_of_a_shuffling_loader() -> None:
+    def data() -> list[Any]:
+        sampler = RandomSampler(range(44), generator=torch.Generator().manual_seed(0))
+        return [DataLoader(TensorDataset(X, Y), 8, sampler=sampler), validation()]
+
+    assert_same(*compare(accumulate_grad_batches=4, data=data), "val_loss")
 
 
 class Penalized(Classifier):
@@ -268,6 +330,10 @@ def test_a_loss_that_follows_the_epoch() -> None:
 class Stream(IterableDataset[Any]):
     def __iter__(self) -> Iterator[Any]:
         return zip(X[:44], Y[:44], strict=True)
+
+
+def test_accumulation_of_a_stream() -> None:
+    assert_same(*compare(accumulate_grad_batches=4, data=lambda: [DataLoader(Stream(), 8), validation()]), "val_loss")
 
 
 def test_a_stream_that_the_module_provides() -> None:
@@ -390,11 +456,6 @@ class Shrinking(Classifier):
         self.log("factor", self.shrink())
 
 
-class Balanced(Classifier):
-    def training_step(self, batch: Any, batch_idx: int) -> Any:
-        return F.cross_entropy(self.net(batch[0]), batch[1], torch.tensor([1.0, 2.0, 5.0]))
-
-
 class Centered(Classifier):
     """Its loss grows with the batch like a sum, but each term depends on the other records."""
 
@@ -418,17 +479,13 @@ REFUSALS = {
     "overrides optimizer_step.*LambdaLR": {"kind": type("Warm", (Classifier,), {"optimizer_step": lambda *_: None})},
     "StochasticWeightAveraging.*AveragedModel": {"callbacks": lambda: [pl.callbacks.StochasticWeightAveraging(0.01)]},
     "GradientAccumulationScheduler.*constant": {"callbacks": lambda: [pl.callbacks.GradientAccumulationScheduler({1: 2})]},
-    "not by value": {"gradient_clip_val": 1, "gradient_clip_algorithm": "value"},
     "64-true.*32-true": {"precision": "64-true"},
     "DDPStrategy.*lockstep run": {"devices": 2, "strategy": "ddp"},
     "remove reload_dataloaders": {"reload_dataloaders_every_n_epochs": 1},
     "val_check_interval ends within an update": {"val_check_interval": 3, "accumulate_grad_batches": 2, "limit_train_batches": 4},
     "Shrinking.on_train_batch_end may change the training": {"kind": Shrinking},
-    "last update of each epoch is short.*limit_train_batches=4": {"accumulate_grad_batches": 2},
-    "last update of each epoch is short.*limit_train_batches=3": {"accumulate_grad_batches": 3, "limit_train_batches": 5},
     "batch normalization covers each accumulated batch": {"kind": Pretrained, "accumulate_grad_batches": 2},
-    "affect each other": {"kind": Centered, "accumulate_grad_batches": 2},
-    "count unequally in the loss": {"kind": Balanced, "accumulate_grad_batches": 2, "limit_train_batches": 4},
+    "not one mean or one sum": {"kind": Centered, "accumulate_grad_batches": 2},
     'EarlyStopping monitors "train_acc"': {"kind": Measuring, "callbacks": lambda: [pl.callbacks.EarlyStopping("train_acc")]},
     'ReduceLROnPlateau monitors "functional"': {"kind": type("Plateau", (Measuring,), {"schedulers": lambda _, x: [plateau(x) | {"monitor": "functional"}]})},
     "only one scheduler": {"kind": scheduled(lambda x: [{"scheduler": lr_scheduler.StepLR(x, 1), "interval": "step", "frequency": 2}])},

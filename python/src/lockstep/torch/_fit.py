@@ -113,10 +113,10 @@ def fit(
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
-    trainer_loading, modes = flags.pop("_loading", None), flags.pop("_modes", None)
-    check_network = flags.pop("_check_network", None)
-    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, modes=modes, check_network=check_network)
-    training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None and modes is None else ()
+    trainer_loading = flags.pop("_loading", None)
+    of_trainer = flags.pop("_training", {})  # the fields of Training that only a trainer sets
+    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, **of_trainer)
+    training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None and training.modes is None else ()
     restore = snapshot(*training.splits.values())
     try:
         with ExitStack() as loading, scratch() as folder, ExitStack() as exits:

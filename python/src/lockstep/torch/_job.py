@@ -90,7 +90,8 @@ class Job:
             peaks=training.peak_rates,
         )
         scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
-        self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm, changed=bool(training.modes or training.own_schedulers))
+        changed = bool(training.modes or training.own_schedulers)
+        self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm, training.clip_value, changed=changed)
         self.state = State(self.schedule.optimizer, self._tensors, self._folder, training.changed())
 
     @property
@@ -353,12 +354,20 @@ class Job:
             if not (network := Network(lowered)).inputs:
                 raise InvalidJob("the output of the module does not depend on its inputs")
             if not (irregular := network.irregular()):
-                self._data.check_finite(network.arrays)
-                if self._training.check_network:
-                    self._training.check_network(network)
-                return network
+                break
             for weight in weights.values():
                 weight.whole, weight.calls = weight.whole or weight in irregular, 0
+
+        # The weights of an accumulation cost the job its fused loss, so it gets them only if they make a difference.
+        accumulation = self._training.accumulation
+        if accumulation and not self.step.accumulation and not (accumulation.is_even and network.is_mean):
+            self.step.accumulation = accumulation
+            return self._network(program, lengths)
+
+        self._data.check_finite(network.arrays)
+        if self._training.check_network:
+            self._training.check_network(network)
+        return network
 
     def _compare_last_batch(self, network: Network) -> None:
         """Warn if a loss that was lowered by size treats a very short batch in another way than PyTorch, as after a branch."""

@@ -14,6 +14,7 @@ from torch import distributed, nn, optim
 from lockstep._errors import InvalidJob
 from lockstep._program import as_flags
 from lockstep._warnings import warn
+from lockstep.torch._accumulation import Accumulation
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._recipe._schedule import as_scheduler
@@ -52,6 +53,8 @@ class Training:
     peak_rates: Sequence[float] = ()  # Schedule.peaks of the job before, if this one continues it
     modes: Mapping[nn.Module, bool] | None = None  # of the job before, with the changes of callbacks; or as Lightning has them
     check_network: Callable[[Any], None] | None = None  # may refuse the Network of each job
+    clip_value: float | None = None  # the limit for each element of the gradient, as in clip_grad_value_
+    accumulation: Accumulation | None = None  # batch_size then counts the records of an update
     own_schedulers: Sequence[Any] = ()  # of the optimizer, which the callbacks may step
     seed: int | None = None  # of a further job, and its fields below start
     start: Mapping[str, int] = field(default_factory=dict)
@@ -105,8 +108,9 @@ class Training:
         if accumulated > 1 and not self.setting("global_batch"):
             raise InvalidJob(f"optimizer: Accelerate accumulates {accumulated} batches; add batch_size=, {accumulated} times the loader's")
         for key, value in self.changed().items():
-            if self.clip_norm and key.split(".")[0] == "optimizer" and key.count(".") < 2 and "clip_norm" not in str(value):
-                raise InvalidJob(f"clip_norm: the override {key} would drop it; add the field clip_norm to that optimizer")
+            for name, limit in (("clip_norm", self.clip_norm), ("clip_value", self.clip_value)):
+                if limit and key.split(".")[0] == "optimizer" and key.count(".") < 2 and name not in str(value):
+                    raise InvalidJob(f"{name}: the override {key} would drop it; add the field {name} to that optimizer")
 
     def arguments(self) -> dict[str, Any]:
         """Return those that a callback may replace."""

@@ -18,6 +18,7 @@ from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._accumulation import Accumulation
 from lockstep.torch._capture._calls import exportable, on_cpu
 from lockstep.torch._capture._fixed import Remedies, Repeat
 from lockstep.torch._capture._flow import Source
@@ -86,6 +87,7 @@ class Step(nn.Module):
         self.autocasts = False  # some call has asked for less precision
         self.records: list[Variable] = []  # that each call changes, such as a running sum or a counter
         self.singly = False  # each record is a batch of its own, and the loss of several is their mean
+        self.accumulation: Accumulation | None = None  # if the job needs its weights. A call then gets the records of an update
         self._keeps = False
 
     def roots(self) -> dict[str, Any]:
@@ -120,8 +122,13 @@ class Step(nn.Module):
         return bypassed(partial(setattr, self, "autocasts", True))
 
     def forward(self, *batch: Tensor) -> Tensor:
+        if self.accumulation and self.remedies is None:
+            return self.accumulation.loss(self._batch_loss, batch)
+        return self._batch_loss(batch)
+
+    def _batch_loss(self, batch: Sequence[Tensor]) -> Tensor:
         if self.singly and len(batch[0]) > 1:
-            return torch.stack([self(*(x[i : i + 1].clone() for x in batch)) for i in range(len(batch[0]))]).mean()
+            return torch.stack([self._batch_loss([x[i : i + 1].clone() for x in batch]) for i in range(len(batch[0]))]).mean()
 
         # A capture replaces the parameters in their modules, but a function may hold the originals.
         present = dict(self.named_parameters(remove_duplicate=False))

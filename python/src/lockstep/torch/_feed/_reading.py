@@ -183,6 +183,8 @@ class Splits:
 
     def _read_if_fixed(self, source: Source, feeding: Feeding | None) -> bool:
         """Write the training records if they are the same in every epoch, and report whether they are."""
+        if self._training.accumulation:  # its weights depend on which records share a batch
+            return False
         if source.once and (feeding or not self._training.steps_per_epoch):
             restore = snapshot(source.loader)
             with suppress(_loader.Varies, _Uneven):
@@ -203,6 +205,8 @@ class Splits:
 
     def _read_varying(self, source: Source, feeding: Feeding | None) -> None:
         if feeding and (obstacle := feeding.obstacle(self._training, source)):
+            if self._training.accumulation:
+                raise InvalidJob(f"to accumulate batches, the loader must run beside the training; remove {obstacle}")
             self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
         elif feeding:
             self._feed(source, feeding)

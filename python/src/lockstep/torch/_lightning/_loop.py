@@ -7,7 +7,6 @@ import copy
 import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -15,15 +14,17 @@ from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
+from lockstep.torch._accumulation import Accumulation
 from lockstep.torch._capture._modes import modes_of
 from lockstep.torch._capture._variables import LIGHTNING
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._lightning import _review
-from lockstep.torch._lightning._accumulation import UNACCUMULATED, check_accumulation
 from lockstep.torch._lightning._replay import Replay
+from lockstep.torch._lightning._review import UNACCUMULATED
 from lockstep.torch._lightning._step import Step
+from lockstep.torch._lower._network import Network
 from lockstep.torch._remedies import for_trainer
 from lockstep.torch._trainer._review import length, package_of
 from lockstep.torch._training import adjusts, changed_fields
@@ -86,7 +87,7 @@ class _Loop:
         """Replace the method advance of Lightning's loop over the epochs."""
         trainer = self._trainer
         self._loader, sizes = _loader_of(trainer)
-        self._update_size = sizes[0] * trainer.accumulate_grad_batches if trainer.accumulate_grad_batches > 1 else None
+        self._accumulation = _accumulation_of(trainer, sizes)
         self._per_epoch = 0 if math.isinf(trainer.num_training_batches) else math.ceil(trainer.num_training_batches / trainer.accumulate_grad_batches)
 
         restore = snapshot(self._loader)
@@ -99,7 +100,6 @@ class _Loop:
 
         self._sample = samples[0]
         self._step = Step(trainer, self._sample)
-        self._check_network = partial(check_accumulation, trainer, self._step, sizes) if self._update_size else None
         if names := [name for name in self._step.logged if name not in self._step.loss_names]:
             _review.check_monitors(trainer, names)
             say(f"lockstep: the workers report only the loss, so {len(samples)} sample batches are used to measure {', '.join(names)}")
@@ -125,6 +125,7 @@ class _Loop:
         config = _recorded_scheduler(trainer, whole_epochs=not within)
         replay.scheduler = config and config.scheduler
         self._every = _intervals(trainer, self._per_epoch) + ([self._first + steps] if steps else [])
+        clips_values = trainer.gradient_clip_algorithm == "value"
         self.model = self._fit(
             trainer.lightning_module,
             self._loader,
@@ -134,11 +135,15 @@ class _Loop:
             scheduler_step=config and {"step": "batch", "epoch": "epoch"}[config.interval],
             epochs=epochs,
             steps=steps,
-            batch_size=self._update_size,
-            clip_norm=trainer.gradient_clip_val or None,
+            batch_size=self._accumulation and self._accumulation.batch_size * self._accumulation.batches,
+            clip_norm=None if clips_values else trainer.gradient_clip_val or None,
             _callbacks=self._callbacks(),
-            _check_network=self._check_network,
-            _modes=modes_of(trainer.lightning_module),  # Lightning does not call train()
+            _training={
+                "accumulation": self._accumulation,
+                "check_network": self._check_network,
+                "clip_value": trainer.gradient_clip_val if clips_values else None,
+                "modes": modes_of(trainer.lightning_module),  # Lightning does not call train()
+            },
             **self._options,
         )
 
@@ -148,6 +153,12 @@ class _Loop:
             replay.reach(last, ends_pass=not self._per_epoch)
         is_complete = self.model._steps == (steps or _ENDLESS * self._per_epoch)
         replay.is_finished |= not is_complete
+
+    def _check_network(self, network: Network) -> None:
+        """Check the network of each job before it starts, and note how that job reports its loss."""
+        if self._accumulation:
+            _review.check_accumulation(network)
+        self._replay.is_sum = network.is_sum
 
     def _callbacks(self) -> Callbacks:
         """Return the callbacks of the job. fit saves the variables of their roots, and restores them after an interruption."""
@@ -211,6 +222,17 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
         last = max(1, min(size, len(loader.sampler) - size * (trainer.num_training_batches - 1)))
     is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
     return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
+
+
+def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | None:
+    """Return how the trainer accumulates batches, if it does. sizes are as _loader_of returns them."""
+    batches, per_update = trainer.num_training_batches, trainer.accumulate_grad_batches
+    if per_update == 1:
+        return None
+
+    full_updates = 0 if math.isinf(batches) else (batches - (sizes[0] != sizes[1])) // per_update
+    is_even = full_updates * per_update == batches or 0 < trainer.max_steps <= full_updates
+    return Accumulation(sizes[0], per_update, is_even)
 
 
 def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:

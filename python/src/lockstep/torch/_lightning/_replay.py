@@ -34,6 +34,7 @@ class Replay:
         self._trainer, self._loop = trainer, trainer.fit_loop.epoch_loop
         self._step, self._samples, self._sizes = step, samples, sizes
         self.losses: dict[int, float] = {}  # of the steps that the loop has not seen
+        self.is_sum = False  # the job sums over the records of an update, and reports that sum divided by their number
         self.scheduler: Any = None  # the one that fit steps itself
         self.is_finished = False  # Lightning would train no further
         self.done = False  # the last batch has ended its epoch. The loop reads this attribute of its fetcher
@@ -138,11 +139,18 @@ class Replay:
             return self._outputs
 
         size = self._sizes[self.done]
-        loss = torch.tensor(self.losses[number] * (size / step.factor if step.is_sum else 1))  # a job reports a sum for each record
+        loss = torch.tensor(self.losses[number] * (trainer.accumulate_grad_batches * self._mean_size() if self.is_sum else 1))
         with replaced(module, "_current_fx_name", "training_step"):
             for name in step.loss_names:
                 log(name, loss, **step.logged[name][1] | {"batch_size": size})
         return {**self._outputs, "loss": loss / trainer.accumulate_grad_batches}
+
+    def _mean_size(self) -> float:
+        """Return the mean number of records in the batches of the present update."""
+        trainer, (full, last) = self._trainer, self._sizes
+        first = self._loop.batch_idx - self._loop.batch_idx % trainer.accumulate_grad_batches
+        left = trainer.num_training_batches - first
+        return full - (full - last) / left if left <= trainer.accumulate_grad_batches else full
 
     def _step_schedulers(self, **options: Any) -> None:
         """Replace _update_learning_rates. If another scheduler than that of fit changes a rate, a further job follows the change."""

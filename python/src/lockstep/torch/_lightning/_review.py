@@ -12,10 +12,12 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._flow import only_logs
 from lockstep.torch._capture._variables import LIGHTNING, is_installed
+from lockstep.torch._lower._network import Network
 from lockstep.torch._trainer._review import ancestor, package_of
 from lockstep.torch._versions import OLDEST_LIGHTNING, minor
 
 PRECISIONS = {"32-true": None, "16-mixed": "mixed", "bf16-mixed": "mixed"}  # Lightning's, with those of fit
+UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches that many times as large"
 
 _BETWEEN_EPOCHS = "move that code to on_train_epoch_start or on_train_epoch_end"
 _BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
@@ -64,8 +66,6 @@ def check_trainer(trainer: Any) -> None:
         )
     if trainer.precision not in PRECISIONS:
         raise InvalidJob(f'precision="{trainer.precision}" is not supported, because a job has float32 weights; use "32-true" or "bf16-mixed"')
-    if trainer.gradient_clip_val and trainer.gradient_clip_algorithm == "value":
-        raise InvalidJob('a job clips gradients by their norm, and not by value; remove gradient_clip_algorithm="value"')
     if trainer.reload_dataloaders_every_n_epochs:
         raise InvalidJob("a job keeps one loader; remove reload_dataloaders_every_n_epochs, and change the dataset in on_train_epoch_start")
     if getattr(trainer, "_val_check_time_interval", None) is not None:
@@ -113,6 +113,17 @@ def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
                 f'{type(owner).__name__} monitors "{name}" of training_step, but workers report only the loss; '
                 "monitor the loss that training_step returns, or a metric with a name of its own that validation_step logs"
             )
+
+
+def check_accumulation(network: Network) -> None:
+    """Refuse a network in which the records of an accumulated batch affect each other. A job would mix the whole update."""
+    if network.normalizes_batch:
+        raise InvalidJob(f"batch normalization covers each accumulated batch on its own in Lightning, but the whole update in a job; {UNACCUMULATED}")
+    if network.mixes_records:
+        raise InvalidJob(
+            "the loss is not one mean or one sum over the records, as with a Dice loss or a masked mean that is added to another mean. "
+            f"Lightning computes it for each accumulated batch, but a job would compute it for the whole update; {UNACCUMULATED}"
+        )
 
 
 def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:

@@ -21,10 +21,9 @@ from lockstep.torch._capture._lines import Call, quote, run_step, stack
 from lockstep.torch._capture._variables import Snapshot, is_installed
 from lockstep.torch._capture._wrappers import bypassed, replaced
 from lockstep.torch._compare._reference import WithoutRandomness, restored
-from lockstep.torch._feed._layout import Layout
 from lockstep.torch._lightning._review import derives, overrides
 from lockstep.torch._private import tree_map_only
-from lockstep.torch._trainer._loss import COPIES, copied, is_same
+from lockstep.torch._trainer._loss import is_same
 from lockstep.torch._trainer._review import ancestor, package_of
 
 _TRANSFER_HOOKS = ("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer")
@@ -47,16 +46,8 @@ class Step:
         self.loss_names = [name for name, (value, _) in self.logged.items() if _equals(value, loss)]
         self._check_metrics(batch, loss)
 
-        self.is_mean = self.is_sum = False  # of the losses of the records; neither is true if the records affect each other
-        with suppress(Exception):  # the module may need one batch size
-            layout = Layout(batch, None)
-            larger = self.trial(layout.rebuild(copied(layout.flatten(batch, "data"))))
-            self.is_mean, self.is_sum = is_same(larger, loss), bool(loss) and is_same(larger, COPIES * loss)
-        self.factor = 1 / trainer.accumulate_grad_batches if self.is_sum else 1  # Lightning averages the losses of the batches
-
     def __call__(self, batch: Any) -> Tensor:
-        loss = self._loss(batch, _ignore)
-        return loss if self.factor == 1 else loss * self.factor
+        return self._loss(batch, _ignore)
 
     def confirm_loss_names(self, batch: Any) -> None:
         """Forget the names whose values no longer equal the loss. A part of the loss equals it while the rest has the weight 0."""

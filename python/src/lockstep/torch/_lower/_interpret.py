@@ -33,10 +33,25 @@ MOVES: dict[str, Callable[..., Tensor]] = {
     "concat": lambda *xs, axis: torch.cat(xs, axis + 1),
 }
 
+# Layers with which losses count and weight their labels. Fusion does not look through them.
+_COUNTING: dict[str, Callable[..., Tensor]] = {
+    "reduce": lambda x, kind, axis: getattr(torch, f"a{kind}" if kind in ("max", "min") else kind)(x, axis + 1, keepdim=True),
+    "gather": lambda x, index: x.gather(-1, index.long().clamp(0, x.shape[-1] - 1)) * (index >= 0),
+    "abs": torch.abs,
+    "sqrt": torch.sqrt,
+    "floor": torch.floor,
+    "stop_gradient": lambda x: x,
+}
+
 
 def is_primitive(layer: Layer) -> bool:
-    """Report whether compute knows a layer."""
+    """Report whether a layer only moves elements, or computes each on its own."""
     return layer.kind in MOVES or layer.kind in _ELEMENTWISE
+
+
+def is_computable(layer: Layer) -> bool:
+    """Report whether compute knows a layer."""
+    return layer.is_constant or is_primitive(layer) or layer.kind in _COUNTING
 
 
 def source_of(result: Layer, through: Callable[[Layer], bool] = is_primitive) -> Layer | None:
@@ -71,8 +86,8 @@ def _value(layer: Layer, values: dict[Layer, Tensor], like: Tensor) -> Tensor:
     inputs = [_value(x, values, like) for x in layer.inputs]
     if layer.is_constant:
         y = layer.tensors["weight"].weight.value.expand(len(like), *layer.shape)
-    elif layer.kind in MOVES:
-        y = MOVES[layer.kind](*inputs, **layer.fields)
+    elif function := MOVES.get(layer.kind) or _COUNTING.get(layer.kind):
+        y = function(*inputs, **layer.fields)
     else:
         numbers = [layer.fields[name] for name in ("value", "exponent") if name in layer.fields]
         y = _ELEMENTWISE[layer.kind](*inputs, *numbers)

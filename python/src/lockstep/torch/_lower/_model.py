@@ -1,16 +1,19 @@
 """Runs a captured graph on one traced record, which gives the layers of the model and of the loss."""
 
 import operator
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 import torch
+from torch import Tensor
 from torch.export import ExportedProgram
 from torch.export.graph_signature import OutputKind
 from torch.fx import Node
+from torch.nn import functional
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._accumulation import Accumulation
 from lockstep.torch._capture._batch import Records, SingleRecord, Sizes, arguments, is_size, sources
 from lockstep.torch._capture._export import FunctionStep, Step, origin, refusal
 from lockstep.torch._capture._split import check_mixing, model_nodes, needed
@@ -18,6 +21,7 @@ from lockstep.torch._feed._arrays import IGNORED, Arrays
 from lockstep.torch._lower import _loss
 from lockstep.torch._lower._evaluate import Values, as_called, blaming, joined, operands, received, value_of
 from lockstep.torch._lower._graph import Layer, Traced, of_weight, ordered, stored
+from lockstep.torch._lower._interpret import compute, is_computable
 from lockstep.torch._lower._loss import BuiltIn, NotLinear, Total
 from lockstep.torch._lower._operators import Lowering, name_of
 from lockstep.torch._lower._packing import pack
@@ -43,7 +47,8 @@ class Lowered:
 
     loss: BuiltIn | Composed | Whole
     targets: list[str]
-    is_additive: bool  # the loss is the sum or the unweighted mean of one term for each record
+    is_mean: bool = False  # the loss is the unweighted mean of one term for each record
+    weigh: Callable[[Tensor], Tensor] | None = None  # returns the last column of an update's target from its other columns
 
 
 def lower(
@@ -78,18 +83,21 @@ def _traced(program: ExportedProgram, step: Step, weights: Mapping[int, Weight],
         if step.singly:
             run = _Run(records, data, values)
             output = run.split(nodes, [result])
-            return Lowered(_linear(output, Total(run.values[result], 0), fused), run.targets, is_additive=True)
+            return Lowered(_linear(output, Total(run.values[result], 0), fused), run.targets, is_mean=True)
         with suppress(NotLinear):
             if all(cause.node in records.sums for cause in records.mixed.values()):
-                run = _Run(records, data, dict(values))
+                run = _Run(records, data, dict(values), is_weighted=step.accumulation is not None)
                 output = run.split(nodes, [result]) if isinstance(step, FunctionStep) else run.module_then_loss(nodes)
                 total = run.values[result]
-                return Lowered(_linear(output, total, fused), run.targets, is_additive=total.divisor is None)
+                loss = _linear(output, total, fused)
+                if step.accumulation:
+                    return _accumulated(output, total, run, step.accumulation)
+                return Lowered(loss, run.targets, is_mean=total.power == 0 and total.divisor is None)
         for weight in weights.values():
             weight.calls = 0
         run, tail = _Run(records, data, values), Tail(result, records)
         output = run.split(nodes, tail.leaves)
-        return Lowered(tail.lower(output, run.values, sizes), run.targets, is_additive=False)
+        return Lowered(tail.lower(output, run.values, sizes), run.targets)
 
 
 def _linear(output: Layer, loss: Total, fused: bool) -> BuiltIn | Composed:
@@ -99,6 +107,20 @@ def _linear(output: Layer, loss: Total, fused: bool) -> BuiltIn | Composed:
     if loss.built_in and (fused or not loss.built_in.labels):
         return loss.built_in
     return Composed(output, stored(loss.term, [1]), divisor, loss.power == 1)
+
+
+def _accumulated(output: Layer, loss: Total, run: _Run, accumulation: Accumulation) -> Lowered:
+    """Return the loss of an update, which is the weighted sum of its records' terms."""
+    divisor = stored(torch.ones(1) if loss.divisor is None else loss.divisor, [1])
+    if not all(layer is run.target or is_computable(layer) for layer in ordered([divisor])):
+        raise NotLinear
+
+    def weigh(target: Tensor) -> Tensor:
+        divisors = compute(divisor, {run.target: functional.pad(target, [0, 1])})
+        return accumulation.weights(divisors.flatten(), is_sum=loss.power == 1)
+
+    weight = Traced(run.target, [], offset=run.target.size - 1)
+    return Lowered(Composed(output, stored(loss.term * weight, [1]), None, summed=True), run.targets, weigh=weigh)
 
 
 def _ancestors(program: ExportedProgram, result: Node) -> list[Node]:
@@ -132,10 +154,16 @@ def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, W
 
 
 class _Run:
-    """The values of nodes for one record: first as layers of the model, and then of the loss."""
+    """The values of nodes for one record: first as layers of the model, and then of the loss.
 
-    def __init__(self, records: Records, data: Arrays, values: Values) -> None:
+    With is_weighted, the target has a further column for the weight of the record.
+    """
+
+    target: Layer
+
+    def __init__(self, records: Records, data: Arrays, values: Values, *, is_weighted: bool = False) -> None:
         self._records, self._data, self.values = records, data, values
+        self._is_weighted = is_weighted
         self._names = dict(zip(records.inputs, data.files, strict=True))
         self.targets: list[str] = []
         for (node, name), example in zip(self._names.items(), data.first, strict=True):
@@ -168,10 +196,11 @@ class _Run:
 
     def _read_as_target(self, inputs: Sequence[Node]) -> None:
         self.targets, parts = [self._names[node] for node in inputs], [self.values[node] for node in inputs]
-        shape = list(parts[0].shape[1:]) if len(parts) == 1 else [sum(x.numel() for x in parts)]
-        target, offset = Layer("target", [], shape, shape=shape), 0
+        columns = sum(x.numel() for x in parts) + self._is_weighted
+        shape = list(parts[0].shape[1:]) if len(parts) == 1 and not self._is_weighted else [columns]
+        self.target, offset = Layer("target", [], shape, shape=shape), 0
         for node, x in zip(inputs, parts, strict=True):
-            self.values[node], offset = Traced(target, x.shape, x.dtype, offset=offset), offset + x.numel()
+            self.values[node], offset = Traced(self.target, x.shape, x.dtype, offset=offset), offset + x.numel()
 
     def _evaluate(self, nodes: Sequence[Node]) -> None:
         for node in nodes:

@@ -35,7 +35,8 @@ class Network:
     def __init__(self, lowered: Lowered) -> None:
         self._loss, self._targets = lowered.loss, lowered.targets
         self._labels = lowered.loss.labels if isinstance(lowered.loss, BuiltIn) else None
-        self._derives = len(self._targets) > 1 or self._labels is not None
+        self._weigh = lowered.weigh
+        self._derives = len(self._targets) > 1 or self._labels is not None or self._weigh is not None
         self._layers = ordered([lowered.loss.output])
         inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
         self.inputs = [layer for layer in inputs if "longest" not in layer.fields]
@@ -45,8 +46,10 @@ class Network:
         """The arrays of a batch whose values the job reads as they are."""
         self.mixes_records = isinstance(lowered.loss, Whole)
         """Whether the loss depends on which records share a batch."""
-        self.is_additive = lowered.is_additive
-        """Whether the loss is the sum or the unweighted mean of one term for each record."""
+        self.is_mean = lowered.is_mean
+        """Whether the loss is the unweighted mean of one term for each record."""
+        self.is_sum = isinstance(lowered.loss, Composed) and lowered.loss.summed
+        """Whether the loss is a sum over the records, which the job divides by their number in its reports."""
         self.normalizes_batch = any(layer.kind == "batch_norm" and layer.fields.get("over") == "batch" for layer in self._layers)
         """Whether a layer normalizes with the statistics of the batch."""
         self.batch_sizes = [n for n in lowered.loss.losses if n] if isinstance(lowered.loss, Whole) else []
@@ -126,6 +129,8 @@ class Network:
         target = np.concatenate(parts, 1, dtype="<f4")
         if self._labels and (source := source_of(self._labels)):
             target = compute(self._labels, {source: torch.from_numpy(target)}).int().contiguous().numpy()
+        if self._weigh:
+            target = np.column_stack([target, self._weigh(torch.from_numpy(target)).numpy()])
         return {_DERIVED: target}
 
     def write_target(self, folder: Path) -> None:
@@ -136,6 +141,8 @@ class Network:
         arrays = {name: np.load(folder / f"{name}.npy", mmap_mode="r") for name in self._targets}
         records = len(arrays[self._targets[0]])
         rows = max(1, _CHUNK // sum(x[0].size for x in arrays.values()))
+        if self._weigh:  # a chunk must not end within a batch. Such a job is fed, so the split is only a sample
+            rows = records
         with (folder / f"{_DERIVED}.npy").open("wb") as file:
             for start in range(0, records, rows):
                 chunk = self.derived({name: x[start : start + rows] for name, x in arrays.items()})[_DERIVED]

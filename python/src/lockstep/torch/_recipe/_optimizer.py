@@ -49,7 +49,9 @@ class _Group:
 class Optimizer:
     """scheduled says that the job has a schedule of its own, in place of an LRScheduler. changed says that a callback may step one."""
 
-    def __init__(self, schedule: Schedule, tensors: Mapping[str, Tensor], scheduled: bool, clip_norm: float | None, *, changed: bool = False) -> None:
+    def __init__(
+        self, schedule: Schedule, tensors: Mapping[str, Tensor], scheduled: bool, clip_norm: float | None, clip_value: float | None, *, changed: bool
+    ) -> None:
         optimizer = schedule.optimizer
         if schedule.scheduler is None and not (scheduled or changed) and any("initial_lr" in group for group in optimizer.param_groups):
             raise InvalidJob("optimizer: it has an LRScheduler; pass that as scheduler=, or step it in on_epoch")
@@ -66,6 +68,8 @@ class Optimizer:
         self._clip = _clipping(clip_norm)
         if self._clip and (name := next((name for name, t in tensors.items() if t.requires_grad and not self.trains(t)), None)):
             warn(f"clip_norm: the norm leaves out parameters that are not trained, such as {name}; in PyTorch, requires_grad=False does that")
+        if clip_value:
+            self._clip["clip_value"] = float(clip_value)
 
     def trains(self, parameter: Tensor) -> bool:
         return parameter.requires_grad and id(parameter) in self._group_of and self._group_of[id(parameter)].lr > 0

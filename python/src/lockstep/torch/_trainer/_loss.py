@@ -20,7 +20,7 @@ from lockstep.torch._private import tree_map_only
 from lockstep.torch._trainer._review import ancestor, overrides, without_accumulation
 
 _ROUNDING = 2e-5  # of a loss
-COPIES = 3  # of the records in a trial. Two copies of two records would also double an untrained contrastive loss
+_COPIES = 3  # of the records in a trial. Two copies of two records would also double an untrained contrastive loss
 
 
 @dataclass
@@ -113,14 +113,14 @@ class Loss:
         if loss and is_same(batches * part, loss):  # it divides by the count
             return _Formula(1, counts)
 
-        copies = self._trial(copied(dict(batch)), 1)
+        copies = self._trial(_copied(dict(batch)), 1)
         if is_same(copies, loss):
             warn(
                 f"gradient_accumulation_steps={batches}: the job takes one mean over an update, and the Trainer one for each batch; "
                 "the results differ only for a short last update, and for batches with unequal numbers or weights of labels"
             )
             return _Formula(batches, counts if is_same(part, loss) else batches)
-        if is_same(copies, COPIES * loss) and is_same(part, loss):
+        if is_same(copies, _COPIES * loss) and is_same(part, loss):
             return _Formula(1, counts)
 
         raise InvalidJob(
@@ -134,9 +134,9 @@ def _without_kernel(trainer: Any, model: Any, inputs: Any, *args: Any, **options
     return ancestor(trainer, "transformers", "Trainer").compute_loss(trainer, model, {**inputs, "use_cache": False}, *args, **options)
 
 
-def copied(batch: Any) -> Any:
-    """Return a batch that has each record COPIES times."""
-    return tree_map_only(Tensor, lambda x: torch.cat([x] * COPIES) if x.dim() else x, batch)
+def _copied(batch: Any) -> Any:
+    """Return a batch that has each record _COPIES times."""
+    return tree_map_only(Tensor, lambda x: torch.cat([x] * _COPIES) if x.dim() else x, batch)
 
 
 def is_same(a: float, b: float) -> bool:
