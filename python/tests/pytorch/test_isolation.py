@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import torch
 from cluster import TIMEOUT, Cluster
 from test_changes import Batch, Script, refused
 from torch import Tensor
@@ -29,6 +30,24 @@ class Counting(Script):
     def loss(self, batch: Batch) -> Tensor:
         self.calls[0] += 1
         return super().loss(batch) * (self.factor if self.calls[0] >= 10 else 1.0)
+
+
+class CountingInTensor(Script):
+    def __init__(self) -> None:
+        super().__init__()
+        self.module.seen = torch.zeros(())
+
+    def loss(self, batch: Batch) -> Tensor:
+        self.module.seen += 1
+        return super().loss(batch)
+
+
+def test_trials_leave_a_tensor_in_shared_memory_alone() -> None:
+    private, shared = CountingInTensor(), CountingInTensor()
+    shared.module.seen.share_memory_()  # as when a DataLoader has sent it to its workers
+    private.fit()
+    shared.fit()
+    assert shared.module.seen == private.module.seen
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from test_guide import LIGHTNING, run
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, IterableDataset, RandomSampler, TensorDataset
+from torch.utils.data import DataLoader, IterableDataset, RandomSampler, TensorDataset, default_collate
 
 import lockstep.torch
 
@@ -142,6 +142,22 @@ def test_the_package_pytorch_lightning_and_a_data_module() -> None:
 
     kind = type("Old", (Steps, old.LightningModule), {})
     assert_same(*compare(kind, package=old, data=lambda: [Data()]), "train_loss_epoch", "val_loss")
+
+
+class Collating(pl.LightningDataModule):
+    """The workers of its loaders get a pickle of the data module, and with it one of the trainer."""
+
+    def collate(self, records: list[Any]) -> Any:
+        return default_collate(records)
+
+    def train_dataloader(self) -> Any:
+        return DataLoader(TensorDataset(X, Y), 16, collate_fn=self.collate, num_workers=1)
+
+    val_dataloader = train_dataloader
+
+
+def test_a_data_module_that_its_loaders_send_to_workers() -> None:
+    assert_same(*compare(data=lambda: [Collating()], max_epochs=1, num_sanity_val_steps=0), "val_loss")
 
 
 def plateau(optimizer: Any) -> dict[str, Any]:

@@ -46,6 +46,7 @@ class Trials:
     def __init__(self, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
         self._step, self._batch, self._tensors = step, batch, tensors
         self._buffers = {name: x for name, x in tensors.items() if not isinstance(x, nn.Parameter)}
+        self._objects: list[Any] = []  # that a call of the step may change
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
         self._has_control = False  # a trial without any condition has had the job's trace
 
@@ -76,6 +77,7 @@ class Trials:
         """Return the difference under conditions that were made up. With repeats, look for a rare one, for two CPU seconds."""
 
         def trial() -> str | None:
+            _isolation.unshare(self._objects)
             with quiet(), self._step.recording(), ExitStack() as stack:
                 for condition in conditions:
                     stack.enter_context(condition)
@@ -113,6 +115,7 @@ class Trials:
         return next((line for line in lines if line is not None), None)
 
     def _control(self) -> str | None:
+        _isolation.unshare(self._objects)
         with quiet():
             return self.difference()
 
@@ -127,6 +130,7 @@ class Trials:
             changed = snapshot.changes()
         for variable in records:
             variable.undo()
+        self._objects = [*self._buffers.values(), *snapshot.objects.values()]
         self._patience = 10 + 100 * (time.monotonic() - began)
 
         if step.optimizer is not None:

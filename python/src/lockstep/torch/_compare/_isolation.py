@@ -9,7 +9,7 @@ import signal
 import stat
 import sys
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from typing import Any
 
@@ -18,6 +18,7 @@ import torch
 from lockstep._errors import InvalidJob
 
 _ATTEMPTS = 3  # of a trial whose process crashes, which a thread of some library can cause by chance
+_MAX_UNSHARED = 1 << 20  # elements of a tensor. A larger one is taken for data or weights, which a trial only reads
 _CHANGING = ("os.remove", "os.rename", "os.rmdir", "os.mkdir", "os.truncate", "os.link", "os.symlink", "os.system")  # audit events
 
 
@@ -54,6 +55,16 @@ def isolated(trial: Callable[[], str | None], seconds: float) -> str | None:
     if kind == "failure":
         raise Unknown(text)
     return text
+
+
+def unshare(objects: Iterable[Any]) -> None:
+    """Give the forked process its own copies of the tensors among some objects that are in shared memory.
+
+    PyTorch moves a tensor there when it pickles it for the workers of a DataLoader, as it does if the collate_fn is a method of the module.
+    """
+    for x in objects:
+        if issubclass(type(x), torch.Tensor) and x.layout == torch.strided and x.numel() <= _MAX_UNSHARED and x.is_shared():
+            x.data = x.data.clone()
 
 
 def _attempt(trial: Callable[[], str | None], seconds: float) -> bytes:

@@ -61,6 +61,9 @@ class _Loop:
         self._trainer, self._fit, self._options = trainer, fit, options
         self.model: Model | None = None
 
+    def __getstate__(self) -> None:
+        """Leave this object empty in a pickle. If a loader holds a data module, its workers get the trainer, which holds our methods."""
+
     def run_stage(self) -> None:
         """Replace Trainer._run_stage. A callback such as LearningRateFinder runs Lightning's own loop before this one."""
         trainer, epochs = self._trainer, self._trainer.fit_loop

@@ -46,6 +46,9 @@ class Replay:
         self._is_silent = False
         self._loop.reset()
 
+    def __getstate__(self) -> None:
+        """Leave this object empty in a pickle, as _Loop does. The workers of a validation loader start while the trainer holds our methods."""
+
     def reach(self, step: int, *, ends_pass: bool = False, rates: Rates | None = None) -> None:
         """Run the loop up to a step, whose weights the module has. ends_pass says that the loader has ended there."""
         trainer, loop = self._trainer, self._loop
