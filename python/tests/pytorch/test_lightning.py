@@ -197,7 +197,19 @@ class Pretrained(Classifier):
         self.net = nn.Sequential(nn.Sequential(nn.Linear(6, 8), nn.Dropout(0.5)).eval(), nn.BatchNorm1d(8), nn.Linear(8, 3))
 
 
+class Warming(Classifier):
+    def configure_optimizers(self) -> Any:
+        optimizer = torch.optim.SGD(self.parameters(), self.lr)
+        self.warmup = lr_scheduler.LambdaLR(optimizer, lambda step: min(1, step / 8))
+        return optimizer
+
+    def optimizer_step(self, *args: Any, **kwargs: Any) -> None:
+        super().optimizer_step(*args, **kwargs)
+        self.warmup.step()  # after each update
+
+
 CASES = {
+    "scheduler in optimizer_step": {"kind": Warming},
     "epoch scheduler": {"kind": scheduled(lambda x: [lr_scheduler.StepLR(x, 1, 0.5)]), "max_steps": 15},
     "plateau": {"kind": scheduled(lambda x: [plateau(x)])},
     "two schedulers": {"kind": scheduled(lambda x: [{"scheduler": lr_scheduler.ExponentialLR(x, 0.9), "interval": "step"}, plateau(x)])},
@@ -241,6 +253,13 @@ ACCUMULATIONS = {
     "sum": (Summed, 36, {}),
     "class weights": (Balanced, 44, {"accumulate_grad_batches": 4}),
     "mask": (Masked, 44, {}),
+    "validation within an update": (Classifier, 44, {"val_check_interval": 0.5}),
+    "validation across epochs": (Classifier, 44, {"accumulate_grad_batches": 4, "val_check_interval": 5, "check_val_every_n_epoch": None}),
+    "early stop within an update": (
+        Classifier,
+        44,
+        {"val_check_interval": 3, "callbacks": lambda: [pl.callbacks.EarlyStopping("val_loss", min_delta=9, patience=2)]},
+    ),
     "further jobs": (scheduled(lambda x: [plateau(x)]), 44, {"accumulate_grad_batches": 4, "gradient_clip_val": 0.3}),
 }
 
@@ -444,6 +463,14 @@ def test_a_repeated_call_continues(kind: Any, is_new: bool) -> None:
         assert list(rows(ours, "val_loss")) == [("2", "17"), ("3", "23")]
 
 
+class Rewarming(Warming):
+    """Together with its base class, it steps the scheduler twice."""
+
+    def optimizer_step(self, *args: Any, **kwargs: Any) -> None:
+        super().optimizer_step(*args, **kwargs)
+        self.warmup.step()
+
+
 class Manual(Classifier):
     def __init__(self) -> None:
         super().__init__()
@@ -498,7 +525,8 @@ REFUSALS = {
     "64-true.*32-true": {"precision": "64-true"},
     "DDPStrategy.*lockstep run": {"devices": 2, "strategy": "ddp"},
     "remove reload_dataloaders": {"reload_dataloaders_every_n_epochs": 1},
-    "val_check_interval ends within an update": {"val_check_interval": 3, "accumulate_grad_batches": 2, "limit_train_batches": 4},
+    "frequency ends within an update": {"kind": scheduled(lambda x: [plateau(x) | {"interval": "step", "frequency": 3}]), "accumulate_grad_batches": 2},
+    "Rewarming overrides optimizer_step": {"kind": Rewarming},
     "Shrinking.on_train_batch_end may change the training": {"kind": Shrinking},
     "batch normalization covers each accumulated batch": {"kind": Pretrained, "accumulate_grad_batches": 2},
     "not one mean or one sum": {"kind": Centered, "accumulate_grad_batches": 2},

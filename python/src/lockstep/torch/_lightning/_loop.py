@@ -8,6 +8,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
+from types import SimpleNamespace
 from typing import Any
 
 from lockstep._errors import InvalidJob
@@ -240,7 +241,10 @@ def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | Non
 
 def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:
     """Return the configuration of the scheduler whose rates fit records ahead, or None. Lightning steps all others."""
-    configs = trainer.lr_scheduler_configs
+    configs = list(trainer.lr_scheduler_configs)
+    if scheduler := _review.stepped_scheduler(trainer.lightning_module):
+        configs.append(SimpleNamespace(scheduler=scheduler, interval="step", frequency=1, reduce_on_plateau=False))
+
     is_plain = not _review.overrides(trainer.lightning_module, "lr_scheduler_step")
     recordable = [x for x in configs if is_plain and x.frequency == 1 and not x.reduce_on_plateau]
     frequent = [x for x in configs if x.interval == "step" and not (x.reduce_on_plateau and x.frequency > 1)]
@@ -270,7 +274,11 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
             continue
         steps, rest = divmod(batches, trainer.accumulate_grad_batches)
         if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
-            raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {UNACCUMULATED}")
+            if name != "val_check_interval" or not per_epoch:
+                raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {UNACCUMULATED}")
+            warn(f"{name} ends within an update, so the job must wait after every step, which is slow; to avoid that, {UNACCUMULATED}")
+            found.append(1)
+            continue
 
         found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
         if found[-1] < steps:

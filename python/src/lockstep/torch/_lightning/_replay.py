@@ -7,6 +7,7 @@ The workers report only the loss. To measure whatever else training_step logs or
 batches before each wait, with sample batches and the present weights.
 """
 
+import math
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -53,13 +54,16 @@ class Replay:
         """Run the loop up to a step, whose weights the module has. ends_pass says that the loader has ended there."""
         trainer, loop = self._trainer, self._loop
         self._target, self._ends_pass, self._rates = step, ends_pass, rates
-        loop.batch_progress.is_last_batch |= ends_pass and step == trainer.global_step and loop.batch_idx >= 0
+
+        # The end of a stream may become known only after its last step. If the loop has run ahead to validate, it is in the next epoch.
+        is_at_step = step == trainer.global_step and loop.batch_progress.current.ready >= trainer.accumulate_grad_batches
+        loop.batch_progress.is_last_batch |= ends_pass and is_at_step
 
         with replaced(loop.automatic_optimization, "run", self._update), replaced(loop, "_update_learning_rates", self._step_schedulers):
             while not self.is_finished:
                 if loop.done or (loop.restarting and loop._num_ready_batches_reached()):
                     self._next_epoch()
-                elif trainer.global_step < step:
+                elif trainer.global_step < step or self._validates_within_update():
                     self._next_batch()
                 else:
                     break
@@ -76,6 +80,17 @@ class Replay:
             silence.enter_context(replaced(trainer, "limit_val_batches", 0))
             silence.enter_context(replaced(self, "_is_silent", True))
             self.reach(step, ends_pass=ends_pass)
+
+    def _validates_within_update(self) -> bool:
+        """Report whether a validation is due before the next update is complete. It then needs the present weights."""
+        trainer, progress = self._trainer, self._loop.batch_progress
+        if not trainer.enable_validation or math.isinf(trainer.num_training_batches):
+            return False
+
+        batches, per_update = progress.current.ready, trainer.accumulate_grad_batches
+        before_update = min(per_update - batches % per_update, trainer.num_training_batches - batches) - 1
+        counted = progress.total.ready if trainer.check_val_every_n_epoch is None else batches
+        return counted % trainer.val_check_batch + before_update >= trainer.val_check_batch
 
     def _next_epoch(self) -> None:
         epochs = self._trainer.fit_loop

@@ -2,11 +2,14 @@
 
 import ast
 import inspect
+import re
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
+
+from torch.optim.lr_scheduler import LRScheduler
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
@@ -28,6 +31,8 @@ _UPDATE_METHODS = {
     "optimizer_step": 'for a warm-up, return a LambdaLR with "interval": "step" from configure_optimizers',
     "configure_gradient_clipping": "pass gradient_clip_val to the Trainer",
 }
+# The body of an optimizer_step that makes the usual update, and then steps a scheduler.
+_STEPS_SCHEDULER = re.compile(r"(?:super\([\w, ]*\)\.optimizer_step|optimizer\.step)\([\w, =*]*\)\nself\.(\w+)\.step\(\)")
 # Lightning's callbacks that have batch hooks, but leave the training alone.
 _WATCHERS = ("ProgressBar", "ModelCheckpoint", "LearningRateMonitor", "DeviceStatsMonitor", "Timer")
 _REFUSED_CALLBACKS = {
@@ -48,6 +53,19 @@ def overrides(owner: object, method: str) -> bool:
     function = getattr(owner, method, None)
     is_default = getattr(function, "__module__", "").endswith((".core.hooks", ".core.module", ".callbacks.callback"))
     return function is not None and not (is_default and package_of(function) in LIGHTNING)
+
+
+def stepped_scheduler(module: Any) -> LRScheduler | None:
+    """Return the scheduler that a module's optimizer_step steps after the usual update, if that method does nothing else."""
+    is_only_override = sum("optimizer_step" in vars(kind) for kind in type(module).__mro__) == 2  # the other is Lightning's default
+    with suppress(OSError, TypeError, SyntaxError):  # the source is not available
+        match ast.parse(textwrap.dedent(inspect.getsource(module.optimizer_step))).body:
+            case [ast.FunctionDef(decorator_list=[]) as method] if is_only_override:
+                statements = method.body[ast.get_docstring(method) is not None :]
+                found = _STEPS_SCHEDULER.fullmatch("\n".join(map(ast.unparse, statements)))
+                scheduler = found and getattr(module, found[1], None)
+                return scheduler if isinstance(scheduler, LRScheduler) else None
+    return None
 
 
 def check_trainer(trainer: Any) -> None:
@@ -84,7 +102,7 @@ def check_hooks(trainer: Any) -> None:
     if "dataloader_iter" in inspect.signature(module.training_step).parameters:
         raise InvalidJob(f"{name}.training_step reads the loader itself, which workers cannot do; let it take batch and batch_idx")
     for method, advice in _UPDATE_METHODS.items():
-        if overrides(module, method):
+        if overrides(module, method) and not (method == "optimizer_step" and stepped_scheduler(module)):
             raise InvalidJob(f"{name} overrides {method}, which workers cannot run; remove it, and {advice}")
 
     for callback in trainer.callbacks:
