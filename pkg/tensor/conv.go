@@ -143,6 +143,7 @@ type convJobs struct {
 	relayout     relayoutJob
 	planar       planarScratch
 	patches      patchJob
+	taps         tapJobs
 }
 
 // convCall holds the arguments of one call of ConvForward or ConvBackwardInput.

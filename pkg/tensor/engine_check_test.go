@@ -26,6 +26,7 @@ func u16(n int) []uint16  { return make([]uint16, n) }
 // calls returns a new valid call of every operation.
 func calls(e *Engine) map[string]call {
 	conv := Conv{N: 2, InC: 2, H: 4, W: 5, OutC: 3, KH: 3, KW: 3, PadH: 1, PadW: 1}
+	pointwise := Conv{N: 2, InC: 2, H: 4, W: 5, OutC: 3, KH: 1, KW: 1}
 	pool := Pool{N: 2, C: 2, H: 4, W: 6, KH: 2, KW: 2, StrideH: 2, StrideW: 2}
 	rows, exact, fast := []int{0, 1, 2}, &Grad{Int: i32(54), Max: f32(2)}, &Grad{Float: f32(54)}
 	norm := ChannelNorm{Channels: Channels{Rows: 2, Count: 3, Plane: 4}, Weight: f32(3), Bias: f32(3), Mean: f32(3), Variance: f32(3), X: f32(24), Plus: f32(24), Act: ActReLU}
@@ -50,6 +51,10 @@ func calls(e *Engine) map[string]call {
 		"ConvForwardMixed":             {args: []any{f32(120), f32(80), f32(54), f32(3), conv, ActReLU}},
 		"ConvBackwardInputMixed":       {args: []any{f32(80), f32(120), f32(54), conv}},
 		"ConvBackwardWeightLanesMixed": {args: []any{exact, f32(80), f32(120), conv, rows}},
+		"PackTaps":                     {args: []any{&Packed{}, f32(6), pointwise}},
+		"ConvForwardTaps":              {args: []any{f32(120), f32(80), f32(6), &Packed{}, f32(3), pointwise, ActReLU}},
+		"ConvBackwardInputTaps":        {args: []any{f32(80), f32(120), f32(6), pointwise}},
+		"ConvBackwardWeightLanesTaps":  {args: []any{&Grad{Int: i32(6), Max: f32(2)}, f32(80), f32(120), pointwise, rows}},
 		"GemmBatch":                    {args: []any{f32(12), f32(16), f32(24), product, 2, 6, 8, 12}},
 		"GemmCausal":                   {args: []any{f32(6), f32(8), f32(12), Gemm{M: 2, N: 3, K: 4}, Causal{}}},
 		"CopyScaledStrided":            {args: []any{row(3), row(3), float32(2), 2, 3, 0}},

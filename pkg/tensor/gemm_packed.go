@@ -6,6 +6,7 @@ type Packed struct {
 	k, n  int
 	panel int // panel is the number of columns per panel.
 	b     []float32
+	taps  tapWeights // taps holds the weights of a convolution instead; see PackTaps.
 }
 
 // Pack copies b, stored as (g.K, g.N), or (g.N, g.K) if g.TransB, into p for GemmPacked.

@@ -98,7 +98,7 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			p.Bias = g.Bias[cols.from:]
 		}
 		e.placeTerms(pieceCount(g.M, down), p.N)
-		ofB := mixedRows{src: b[cols.from:], step: g.Ldb, n: p.N, k: g.K, ofB: true, transposed: !g.TransB}
+		ofB := mixedRows{src: b[cols.from:], step: g.Ldb, n: p.N, k: g.K, ofB: true, transposed: !g.TransB, term: &p.terms[0]}
 		var zeroed []int
 		if g.TransB {
 			ofB.src = b[cols.from*g.Ldb:]
@@ -109,7 +109,7 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
 			p.outliers = e.outliers.from(rows.from, cols.from)
 			ofB.outliers = p.outliers
-			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers}})
+			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers, term: ofB.term}})
 			ofB.n = 0 // B is now quantized, so skip it for the following slabs of A.
 			e.multiplyTerms()
 		}
@@ -120,46 +120,84 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 // placeTerms allocates the quantized operands of the engine's mixed-precision product, one pair per term (see
 // mixedTerm), for a result with m rows and n columns. It pads the inner dimension as the kernel requires.
 func (e *Engine) placeTerms(m, n int) {
-	k, s, sizeA, sizeB := &e.k.int8.mixed, &e.mixed, 0, 0
-	// Round up, because the kernels and transposes always process whole tiles.
-	m, n = pieces(m+k.rows+8, 1, blockWidth), pieces(n, 1, 2*blockWidth)
+	k, s := &e.k.int8.mixed, &e.mixed
 	for i := range s.product.terms {
-		t := &s.product.terms[i]
-		room := 0
-		t.used = t.words
-		t.groups = pieceCount(t.words, groupWords)
-		if k.offsets != nil {
-			t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
-		}
-		t.words = pieces(t.words, 1, k.depth)
-		// Use an odd number of cache lines per row, so that the rows map to different cache sets.
-		t.aRow = pieces(t.words+room, 1, blockWidth) | blockWidth
-		sizeA, sizeB = sizeA+m*(t.aRow+2), sizeB+n*(t.words+1)
+		s.product.terms[i].pad(k)
 	}
-	s.a, s.b = grow(s.a, sizeA), grow(s.b, sizeB)
-	a, b := s.a, s.b
-	for i := range s.product.terms {
-		t := &s.product.terms[i]
-		t.aScales, t.aOffsets, t.a, a = a[:m], integers(a[m:2*m]), a[2*m:][:m*t.aRow], a[m*(t.aRow+2):]
-		t.bScales, t.b, b = b[:n], b[n:][:n*t.words], b[n*(t.words+1):]
-	}
+	s.a, s.b = placeRows(s.a, s.product.terms, m+k.rows), placeColumns(s.b, s.product.terms, n)
 }
 
-// multiplyTerms multiplies each pair of quantized operands of the engine's mixed-precision product. It splits the
-// result into blocks of columns, so that the piece of the right operand for one block stays in L2.
+// pad rounds the inner dimension t.words up as the kernel requires, and sets the sizes that follow from it.
+func (t *mixedTerm) pad(k *mixedKernel) {
+	room := 0
+	t.used = t.words
+	t.groups = pieceCount(t.words, groupWords)
+	if k.offsets != nil {
+		t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
+	}
+	t.words = pieces(t.words, 1, k.depth)
+	// Use an odd number of cache lines per row, so that the rows map to different cache sets.
+	t.aRow = pieces(t.words+room, 1, blockWidth) | blockWidth
+}
+
+// placeRows allocates m rows of the left operand of each term. It grows memory as needed, and returns it.
+func placeRows(memory []float32, terms []mixedTerm, m int) []float32 {
+	m = pieces(m+8, 1, blockWidth) // Round up, because the transposes always process whole tiles.
+	size := 0
+	for i := range terms {
+		size += m * (terms[i].aRow + 2)
+	}
+
+	memory = grow(memory, size)
+	for i, a := 0, memory; i < len(terms); i++ {
+		t := &terms[i]
+		t.aScales, t.aOffsets, t.a = a[:m], integers(a[m:2*m]), a[2*m:][:m*t.aRow]
+		a = a[m*(t.aRow+2):]
+	}
+	return memory
+}
+
+// placeColumns allocates n columns of the right operand of each term. It grows memory as needed, and returns it.
+func placeColumns(memory []float32, terms []mixedTerm, n int) []float32 {
+	n = pieces(n, 1, 2*blockWidth) // Round up, because the kernels always process whole panels.
+	size := 0
+	for i := range terms {
+		size += n * (terms[i].words + 1)
+	}
+
+	memory = grow(memory, size)
+	for i, b := 0, memory; i < len(terms); i++ {
+		t := &terms[i]
+		t.bScales, t.b = b[:n], b[n:][:n*t.words]
+		b = b[n*(t.words+1):]
+	}
+	return memory
+}
+
+// mixedBlocks divides a result of m rows and n columns among the threads. The inner dimension has the given number of words.
+// It returns the width of a block of columns, whose piece of the right operand stays in L2, and the number of parallel
+// parts per block.
+func (e *Engine) mixedBlocks(m, n, words int) (cols, down int) {
+	k := e.k.int8
+	pair := 2 * k.mixed.cols // A kernel may compute two panels at once, so blocks consist of pairs of panels.
+	across := pieceCount(n, min(max(k.blockBytes/(4*words)/pair, 1)*pair, mixedCols))
+	cols = pieces(pieceCount(n, across), 1, pair)
+
+	threads := threadsFor(m*n*words, e.k.workPart, e.threads)
+	if threads == 1 {
+		return cols, 1
+	}
+	return cols, min(pieceCount(8*threads, pieceCount(n, cols)), pieceCount(m, k.mixed.rows))
+}
+
+// multiplyTerms multiplies each pair of quantized operands of the engine's mixed-precision product.
 func (e *Engine) multiplyTerms() {
-	k, p, words := e.k.int8, &e.mixed.product, 0
+	p, words := &e.mixed.product, 0
 	for i := range p.terms {
 		words += p.terms[i].words
 	}
-	pair := 2 * k.mixed.cols // A kernel may compute two panels at once, so blocks consist of pairs of panels.
-	across := pieceCount(p.N, min(max(k.blockBytes/(4*words)/pair, 1)*pair, mixedCols))
-	p.cols = pieces(pieceCount(p.N, across), 1, pair)
-	across, p.down = pieceCount(p.N, p.cols), 1
-	if threads := threadsFor(p.M*p.N*words, e.k.workPart, e.threads); threads > 1 {
-		p.down = min(pieceCount(8*threads, across), pieceCount(p.M, k.mixed.rows))
-	}
-	e.runLanes(p, across*p.down, p.grad.Max)
+	p.cols, p.down = e.mixedBlocks(p.M, p.N, words)
+	e.runLanes(p, pieceCount(p.N, p.cols)*p.down, p.grad.Max)
 }
 
 func (p *mixedProduct) part(w *worker, part int) {
@@ -218,6 +256,7 @@ type mixedScratch struct {
 	rotated     []float32 // rotated holds rows or columns after the Hadamard rotation.
 	squares     []float32 // squares holds the sums of squares of the quantization groups.
 	words       []float32 // words holds quantized values before they are transposed or copied to their final place.
+	taps        tapScratch
 }
 
 func (w *worker) mixedScratch() *mixedScratch {

@@ -83,15 +83,7 @@ func (e *Engine) addRun(g, a, b []float32, m, n, rows int) {
 //
 // If bias is an integer gradient, the column sums of a are added to it.
 func (e *Engine) addShortLanes(dst, bias *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
-	const leastRows = 64 // Count each lane as at least this many rows, because its padded operands take that much memory.
-	p, room := &e.mixed.product, mixedRun
-	*p = mixedProduct{c: floats(dst.Int), grad: *dst, terms: p.terms[:0]}
-	for lane = first; lane < len(rows)-1 && rows[lane+1]-rows[lane] <= room; lane++ {
-		if tokens := (interval{rows[lane] - rows[first], rows[lane+1] - rows[first]}); tokens.len() > 0 {
-			p.terms, room = append(p.terms, mixedTerm{lane: lane - first, tokens: tokens}), room-max(tokens.len(), leastRows)
-		}
-	}
-	p.grad.Max = dst.Max[first:lane]
+	lane = e.takeShortLanes(dst, rows, first)
 
 	var columnSums []float32
 	if bias.Int != nil {
@@ -101,6 +93,22 @@ func (e *Engine) addShortLanes(dst, bias *Grad, a, b []float32, m, n int, rows [
 	if bias.Int != nil {
 		e.sumLanes(bias, first, lane-first, columnSums)
 	}
+	return lane
+}
+
+// takeShortLanes sets up the engine's mixed product with one term for each lane, from the first one on, for as many
+// lanes as fit in mixedRun rows. The tokens of the terms are counted from the start of the first lane. It returns the
+// index of the first lane that it did not take.
+func (e *Engine) takeShortLanes(dst *Grad, rows []int, first int) (lane int) {
+	const leastRows = 64 // Count each lane as at least this many rows, because its padded operands take that much memory.
+	p, room := &e.mixed.product, mixedRun
+	*p = mixedProduct{c: floats(dst.Int), grad: *dst, terms: p.terms[:0]}
+	for lane = first; lane < len(rows)-1 && rows[lane+1]-rows[lane] <= room; lane++ {
+		if tokens := (interval{rows[lane] - rows[first], rows[lane+1] - rows[first]}); tokens.len() > 0 {
+			p.terms, room = append(p.terms, mixedTerm{lane: lane - first, tokens: tokens}), room-max(tokens.len(), leastRows)
+		}
+	}
+	p.grad.Max = dst.Max[first:lane]
 	return lane
 }
 
@@ -130,10 +138,7 @@ type mixedWholeTerms mixedTokens
 func (e *Engine) multiplyTokens(a, b, columnSums []float32, m, n int) {
 	p, q := &e.mixed.product, &e.mixed.tokens
 	if len(p.terms) > 0 {
-		for i := range p.terms {
-			p.terms[i].words = pieceCount(p.terms[i].tokens.len(), 4)
-		}
-		e.placeTerms(m, n)
+		e.placeTokens(m, n)
 		q.a, q.b, q.m, q.n, q.terms, q.all = a, b, m, n, p.terms, interval{0, p.terms[len(p.terms)-1].tokens.to}
 		q.sums, q.balances = columnSums, threadsFor(q.all.len()*(m+n), e.k.eachPart, e.threads)
 		if len(p.terms)%e.threads == 0 {
@@ -142,10 +147,19 @@ func (e *Engine) multiplyTokens(a, b, columnSums []float32, m, n int) {
 			e.pool.run((*mixedBalance)(q), q.balances)
 			e.pool.run(q, len(p.terms)*q.blocks())
 		}
-		p.Gemm = Gemm{M: m, N: n, Ldc: n, Accumulate: true}
 		e.multiplyTerms()
 	}
 	*p, q.a, q.b = mixedProduct{terms: p.terms[:0]}, nil, nil
+}
+
+// placeTokens allocates the operands of the engine's mixed product, for a gradient of m rows and n columns.
+func (e *Engine) placeTokens(m, n int) {
+	p := &e.mixed.product
+	for i := range p.terms {
+		p.terms[i].words = pieceCount(p.terms[i].tokens.len(), 4)
+	}
+	p.Gemm = Gemm{M: m, N: n, Ldc: n, Accumulate: true}
+	e.placeTerms(m, n)
 }
 
 // blocks returns the number of blocks of columns in a and b together.
@@ -186,9 +200,7 @@ func (q *mixedTokens) part(w *worker, part int) {
 	if block < blocksOfA {
 		i := block * mixedCols
 		cols := min(mixedCols, q.m-i)
-		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aOffsets[i:][:cols], false)
-		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedRow, t.words, cols)
-		w.finishRows(t, i, cols)
+		w.quantizeLeft(t, &tokenRows{src: q.a[i:], step: q.m, factors: q.factors[0][:], tokens: t.tokens}, i, cols)
 		if q.sums != nil {
 			columns := columnJob{x: q.a, n: q.m}
 			columns.sum(w, q.sums[t.lane*q.m+i:][:cols], i, t.tokens.from, t.tokens.to)
@@ -197,72 +209,9 @@ func (q *mixedTokens) part(w *worker, part int) {
 	}
 	j := (block - blocksOfA) * mixedCols
 	cols := min(mixedCols, q.n-j)
-	w.quantizeColumns(t, q.b[j:], q.n, q.factors[1][:], t.bScales[j:][:cols], integers(s.sums[:cols]), true)
+	b := tokenRows{src: q.b[j:], step: q.n, factors: q.factors[1][:], tokens: t.tokens}
+	w.quantizeColumns(&b, t.words, t.groups, t.bScales[j:][:cols], integers(s.sums[:cols]), true)
 	for at := 0; at < cols; at += k.cols {
 		w.placePanel(t, j+at, s.words[at:], mixedRow, k.cols)
 	}
-}
-
-// quantizeColumns quantizes some columns of src, whose rows are step elements apart, into w.mixed.words. Each 32-bit
-// word packs the values of four consecutive rows. It stores the quantization scale of each column in the "units" slice,
-// and the sum of the column's bytes in "totals".
-func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors, units []float32, totals []int32, ofB bool) {
-	s := &w.mixed
-	s.words = grow(s.words, (t.words+1)*mixedRow)
-	inverses := s.words[t.words*mixedRow:]
-	w.scaleColumns(t, src, step, factors, units, inverses, ofB)
-	v := w.resetVec(len(units))
-	clear(totals)
-	v.q, v.a, v.s4 = start(totals), start(inverses), storageMask(ofB)
-	v.s8 = uint64(4 * 4 * step) // This is the prefetch distance: the four tokens of the next word.
-	for i := range t.words {
-		words := s.words[i*mixedRow:][:len(units)]
-		if at := t.tokens.from + 4*i; at < t.tokens.to {
-			v.p = start(words)
-			v.setTokens(src, step, factors, interval{at, t.tokens.to})
-			w.k.opBytesOfColumns(v)
-		} else {
-			clear(words)
-		}
-	}
-}
-
-// scaleColumns computes the quantization scale of each column of src, for quantizeColumns. It stores the scales in the
-// "units" slice, and their reciprocals in "inverses".
-func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, units, inverses []float32, ofB bool) {
-	s, v, tops, poison := &w.mixed, w.resetVec(len(units)), w.k.opTopsOfA, float32(0)
-	if ofB {
-		tops = w.k.opTopsOfB
-	}
-	s.squares = grow(s.squares, 3*mixedRow)
-	greatest := s.squares[:len(units)]
-	clear(units)
-	clear(greatest)
-	v.p, v.a, v.q, v.r = start(units), start(greatest), start(s.squares[mixedRow:]), start(s.squares[2*mixedRow:])
-	v.s8 = uint64(4 * 4 * t.groups * step) // This is the prefetch distance: the next four tokens of the same group.
-	for group := range t.groups {
-		v.s4 = 0
-		for at := t.tokens.from + 4*group; at < t.tokens.to; at += 4 * t.groups {
-			poison += v.setTokens(src, step, factors, interval{at, t.tokens.to})
-			tops(v)
-			v.s4 = math.MaxUint32
-		}
-	}
-	w.setUnits(units, inverses, units, greatest, 1, poison, ofB)
-}
-
-// setTokens prepares a kernel call that processes four rows (tokens) of src at once. It points the kernel's inputs at
-// the first four rows of the given range, and sets its scalar arguments to the factors of these rows. If the range has
-// fewer rows, the last one is repeated with a factor of 0.
-//
-// It returns NaN if any factor is NaN, and 0 otherwise.
-func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
-	var f [4]float32
-	for i := range min(tokens.len(), len(f)) {
-		f[i] = factors[tokens.from+i]
-	}
-	at, last := tokens.from*step, (tokens.to-1)*step
-	v.x, v.y, v.z, v.u = start(src[at:]), start(src[min(at+step, last):]), start(src[min(at+2*step, last):]), start(src[min(at+3*step, last):])
-	v.s0, v.s1, v.s2, v.s3 = bits(f[0]), bits(f[1]), bits(f[2]), bits(f[3])
-	return float32(0 * (f[0] + f[1] + f[2] + f[3]))
 }

@@ -35,7 +35,7 @@ func (e *Engine) quantizeRows(operands mixedOperands) {
 			unit = stripCols / unit * unit
 		}
 		r.unit = unit
-		r.term, r.parts = &e.mixed.product.terms[0], min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, unit))
+		r.parts = min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, unit))
 		parts += r.parts
 	}
 	if 4*(j[0].n*j[0].k+j[1].n*j[1].k) >= 2*e.k.eachPart {

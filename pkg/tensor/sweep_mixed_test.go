@@ -12,6 +12,7 @@ func mixedSweeps() []sweep {
 		{[]string{"GemmLanesMixedBias"}, 24, sweepMixedBias},
 		{[]string{"GemmLanesMixed"}, 64, sweepGemmLanesMixed},
 		{[]string{"ConvForwardMixed", "ConvBackwardInputMixed", "ConvBackwardWeightLanesMixed"}, 48, sweepConvMixed},
+		{[]string{"PackTaps", "ConvForwardTaps", "ConvBackwardInputTaps", "ConvBackwardWeightLanesTaps"}, 48, sweepConvTaps},
 	}
 }
 
