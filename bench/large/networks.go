@@ -57,6 +57,7 @@ func networks() []network {
 		{name: "regnet", title: "RegNetX-400MF", group: secondGroup, data: photos, batch: 16, step: 600 * ms},
 
 		{name: "resnext50", title: "ResNeXt-50", group: similarGroup, data: photos, batch: 16, step: 4000 * ms},
+		{name: "unet", title: "U-Net", group: similarGroup, data: photos, batch: 2, step: 3000 * ms},
 		{name: "vit", title: "ViT-B/16, full", group: similarGroup, data: photos, batch: 8, step: 8500 * ms},
 		{name: "distilbert", title: "DistilBERT, full, 64 tokens", group: similarGroup, data: intentSource("distilbert/distilbert-base-uncased", 64), batch: 16, step: 2800 * ms, dropout: true},
 		{name: "distilbert-short", title: "DistilBERT, full, 16 tokens", group: similarGroup, data: intentSource("distilbert/distilbert-base-uncased", 16), batch: 32, step: 1500 * ms, dropout: true,

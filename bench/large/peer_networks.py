@@ -40,6 +40,36 @@ def convolutional(name: str, root: Path) -> Task:
     return Task(model.to(memory_format=torch.channels_last), data)
 
 
+def two_convolutions(inputs: int, width: int) -> nn.Sequential:
+    layers: list[nn.Module] = []
+    for channels in (inputs, width):
+        layers += [nn.Conv2d(channels, width, 3, padding=1, bias=False), nn.BatchNorm2d(width), nn.ReLU(inplace=True)]
+    return nn.Sequential(*layers)
+
+
+class UNet(nn.Module):
+    def __init__(self, classes: int) -> None:
+        super().__init__()
+        self.encoder = nn.ModuleList(two_convolutions(inputs, width) for inputs, width in ((3, 64), (64, 128), (128, 256), (256, 512)))
+        self.decoder = nn.ModuleList(nn.Sequential(nn.ConvTranspose2d(2 * width, width, 2, 2), two_convolutions(2 * width, width)) for width in (256, 128, 64))
+        self.head = nn.Linear(64, classes)
+
+    def forward(self, x: Tensor) -> Tensor:
+        skips: list[Tensor] = []
+        for stage in self.encoder:
+            x = stage(functional.max_pool2d(x, 2) if skips else x)
+            skips.append(x)
+        for stage, skip in zip(self.decoder, reversed(skips[:-1]), strict=True):
+            enlarge, convolve = stage.children()
+            x = convolve(torch.cat([skip, enlarge(x)], 1))
+        return self.head(x.mean((2, 3)))
+
+
+def unet(root: Path) -> Task:
+    data = peer_data.photos(root)
+    return Task(UNet(data.sizes[0]).to(memory_format=torch.channels_last), data)
+
+
 class Block(nn.Module):
     """A pre-norm transformer block."""
 
@@ -187,6 +217,7 @@ TASKS: dict[str, Callable[[Path], Task]] = {
     "mobilenetv2": partial(convolutional, "mobilenet_v2"),
     "efficientnet": partial(convolutional, "efficientnet_b0"),
     "convnext": partial(convolutional, "convnext_tiny"),
+    "unet": unet,
     "gpt128": partial(gpt, 128),
     "gpt256": partial(gpt, 256),
     "gpt1024": partial(gpt, 1024),

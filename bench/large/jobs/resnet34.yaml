@@ -1,4 +1,5 @@
 name: resnet34
+version: "0.12"
 data: {format: images, train: photos, size: 224}
 model:
   - conv2d: {filters: 64, kernel: 7, stride: 2, padding: 3, bias: false}
