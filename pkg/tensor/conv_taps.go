@@ -89,14 +89,20 @@ func (e *Engine) ConvForwardTaps(y, x, w []float32, packed *Packed, bias []float
 // ConvBackwardInputTaps computes the input gradient dx of ConvForwardTaps. Each pixel of dx starts from +0. In ascending
 // order of (kh, kw), each tap then adds the GemmMixed product of a pixel of dy and its weights. Taps that the stride
 // skips are left out, and taps that fall outside dy read a pixel of zeros.
-func (e *Engine) ConvBackwardInputTaps(dx, dy, w []float32, c Conv) {
+//
+// If add is set, the finished gradient is added to dx, with the same bits as a separate call of Add. That requires a
+// channels-last dx.
+func (e *Engine) ConvBackwardInputTaps(dx, dy, w []float32, c Conv, add bool) {
 	const op = "ConvBackwardInputTaps"
 	c = c.full()
 	sizeX, sizeY, sizeW := c.checkTaps(op, len(dx), len(dy), len(w))
 	apart(op, dx[:sizeX], dy[:sizeY], w[:sizeW])
+	if add && !c.XLast {
+		fail(op, "it can add only to a channels-last dx")
+	}
 
 	e.quantizeTaps(&e.taps.weights, w, &c, convInput)
-	e.convolveTaps(dx, dy, tapCall{c: c, kind: convInput, to: c.xImages(), from: c.yImages(), weights: e.taps.weights.terms})
+	e.convolveTaps(dx, dy, tapCall{c: c, kind: convInput, to: c.xImages(), from: c.yImages(), weights: e.taps.weights.terms, add: add})
 }
 
 // quantizeTaps quantizes the weights of each tap, for the forward pass or for the input gradient.
@@ -129,6 +135,7 @@ type tapCall struct {
 	weights  []mixedTerm
 	bias     []float32
 	act      Act
+	add      bool
 }
 
 // convolveTaps computes y or dx. It quantizes a few images at a time, so that they are still in the caches when the taps

@@ -123,6 +123,7 @@ func (p *tapProduct) tile(w *worker, places []tapPlace, cols interval) {
 	s, channels := &w.mixed, p.to.channels
 	result := Strided{p.dst[places[0].result*channels+cols.from:], channels}
 	adjacent := places[len(places)-1].result-places[0].result == len(places)-1
+	direct := adjacent && len(p.taps) > 0 && !p.add // whether the last tap writes the result
 
 	sums := Strided{s.zeros, 0}
 	if p.bias != nil {
@@ -131,7 +132,7 @@ func (p *tapProduct) tile(w *worker, places []tapPlace, cols interval) {
 	for i := range p.taps {
 		// Keep the partial sums in scratch memory, because the rows of the result may evict each other from L1.
 		next := Strided{s.taps.sums, mixedRow}
-		if adjacent && i == len(p.taps)-1 {
+		if direct && i == len(p.taps)-1 {
 			next = result
 		}
 
@@ -141,11 +142,13 @@ func (p *tapProduct) tile(w *worker, places []tapPlace, cols interval) {
 		sums = next
 	}
 
-	written := adjacent && len(p.taps) > 0
-	for r := 0; r < len(places) && (!written || p.act != ActNone); r++ {
+	for r := 0; r < len(places) && (!direct || p.act != ActNone); r++ {
 		row := p.dst[places[r].result*channels+cols.from:][:cols.len()]
-		if !written {
-			copy(row, sums.X[r*sums.Step:])
+		switch sum := sums.X[r*sums.Step:][:len(row)]; {
+		case p.add:
+			w.add(row, sum)
+		case !direct:
+			copy(row, sum)
 		}
 		if p.act != ActNone {
 			w.actForward(row, row, p.act)

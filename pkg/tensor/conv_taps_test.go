@@ -44,7 +44,7 @@ func TestTapBitsArePinned(t *testing.T) {
 			grad := &Grad{Int: i32(sizeW), Scale: 1024, Max: f32(2)}
 
 			e.ConvForwardTaps(y, x, w, nil, draw(3, c.OutC), c, ActReLU)
-			e.ConvBackwardInputTaps(dx, y, w, c)
+			e.ConvBackwardInputTaps(dx, y, w, c, false)
 			e.ConvBackwardWeightLanesTaps(grad, x, y, c, []int{0, 1, 3})
 			for _, result := range []any{y, dx, grad.Int, grad.Max} {
 				if err := binary.Write(h, binary.LittleEndian, result); err != nil {
@@ -67,7 +67,7 @@ func TestTapsAreNearFloat32(t *testing.T) {
 		got, want := [][]float32{f32(sizeY), f32(sizeX), f32(sizeW)}, [][]float32{f32(sizeY), f32(sizeX), f32(sizeW)}
 
 		e.ConvForwardTaps(got[0], x, w, nil, nil, c, ActNone)
-		e.ConvBackwardInputTaps(got[1], dy, w, c)
+		e.ConvBackwardInputTaps(got[1], dy, w, c, false)
 		e.ConvBackwardWeightLanesTaps(&Grad{Float: got[2]}, x, dy, c, rows)
 		e.ConvForward(want[0], x, w, nil, c, ActNone)
 		e.ConvBackwardInput(want[1], dy, w, c)
@@ -84,6 +84,19 @@ func TestTapsAreNearFloat32(t *testing.T) {
 	}
 }
 
+func TestTapsAddTheInputGradientExactly(t *testing.T) {
+	e := int8Engine(t, "", nil, 2)
+	for i, c := range tapCases() {
+		sizeX, sizeY, sizeW := c.size()
+		got, dy, w, want := normals(1, sizeX), normals(2, sizeY), normals(3, sizeW), f32(sizeX)
+		e.ConvBackwardInputTaps(want, dy, w, c, false)
+		e.Add(want, want, got)
+
+		e.ConvBackwardInputTaps(got, dy, w, c, true)
+		mustEqual(t, fmt.Sprint("convolution ", i), got, want)
+	}
+}
+
 func TestTapsAllocateNothing(t *testing.T) {
 	e := int8Engine(t, "", nil, 2)
 	for i, c := range tapCases() {
@@ -92,7 +105,7 @@ func TestTapsAllocateNothing(t *testing.T) {
 		dx, grad := f32(sizeX), &Grad{Int: i32(sizeW), Scale: 1, Max: f32(2)}
 		if n := alloctest.PerRun(5, func() {
 			e.ConvForwardTaps(y, x, w, nil, nil, c, ActReLU)
-			e.ConvBackwardInputTaps(dx, y, w, c)
+			e.ConvBackwardInputTaps(dx, y, w, c, false)
 			e.ConvBackwardWeightLanesTaps(grad, x, y, c, rows)
 		}); n > 0 {
 			t.Errorf("convolution %d: %v allocations", i, n)
@@ -133,7 +146,7 @@ func BenchmarkConvTaps(b *testing.B) {
 			for _, k := range int8Variants(isa) {
 				e := int8Engine(b, isa, k, 1)
 				run(k.name+"/int8/y", func() { e.ConvForwardTaps(y, x, w, nil, nil, last, ActNone) })
-				run(k.name+"/int8/dx", func() { e.ConvBackwardInputTaps(dx, dy, w, last) })
+				run(k.name+"/int8/dx", func() { e.ConvBackwardInputTaps(dx, dy, w, last, false) })
 				run(k.name+"/int8/dw", func() { e.ConvBackwardWeightLanesTaps(grad, x, dy, last, rows) })
 			}
 		}

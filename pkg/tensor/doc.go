@@ -153,12 +153,14 @@
 //	lanes    gradients of lanes: their maxima, rounding and sums
 //	int8     int8 products: int8.go has the weights, int8_gemm.go the product, and
 //	         int8_kernels.go defines the inner loops; int8_lowrank.go adds a LoRA adapter
-//	mixed    mixed products: mixed.go multiplies, mixed_rows.go, mixed_strips.go and mixed_lanes.go quantize,
-//	         mixed_outliers.go gathers the weights of outlier channels, and mixed_output.go writes the result
+//	mixed    mixed products: mixed.go multiplies, mixed_rows.go, mixed_strips.go and mixed_columns.go quantize,
+//	         mixed_lanes.go computes weight gradients, mixed_outliers.go gathers the weights of outlier channels,
+//	         and mixed_output.go writes the result
 //	conv     convolutions and their gradients: conv_plan.go chooses the path;
 //	         depthwise and Winograd convolutions compute on the copies of conv_block.go;
 //	         conv_pixelwise.go and conv_planar.go take channels-last images;
-//	         conv_int8.go and conv_mixed.go multiply patches in int8
+//	         conv_taps.go multiplies tap by tap in int8; conv_int8.go and conv_mixed.go multiply
+//	         patches in int8, for the editions before 14
 //	channel  normalization and pooling of images, as planes or channels-last
 //	row      softmax, normalization, copies and sums of matrix rows and columns
 //	vec      elementwise operations: arithmetic, activations, recurrent cells, optimizers and

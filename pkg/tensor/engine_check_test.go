@@ -53,7 +53,7 @@ func calls(e *Engine) map[string]call {
 		"ConvBackwardWeightLanesMixed": {args: []any{exact, f32(80), f32(120), conv, rows}},
 		"PackTaps":                     {args: []any{&Packed{}, f32(6), pointwise}},
 		"ConvForwardTaps":              {args: []any{f32(120), f32(80), f32(6), &Packed{}, f32(3), pointwise, ActReLU}},
-		"ConvBackwardInputTaps":        {args: []any{f32(80), f32(120), f32(6), pointwise}},
+		"ConvBackwardInputTaps":        {args: []any{f32(80), f32(120), f32(6), pointwise, false}},
 		"ConvBackwardWeightLanesTaps":  {args: []any{&Grad{Int: i32(6), Max: f32(2)}, f32(80), f32(120), pointwise, rows}},
 		"GemmBatch":                    {args: []any{f32(12), f32(16), f32(24), product, 2, 6, 8, 12}},
 		"GemmCausal":                   {args: []any{f32(6), f32(8), f32(12), Gemm{M: 2, N: 3, K: 4}, Causal{}}},

@@ -27,7 +27,7 @@ func sweepConvTaps(c *trial) {
 		part, x, y := s.images(x, y, from, to)
 		c.e.ConvForwardTaps(y, x, w, packed, bias, part, act)
 		part, dx, dy := s.images(dx, dy, from, to)
-		c.e.ConvBackwardInputTaps(dx, dy, w, part)
+		c.e.ConvBackwardInputTaps(dx, dy, w, part, false)
 	})
 	c.ofLanes(g, rows, func(g *Grad, rows []int) { c.e.ConvBackwardWeightLanesTaps(g, x, dy, s, rows) })
 	if !c.define {
