@@ -186,6 +186,7 @@ func (d *decoder) spec() *Spec {
 	d.sharedPrefix(s)
 	s.Net.OutlierChannels = s.hasOutlierChannels()
 	s.Net.SkipUnreadPositions = edition.UnreadPositions.In(s.Edition)
+	s.Net.Int8Taps = edition.Int8Taps.In(s.Edition)
 	if stop := d.Mapping("early_stop"); stop != nil {
 		s.Net.EarlyStop = &nn.Node{Kind: "early_stop", Path: "early_stop", Fields: stop}
 	}

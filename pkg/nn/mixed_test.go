@@ -26,6 +26,39 @@ func mixedConvNetwork(mixed bool) (Spec, Input) {
 	return spec, classInput(3, 2, 6, 7)
 }
 
+// mixedTapsNetwork has a residual block and a strided convolution that are computed tap by tap, and a frozen one.
+func mixedTapsNetwork(mixed bool) (Spec, Input) {
+	conv := func(kernel int, more ...any) []any {
+		return append(l("conv2d", "filters", 64, "kernel", kernel, "padding", kernel/2), more...)
+	}
+	spec := classSpec(2, layers(conv(1), conv(3), l("batch_norm", "over", "lane"), l("silu"), conv(3, "lr_factor", 0.0), l("tanh"),
+		conv(3), l("add"), conv(3, "stride", 2), l("flatten"), l("dense", "units", 3)))
+	spec.Model[5].Name, spec.Model[6].Name, spec.Model[7].From = "skip", "block", []string{"skip", "block"}
+	spec.Mixed, spec.Int8Taps = mixed, true
+	return spec, classInput(3, 2, 6, 7)
+}
+
+func TestTapsChooseConvolutionsByShape(t *testing.T) {
+	const filters = 64 * 64 * 9
+	plan := mustPlanOf(t, mixedTapsNetwork, true)
+	if plan.MixedWeights() != 3*filters {
+		t.Errorf("%d weights train in mixed precision, want %d", plan.MixedWeights(), 3*filters)
+	}
+	if plan.Int8Weights() != filters {
+		t.Errorf("%d weights are frozen in int8, want %d", plan.Int8Weights(), filters)
+	}
+	if taps, slower := plan.TapFractions(); taps < 0.99 || taps >= 1 || slower != 0 {
+		t.Errorf("the fractions of the multiply-adds are %g and %g", taps, slower)
+	}
+}
+
+// With int8 only in training, a network with frozen convolutions by taps predicts as in float32.
+func TestTapsOnlyInTrainingPredictInFloat32(t *testing.T) {
+	spec, in := mixedTapsNetwork(false)
+	spec.Int8, spec.Int8OnlyInTraining = true, true
+	mustPredictAlike(t, mustPlanOf(t, mixedTapsNetwork, false), mustPlan(t, spec, in))
+}
+
 // mixedLoRANetwork trains no wide layer, but its gradient passes through frozen ones.
 func mixedLoRANetwork(mixed bool) (Spec, Input) {
 	spec, in := int8Network(false)
@@ -36,6 +69,7 @@ func mixedLoRANetwork(mixed bool) (Spec, Input) {
 func eachMixedNetwork(t *testing.T, test func(t *testing.T, network func(mixed bool) (Spec, Input))) {
 	t.Run("dense", func(t *testing.T) { test(t, mixedNetwork) })
 	t.Run("conv2d", func(t *testing.T) { test(t, mixedConvNetwork) })
+	t.Run("taps", func(t *testing.T) { test(t, mixedTapsNetwork) })
 	t.Run("lora", func(t *testing.T) { test(t, mixedLoRANetwork) })
 }
 
@@ -49,7 +83,7 @@ func TestMixedChoosesLayersByShape(t *testing.T) {
 		t.Errorf("WithInt8(false) is not float32: %v", err)
 	}
 	spec, in = mixedConvNetwork(false)
-	if plan, err := mustPlan(t, spec, in).WithMixed(); err != nil || plan.MixedWeights() != 130*128*10+128*128 {
+	if plan, err := mustPlan(t, spec, in).WithMixed(false); err != nil || plan.MixedWeights() != 130*128*10+128*128 {
 		t.Errorf("%d mixed weights of convolutions: %v", plan.MixedWeights(), err)
 	}
 	spec = classSpec(2, layers(l("dense", "units", 128), l("dense", "units", 3)))

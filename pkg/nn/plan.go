@@ -127,8 +127,14 @@ func (p *Plan) Int8Tensors() (names []string) {
 // MixedWeights returns the number of weights that train in mixed precision: see Spec.Mixed.
 func (p *Plan) MixedWeights() int { return p.g.Precision().MixedWeights() }
 
+// TapFractions returns the fraction of the network's multiply-adds that convolutions compute tap by tap in int8: see
+// Spec.Int8Taps. The second result counts only the convolutions that are slower in int8 than in float32, on CPUs
+// without int8 instructions.
+func (p *Plan) TapFractions() (taps, slower float64) { return p.g.Precision().TapFractions() }
+
 // WithMixed returns the plan as it would be with Spec.Mixed set, even if mixed precision then applies to no weights.
-func (p *Plan) WithMixed() (*Plan, error) { return p.with(p.g.WithMixed()) }
+// If taps is true, it sets Spec.Int8Taps too.
+func (p *Plan) WithMixed(taps bool) (*Plan, error) { return p.with(p.g.WithMixed(taps)) }
 
 // WithInt8 returns a variant of the plan in which the int8 quantization of frozen weights (Spec.Int8) is switched on or
 // off, and mixed precision (Spec.Mixed) is off. It is not an error if int8 then applies to no weights.

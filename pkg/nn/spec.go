@@ -82,6 +82,10 @@ type Spec struct {
 	// other position. Without Mixed, that optimization is always on and does not affect the result. With Mixed it needs
 	// this flag, because it changes the result: layers with few rows stay in float32.
 	SkipUnreadPositions bool
+	// Int8Taps selects how Int8 and Mixed compute conv2d layers. With it, they quantize each pixel once and multiply tap
+	// by tap, which pays off for nearly all ungrouped convolutions with at least 64 channels (see tensor.Conv.SuitsTaps).
+	// Without it, they quantize each patch, and apply only to the convolutions that tensor.Conv.SuitsInt8 accepts.
+	Int8Taps bool
 	// Prefix lists tokens with which many records of a causal language model begin, such as a system prompt. Training
 	// and evaluation then compute these tokens once per batch instead of once per record. Records that begin otherwise,
 	// or that have a loss on these tokens, are computed in full. The gradient changes only by rounding.
@@ -95,7 +99,8 @@ func (s *Spec) forGraph() graph.Spec {
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
-		Int8OnlyInTraining: s.Int8OnlyInTraining, OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions, Prefix: s.Prefix}
+		Int8OnlyInTraining: s.Int8OnlyInTraining, OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions,
+		Int8Taps: s.Int8Taps, Prefix: s.Prefix}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting

@@ -17,6 +17,7 @@ const (
 	LargeScores
 	OutlierChannels
 	UnreadPositions
+	Int8Taps
 
 	count
 )
@@ -87,6 +88,11 @@ func table() [count]row {
 			release: "0.8", until: 9, kept: true,
 			change:  "mixed precision skips the positions that pooling of the first position does not read",
 			touches: func(j Job) bool { return j.Mixed && j.Kinds["sequence_pool"] },
+		},
+		Int8Taps: {
+			release: "0.12", until: 13, kept: true,
+			change:  "int8 convolutions quantize each pixel once, and include those of 3 x 3 and of 64 channels",
+			touches: func(j Job) bool { return (j.Mixed || j.QuantizedStart) && j.Kinds["conv2d"] },
 		},
 	}
 }

@@ -25,8 +25,6 @@ type Executor struct {
 	// Trainer.
 	Back   *backprop
 	joined joined
-	// noInt8 has a nil entry for each parameter. It replaces Params.Int8 in passes that use the original weights.
-	noInt8 []*tensor.Int8Matrix
 	prefix *sharedPrefix // prefix is nil unless the executor computes a shared prefix (see SharePrefix).
 }
 
@@ -37,7 +35,7 @@ func NewExecutor(eng *tensor.Engine, params *graph.Store, mem Workspace, maxRows
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.Spec.Lanes {
 		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.Spec.Lanes)
 	}
-	e := &Executor{Eng: eng, Plan: plan, Params: params, Mem: mem, noInt8: make([]*tensor.Int8Matrix, len(plan.Params))}
+	e := &Executor{Eng: eng, Plan: plan, Params: params, Mem: mem}
 	e.allocate(maxRows, maxLanes)
 	e.Step.recipe = recipe
 	return e, nil

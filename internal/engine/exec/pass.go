@@ -95,9 +95,7 @@ func (p *Pass) setRows(of *graph.Value) {
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
 	v.Values, v.BF16, v.Int8, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Int8, p.Params.Buffers
 	// The search for outlier channels belongs to training too, although it makes predictions.
-	if e.Plan.Spec.Int8OnlyInTraining && !e.Cache.readsTraining(p) && v.Room.WatchInput == nil {
-		v.Int8 = e.noInt8
-	}
+	v.Unquantized = e.Plan.Spec.Int8OnlyInTraining && !e.Cache.readsTraining(p) && v.Room.WatchInput == nil
 	// Adding a zero update can change the sign of a zero, which does not affect the choice of a token.
 	v.SkipAdapters = p.Params.ZeroAdapters && p.texts != nil
 	v.Packed, v.Outliers = p.Params.Packed, p.Params.Outliers

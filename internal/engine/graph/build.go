@@ -107,8 +107,9 @@ func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 }
 
 // WithMixed implements nn.Plan.WithMixed. It rebuilds the plan for mixed-precision training.
-func (p *Plan) WithMixed() (*Plan, error) {
+func (p *Plan) WithMixed(taps bool) (*Plan, error) {
 	spec := p.Spec
+	spec.Int8Taps = spec.Int8Taps || taps
 	spec.Int8, spec.Mixed = true, true
 	spec.Int8OnlyInTraining = false
 	return p.rebuild(spec, false)

@@ -45,7 +45,7 @@ func (p costModel) total() cost.Network {
 		}
 		// Count separately the operations that run in int8, so that the estimate can apply their speedup.
 		switch frozen := p.Precision().inInt8(n); {
-		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters:
+		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters, frozen && p.Precision().byTaps(n):
 			c.Int8Mixed += p.weightProducts(n, passes)
 		case frozen:
 			c.Int8 += p.weightProducts(n, passes)
@@ -129,7 +129,9 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	case layer.LoRA: // The main weight is frozen and the adapter is small, so count no weight gradient.
 		gradients = max(gradients-1, 0)
 	case interface{ RelativeCost() float64 }:
-		product = float64(product * l.RelativeCost())
+		if !p.Precision().byTaps(n) { // In int8, every convolution costs as much as a dense layer.
+			product = float64(product * l.RelativeCost())
+		}
 	}
 	passes := float64(p.Nets[n.Net].Runs())
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
@@ -191,6 +193,9 @@ func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	products = p.weightProducts(n, 1)
 	if n.MixedLanes || prm.filters {
 		products = p.weightProducts(n, 2)
+	}
+	if p.Precision().byTaps(n) { // Each tap scales its sums, but the taps share the quantized pixels.
+		return products, cost.MixedTime(prm.Shape[1], prm.Size()/prm.Shape[1])
 	}
 	return products, cost.MixedTime(prm.Size()/prm.Shape[0], prm.Shape[0])
 }

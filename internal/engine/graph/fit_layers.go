@@ -96,6 +96,7 @@ func (p layerFitter) fitNode(i int, n schema.Node, kinds []layer.LayerKind) bool
 	net := &p.Nets[len(p.Nets)-1]
 	ins := p.inputs(net, n)
 	at := layer.Place{Path: n.Path, Errs: p.errs, Warnings: &p.Warnings, Input: net.Input, InTurns: p.Spec.InTurns, Local: p.Spec.LocalSteps != nil,
+		Int8Taps:   p.Spec.Int8Taps,
 		OutputSize: func() (int, bool) { return p.outputSize(i) }}
 	var in []record.Value
 	for _, v := range ins {

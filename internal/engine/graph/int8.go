@@ -1,9 +1,11 @@
 package graph
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -42,7 +44,33 @@ func (p Precision) inInt8(n *Node) bool {
 
 // OnlyInt8 reports whether layers read nothing but the int8 form of a parameter, so that its original values can stay
 // in their file.
-func (p Precision) OnlyInt8(prm *Param) bool { return prm.Int8 && !p.Spec.Int8OnlyInTraining }
+func (p Precision) OnlyInt8(prm *Param) bool {
+	return prm.Int8 && !p.Spec.Int8OnlyInTraining && layer.Taps(prm.Param) == nil
+}
+
+// byTaps reports whether node n is a convolution that multiplies tap by tap in int8, at least in training.
+func (p Precision) byTaps(n *Node) bool {
+	return (n.Mixed || p.inInt8(n)) && layer.Taps(n.Params[0]) != nil
+}
+
+// TapFractions implements nn.Plan.TapFractions.
+func (p Precision) TapFractions() (taps, slower float64) {
+	total := 0.0
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		macs := float64(float64(n.Each) * float64(n.MACs))
+		total += macs
+		if !p.byTaps(n) {
+			continue
+		}
+
+		taps += macs
+		if conv, ok := n.Layer.(layer.Conv); ok && conv.FasterInFloat32() {
+			slower += macs
+		}
+	}
+	return taps / max(total, 1), slower / max(total, 1)
+}
 
 // Int8Weights returns the number of weights that are stored in int8.
 func (p Precision) Int8Weights() (n int) {
@@ -118,6 +146,11 @@ func (s *Store) Quantize(eng *tensor.Engine) error {
 func (s *Store) quantize(eng *tensor.Engine, j int) error {
 	p := &s.Plan.Params[j]
 	if !p.Int8 {
+		return nil
+	}
+	if c := layer.Taps(p.Param); c != nil {
+		s.Packed[j] = cmp.Or(s.Packed[j], new(tensor.Packed))
+		eng.PackTaps(s.Packed[j], s.Values[j], *c)
 		return nil
 	}
 

@@ -60,6 +60,10 @@ func (p Precision) suitsMixed(n *Node, j int) bool {
 	if prm.Factor == 0 || p.stepRows(n, j) < minMixedRows {
 		return false
 	}
+	if layer.Taps(n.Params[slices.Index(n.ParamIndices, j)]) != nil {
+		return true // The layer has already checked its widths.
+	}
+
 	out, in := prm.Shape[0], prm.Size()/prm.Shape[0]
 	return min(out, in) >= minMixedWidth && max(out, in) <= tensor.MaxMixedDepth
 }

@@ -189,7 +189,7 @@ type Param struct {
 	// multiplied is true if some layer uses the parameter in a matrix product, and does not just look up its rows.
 	multiplied bool
 	filters    bool // filters is true if only convolutions use the parameter, and all of them can read it as int8.
-	Int8       bool // Int8 is true if layers read the parameter in quantized form, as a tensor.Int8Matrix.
+	Int8       bool // Int8 is true if layers read the parameter in quantized form; see Store.Int8 and Store.Packed.
 	// Shared means that the parameter is frozen and was given to StartFrom. Trainers read that tensor directly instead
 	// of copying it.
 	Shared bool

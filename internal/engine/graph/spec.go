@@ -22,7 +22,7 @@ type Spec struct {
 	Lanes, GlobalBatch                   int
 	GradientBits                         int
 	Tested, InTurns, Exact, Int8, Mixed  bool
-	Int8OnlyInTraining                   bool
+	Int8OnlyInTraining, Int8Taps         bool
 	OutlierChannels, SkipUnreadPositions bool
 	Prefix                               []int32
 }

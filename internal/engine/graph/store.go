@@ -27,7 +27,7 @@ type Store struct {
 	streams  []Stream    // streams holds, for each parameter whose values stay in a file, the reader of those values.
 
 	// Packed holds, for some parameters, a copy of the values in the layout that the forward matrix product reads. The
-	// other entries are nil.
+	// other entries are nil. For the int8 filters of a convolution by taps, this copy is the quantized form.
 	Packed []*tensor.Packed
 
 	// ZeroAdapters means that the matrix B of every LoRA adapter is known to be zero.

@@ -14,6 +14,7 @@ type Conv struct {
 	c    tensor.Conv // c is the geometry of the convolution. Each pass sets the batch size N.
 	bias bool
 	act  Activation
+	taps bool // taps means that int8 products, if there are any, are computed tap by tap.
 }
 
 func conv2dKind() LayerKind {
@@ -49,8 +50,15 @@ func fitConv2d(s *Site) Fitted {
 		return Fitted{}
 	}
 	f := s.fitConv(c)
-	if f.Layer != nil && c.SuitsInt8() {
-		f.Params[0].filters, f.Params[0].rows = true, c.OutH()*c.OutW()
+	if f.Layer == nil || s.at.Int8Taps && !c.SuitsTaps() || !s.at.Int8Taps && !c.SuitsInt8() {
+		return f
+	}
+
+	f.Params[0].filters, f.Params[0].rows = true, c.OutH()*c.OutW()
+	if s.at.Int8Taps {
+		l := f.Layer.(Conv)
+		l.taps = true
+		f.Layer, f.Params[0].taps = l, &c
 	}
 	return f
 }
@@ -117,6 +125,12 @@ func (l Conv) at(p *Pass) tensor.Conv {
 	return c
 }
 
+// byTaps reports whether this pass multiplies tap by tap in int8. That is the case if the layer trains in mixed
+// precision, or if it has frozen filters in int8.
+func (l Conv) byTaps(p *Pass) bool {
+	return l.taps && (p.v.Mixed || p.v.Packed[p.v.Node.Params[0]] != nil && !p.v.Unquantized)
+}
+
 // Forward implements Layer.
 func (l Conv) Forward(p *Pass) {
 	var bias []float32
@@ -124,6 +138,8 @@ func (l Conv) Forward(p *Pass) {
 		bias = p.Param(1)
 	}
 	switch w := p.quantized(0); {
+	case l.byTaps(p):
+		p.Engine().ConvForwardTaps(p.Y(), p.X(0), p.Param(0), p.v.Packed[p.v.Node.Params[0]], bias, l.at(p), l.act.Act)
 	case w != nil:
 		p.Engine().ConvForwardInt8(p.Y(), p.X(0), w, bias, l.at(p), l.act.Act)
 	case p.v.Mixed:
@@ -145,6 +161,8 @@ func (l Conv) Backward(p *Pass) {
 	}
 	switch dx, w := p.DX(0), p.quantized(0); {
 	case dx == nil:
+	case l.byTaps(p):
+		p.Engine().ConvBackwardInputTaps(dx, dy, p.Param(0), c, p.adds(0))
 	case w != nil:
 		p.Engine().ConvBackwardInputInt8(dx, dy, w, c)
 	case p.v.Mixed:
@@ -154,12 +172,18 @@ func (l Conv) Backward(p *Pass) {
 	}
 }
 
+// AddsIn implements PassAdder. It saves a pass over the gradient wherever a residual connection begins.
+func (l Conv) AddsIn(p *Pass) bool { return l.c.XLast && l.byTaps(p) }
+
 // BackwardWeights implements Postponer. It computes the weight gradient, which may happen later than the rest of the
 // backward pass.
 func (l Conv) BackwardWeights(p *Pass) {
-	if p.v.Mixed {
+	switch {
+	case p.v.Mixed && l.taps:
+		p.Engine().ConvBackwardWeightLanesTaps(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
+	case p.v.Mixed:
 		p.Engine().ConvBackwardWeightLanesMixed(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
-	} else {
+	default:
 		p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
 	}
 }
@@ -169,9 +193,19 @@ func (l Conv) RelativeCost() float64 {
 	switch c := l.c; {
 	case c.Groups > 1 && c.Groups == c.InC: // A depthwise convolution is memory-bound.
 		return 4
-	// Large 3x3 convolutions use Winograd's algorithm, which needs fewer multiplications.
-	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 32 && c.InC*c.OutC >= 64*64 && c.W > 4:
+	case l.winograd():
 		return 0.5
 	}
 	return 1.2
 }
+
+// winograd reports whether the convolution is likely to use Winograd's algorithm in float32, which needs fewer
+// multiplications. It serves only for estimates.
+func (l Conv) winograd() bool {
+	c := l.c
+	return c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 32 && c.InC*c.OutC >= 64*64 && c.W > 4
+}
+
+// FasterInFloat32 reports whether the convolution is clearly faster in float32 than in int8, on CPUs without int8
+// instructions. That is the case for Winograd's algorithm on images that fill many of its tiles.
+func (l Conv) FasterInFloat32() bool { return l.winograd() && l.c.H*l.c.W >= 16*16 }

@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/record"
 	"github.com/lockstep-ml/lockstep/internal/engine/schema"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Layer computes one node of a network. A Layer holds only its settings. All buffers are provided by the [Pass].
@@ -101,6 +102,9 @@ type Param struct {
 	// filters means that the parameter holds convolution filters (OutC, InC, KH, KW) that the layer can also read as an
 	// int8 matrix (OutC, KH*KW*InC).
 	filters bool
+	// taps is the convolution that reads the filters, if it multiplies tap by tap in int8 (see Place.Int8Taps). The int8
+	// form of such filters is a tensor.Packed, and not a matrix.
+	taps *tensor.Conv
 	// rows is the number of rows per record that the layer multiplies by the matrix. It is 0 if the layer does not
 	// support mixed precision.
 	rows int
@@ -157,6 +161,8 @@ type Place struct {
 	// determine it. If byRow is true, n is the length of the output's last axis. Otherwise n is the size of a record's
 	// whole output.
 	OutputSize func() (n int, byRow bool)
+	// Int8Taps means that int8 convolutions multiply tap by tap instead of building patches; see nn.Spec.Int8Taps.
+	Int8Taps bool
 	// InTurns means that a worker may compute its lanes (slices of the batch) one after another instead of all at once.
 	InTurns  bool
 	Local    bool // Local means that the job uses local steps, so the workers do not synchronize at every step.
@@ -263,6 +269,9 @@ func Multiplies(p Param) bool { return p.bf16 && !p.lookup }
 
 // ReadsInt8Filters reports whether p holds convolution filters that their layer can read in int8 format.
 func ReadsInt8Filters(p Param) bool { return p.filters }
+
+// Taps returns the convolution that reads p, if its int8 products are computed tap by tap. Otherwise it returns nil.
+func Taps(p Param) *tensor.Conv { return p.taps }
 
 // Matrices returns the number of weight matrices that are stacked in p, such as the gates of an LSTM or the groups of a
 // convolution. It returns 0 for LoRA adapters and for parameters that are not weight matrices.

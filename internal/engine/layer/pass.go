@@ -94,8 +94,13 @@ func (p *Pass) addDY(i int) {
 // Param returns parameter j.
 func (p *Pass) Param(j int) []float32 { return p.v.Values[p.v.Node.Params[j]] }
 
-// quantized returns parameter j in int8, or nil if it is not quantized.
-func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Params[j]] }
+// quantized returns parameter j in int8, or nil if this pass does not read it in that form.
+func (p *Pass) quantized(j int) *tensor.Int8Matrix {
+	if p.v.Unquantized {
+		return nil
+	}
+	return p.v.Int8[p.v.Node.Params[j]]
+}
 
 // gemm multiplies a by the weight matrix in parameter j, and stores the product in c. It selects the kernel that
 // matches how the weights are stored (int8, bfloat16, prepacked or float32) and whether training uses mixed precision.

@@ -22,7 +22,9 @@ type View struct {
 	// matrix products.
 	MixedLanes bool
 	MixedInt8  bool // MixedInt8 means that products with int8 weights use mixed precision.
-	FirstOnly  bool // FirstOnly means that a dense layer computes only the first position of each record.
+	// Unquantized means that the weights which are stored in int8 are multiplied in their original form.
+	Unquantized bool
+	FirstOnly   bool // FirstOnly means that a dense layer computes only the first position of each record.
 	// SkipAdapters means that LoRA layers leave out their update, because it is zero.
 	SkipAdapters bool
 	// MayPostpone allows the layer to compute its weight gradient later than the rest of its backward pass (see

@@ -42,13 +42,13 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 		return true
 	}
 	// Searching the text rules out most jobs before their data are read. suitsMixed examines the actual layers.
-	return mixesOwnLayers(spec) && !defaults.Of(spec).EndsDefaults() && bytes.Contains(spec.Canonical(), []byte("attention"))
+	return mixesOwnLayers(spec) && !defaults.Of(spec).EndsDefaults() && (bytes.Contains(spec.Canonical(), []byte("attention")) || mayConvolve(spec))
 }
 
 func mixesOwnLayers(spec *job.Spec) bool { return markOf(spec).Version.Table().MixesOwnLayers }
 
-// precision chooses int8 products for a wide transformer, unless they would distort the gradient of its pretrained
-// weights, or its features if it is frozen.
+// precision chooses int8 products for a network of wide convolutions. It also chooses them for a wide transformer, unless
+// they would distort the gradient of its pretrained weights, or its features if it is frozen.
 func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
 		return r.spec, nil
@@ -56,6 +56,12 @@ func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	j, err := r.fitted()
 	if err != nil {
 		return nil, err
+	}
+
+	if precision := j.convolutionPrecision(); precision != "" {
+		d := r.draft()
+		d.Set("precision", precision)
+		return d.Apply()
 	}
 
 	precision, probed, limit := "mixed", "a test gradient", maxGradientError
@@ -113,9 +119,7 @@ func (j *Fitted) suitsMixed() bool {
 
 // suitsInt8Training reports whether the job's pretrained models are all frozen, wide transformers of moderate size.
 func (j *Fitted) suitsInt8Training() bool {
-	models := j.Spec.Pretrained
-	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
-	if len(models) == 0 || slices.ContainsFunc(models, trained) || limitsMixed(j.Spec) {
+	if !onlyFrozenModels(j.Spec) || limitsMixed(j.Spec) {
 		return false
 	}
 	width, _ := j.attention()
@@ -128,13 +132,18 @@ func (j *Fitted) hasFrozenMatrices() bool {
 	return err == nil && quantized.Int8Weights() > 0
 }
 
+// onlyFrozenModels reports whether the job has pretrained models, and all of them are frozen.
+func onlyFrozenModels(spec *job.Spec) bool {
+	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
+	return len(spec.Pretrained) > 0 && !slices.ContainsFunc(spec.Pretrained, trained)
+}
+
 func hasMode(spec *job.Spec, mode pretrained.Mode) bool {
 	return slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == mode })
 }
 
 // convolutional reports whether the network has more than one convolution. A single one is allowed, because a vision
-// transformer uses it to cut an image into patches. Mixed precision would apply to convolutions too, and is less
-// accurate there.
+// transformer uses it to cut an image into patches.
 func (j *Fitted) convolutional() bool {
 	return len(slices.DeleteFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind != "conv2d" })) > 1
 }

@@ -63,7 +63,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 		{(*resolver).holdOutUnseen, defaults.StartModel, "the held-out records must be new to the model"},
 	}
-	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
+	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are faster or more accurate for this network"}
 	training = []stage{
 		{(*resolver).draws, defaults.StartModel, "it has the same training records"},
 		{(*resolver).preshuffle, defaults.Default, "the training records exceed a shuffle window"},

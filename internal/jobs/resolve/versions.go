@@ -106,6 +106,7 @@ type improvement struct {
 // improvements lists the editions that have changed the numerics, from newest to oldest.
 func (r *resolver) improvements() []improvement {
 	return []improvement{
+		{edition.Int8Taps.Since(), mayQuantizeConvolutions, (*Fitted).hasTaps},
 		{edition.OutlierChannels.Since(), isQuantized, r.gainsFromEdition10},
 	}
 }

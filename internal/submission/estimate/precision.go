@@ -72,7 +72,7 @@ func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Jo
 	if plan, err := j.Plan.WithInt8(true); err == nil && len(plan.Int8Tensors()) > len(j.Plan.Int8Tensors()) {
 		name, c = "int8", with(plan)
 	}
-	plan, err := j.Plan.WithMixed()
+	plan, err := j.Plan.WithMixed(resolve.AllowsTaps(j.Spec))
 	if err != nil || j.Spec.Net.Mixed {
 		return name, c
 	}

@@ -282,3 +282,8 @@ freeze auto-label-thresholds 'data: {train: flats.xlsx, target: extras}' 'model:
 
 # Release 0.12 reads a folder of text files for each class.
 short text-files "data: {format: table, train: mail, text_files: true, target: label, columns: {text: text, label: category}, missing_words: [''], $held}" 'model: auto'
+
+# Edition 14 computes int8 convolutions tap by tap.
+short int8-taps 'version: "0.12"' "data: {$idx}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' \
+	'model: [{conv2d: {filters: 64, same: true}}, {residual: [{conv2d: {filters: 64, same: true}}, batch_norm, relu]}, {conv2d: {filters: 64, lr_factor: 0}},' \
+	'  {conv2d: {filters: 256, stride: 2, padding: 1}}, {conv2d: {filters: 80, kernel: 1}}, global_avg_pool, dense]'
