@@ -36,7 +36,7 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 		t.Errorf("without the name, the file is one of this machine: %v", err)
 	}
 	for args, want := range map[string]string{
-		"add Clothes x":   `"Clothes" is not a name`,
+		"add Clothes x":   `"Clothes" is not a valid dataset name`,
 		"add clothes@2 x": "the cluster numbers the versions itself",
 		"add clothes":     "requires at least 2 arg",
 		"remove clothes@": "versions are numbers from 1",

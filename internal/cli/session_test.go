@@ -90,7 +90,7 @@ func TestNoMajority(t *testing.T) {
 	coordinate(t, "--listen", address, "--peers", "c1="+address+",c2=127.0.0.1:1,c3=127.0.0.1:2")
 	began := time.Now()
 	_, err = typed(t, "nodes", "-c", address)
-	if err == nil || !strings.Contains(err.Error(), "a quorum of the 3 coordinators must be running") || !strings.Contains(err.Error(), "start the coordinators") {
+	if err == nil || !strings.Contains(err.Error(), "a quorum of the 3 coordinators") || !strings.Contains(err.Error(), "start the coordinators") {
 		t.Errorf("after %s: %v", time.Since(began), err)
 	}
 }

@@ -28,7 +28,7 @@ func (*Archive) kind() string { return "archive" }
 func (o *Archive) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase != Succeeded {
-			return fmt.Errorf("%w: it is %s", ErrPhase, j.Phase)
+			return fmt.Errorf("%w: only a job that has succeeded can be archived, and this one is %s", ErrPhase, j.Phase)
 		}
 		j.Archived = true
 		j.abridge()

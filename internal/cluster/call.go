@@ -105,7 +105,7 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: request id %.100q belongs to another job: use a new request id, or an empty one", ErrInvalid, o.RequestID)
 		}
 		if o.MinWorkers < 1 || o.MinWorkers > min(o.MaxWorkers, j.Lanes) {
-			return fmt.Errorf("%w: %d to %d workers with %d lanes", ErrInvalid, o.MinWorkers, o.MaxWorkers, j.Lanes)
+			return fmt.Errorf("%w: workers.min is %d, but it must be at least 1, and at most workers.max (%d) and the number of lanes (%d)", ErrInvalid, o.MinWorkers, o.MaxWorkers, j.Lanes)
 		}
 		if err := s.admitsWorkers(j.Owner, o.MinWorkers); err != nil && o.MinWorkers > j.MinWorkers && !j.Phase.Ended() {
 			return err
@@ -164,7 +164,7 @@ func (*RestoreLease) logVersion() uint32 { return callsVersion }
 func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if o.Lease >= 1<<63 { // Reject huge values, so that the higher leases of later clients cannot overflow.
-			return fmt.Errorf("%w: no client has got the lease %d", ErrInvalid, o.Lease)
+			return fmt.Errorf("%w: the lease %d was never given to a client", ErrInvalid, o.Lease)
 		}
 		if o.Lease > j.Call.Lease {
 			j.Call.Lease, j.RequestID = o.Lease, ""
@@ -193,7 +193,7 @@ func (o *Collect) apply(s *State, _ Command) (string, error) {
 			return ErrReplaced
 		}
 		if j.Phase != Succeeded {
-			return fmt.Errorf("%w: it is %s, and has no result", ErrPhase, j.Phase)
+			return fmt.Errorf("%w: the job is %s, so it has no result", ErrPhase, j.Phase)
 		}
 		j.Call.Collected = true
 		if !o.KeepOptimizer {

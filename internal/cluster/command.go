@@ -81,7 +81,7 @@ func (c Command) Encode() ([]byte, error) {
 		Op Op `json:"op"`
 	}{header{int(versionOf(c.Op)), c.Op.kind(), c.At.UTC().Round(0), c.Node}, c.Op})
 	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", c.Op.kind(), err)
+		return nil, fmt.Errorf("cannot encode the command %s for the Raft log: %w", c.Op.kind(), err)
 	}
 	return data, nil
 }
@@ -93,21 +93,21 @@ func Decode(data []byte) (Command, error) {
 	head, rest, found := bytes.Cut(data, []byte(opKey))
 	body, closed := bytes.CutSuffix(rest, []byte("}"))
 	if !found || !closed {
-		return Command{}, errors.New("decode log entry: it does not end with an operation")
+		return Command{}, errors.New("cannot decode a log entry: it does not end with an operation")
 	}
 	var e header
 	if err := strict(append(bytes.Clone(head), '}'), &e); err != nil {
-		return Command{}, fmt.Errorf("decode log entry: %w", err)
+		return Command{}, fmt.Errorf("cannot decode a log entry: %w", err)
 	}
 	if e.Version < 1 || e.Version > buildinfo.LogVersion {
-		return Command{}, fmt.Errorf("decode log entry: version %d, this program knows %d", e.Version, buildinfo.LogVersion)
+		return Command{}, fmt.Errorf("cannot decode a log entry: it has version %d, but this release reads only versions 1 to %d", e.Version, buildinfo.LogVersion)
 	}
 	op := newOp(e.Kind)
 	if op == nil {
-		return Command{}, fmt.Errorf("decode log entry: unknown kind %q", e.Kind)
+		return Command{}, fmt.Errorf("cannot decode a log entry: it has the unknown kind %q", e.Kind)
 	}
 	if err := strict(body, op); err != nil {
-		return Command{}, fmt.Errorf("decode log entry: %s: %w", e.Kind, err)
+		return Command{}, fmt.Errorf("cannot decode a log entry of the kind %s: %w", e.Kind, err)
 	}
 	return Command{At: e.At, Node: e.Node, Op: op, version1: e.Version == 1}, nil
 }
@@ -120,7 +120,7 @@ func strict(data []byte, into any) error {
 		return err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return fmt.Errorf("data after the value")
+		return fmt.Errorf("there is unexpected data after the JSON value")
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if !j.Fed || o.Step < 0 {
-			return fmt.Errorf("%w: it takes no batch for step %d", ErrInvalid, o.Step)
+			return fmt.Errorf("%w: the job does not accept a batch for step %d from a client", ErrInvalid, o.Step)
 		}
 
 		if !j.Feed.Reaches(o.Step) {
@@ -222,10 +222,10 @@ func (o *AppendFeed) apply(s *State, _ Command) (string, error) {
 
 		f := &j.Feed
 		if o.Shard.End <= o.Shard.First || o.Shard.Blob.Size <= 0 {
-			return fmt.Errorf("%w: an empty shard", ErrInvalid)
+			return fmt.Errorf("%w: the uploaded shard contains no batches", ErrInvalid)
 		}
 		if !f.Open || o.Shard.First != f.Next || len(f.Shards) >= maxFeedShards {
-			return fmt.Errorf("%w: it takes no batch for step %d now", ErrStale, o.Shard.First)
+			return fmt.Errorf("%w: the job is not expecting the batch of step %d now", ErrStale, o.Shard.First)
 		}
 
 		f.Shards = append(slices.Clip(f.Shards), o.Shard)

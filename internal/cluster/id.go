@@ -28,7 +28,7 @@ func (*SetID) kind() string { return "set_id" }
 func (o *SetID) apply(s *State, _ Command) (string, error) {
 	switch {
 	case o.ID == "" || o.ID == anyID:
-		return "", fmt.Errorf("%w: %q is not an id for a cluster", ErrInvalid, o.ID)
+		return "", fmt.Errorf("%w: %q is not a valid cluster id", ErrInvalid, o.ID)
 	case len(s.ids) > 0:
 	case s.last > 0 || len(s.tokens)+len(s.identities)+len(s.data) > 0:
 		s.ids = IDs{o.ID, unnamedID}

@@ -69,13 +69,13 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 		return "", err
 	}
 	if j.Phase.Ended() {
-		return j.ID, fmt.Errorf("job %s: %w: it is over (%s)", j.ID, ErrPhase, j.Phase)
+		return j.ID, fmt.Errorf("job %s: %w: the job has already ended (%s)", j.ID, ErrPhase, j.Phase)
 	}
 	workers := map[string]bool{}
 	var added []string
 	for _, i := range o.Workers {
 		if other := s.memberOf(i.Worker); workers[i.Worker] || other == j || other != nil && other.Phase == Running {
-			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice, or is a member of a job", j.ID, ErrInvalid, i.Worker)
+			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice, or already trains a job", j.ID, ErrInvalid, i.Worker)
 		}
 		workers[i.Worker] = true
 		if j.Invitation(i.Worker) == nil {

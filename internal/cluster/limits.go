@@ -44,7 +44,7 @@ func (*Restrict) kind() string { return "restrict" }
 func (o *Restrict) apply(s *State, _ Command) (string, error) {
 	for _, n := range []*int{o.Limit.Workers, o.Limit.Jobs, o.Limit.Priority} {
 		if n != nil && (*n < Lifted || *n > math.MaxInt32) {
-			return "", fmt.Errorf("%w: a limit of %d", ErrInvalid, *n)
+			return "", fmt.Errorf("%w: the limit %d is out of range", ErrInvalid, *n)
 		}
 	}
 	limits := maps.Clone(s.limits) // Change a copy, because clones of s share the map.
@@ -143,7 +143,7 @@ func (s *State) Admits(user, requestID string, workers int) error {
 // admits returns ErrLimit if the user may not have another job that needs the given number of workers.
 func (s *State) admits(user string, workers int) error {
 	if len(s.jobs)+len(s.archive) >= MaxJobs {
-		return fmt.Errorf("%w: the cluster keeps %d jobs, and deletes no model unasked: `lockstep delete` some, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
+		return fmt.Errorf("%w: the cluster already stores %d jobs, and does not delete their models by itself: remove some with `lockstep delete`, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
 	}
 	if err := s.admitsWorkers(user, workers); err != nil {
 		return err
@@ -166,14 +166,14 @@ func (s *State) admits(user string, workers int) error {
 	if jobs < *limit.Jobs {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has %s, and may have %d: %s",
-		ErrLimit, user, count(jobs, "unfinished job"), *limit.Jobs, limitAdvice(*limit.Jobs, "cancel one or wait for its end"))
+	return fmt.Errorf("%w: %s has %s, and may have at most %d: %s",
+		ErrLimit, user, count(jobs, "unfinished job"), *limit.Jobs, limitAdvice(*limit.Jobs, "cancel one or wait for it to end"))
 }
 
 // admitsWorkers returns ErrLimit if the given number of workers exceeds the user's worker limit.
 func (s *State) admitsWorkers(user string, workers int) error {
 	if n := s.limitOf(user).Workers; n != nil && workers > *n {
-		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, limitAdvice(*n, "lower workers.min"))
+		return fmt.Errorf("%w: the job needs %s, but %s may use at most %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, limitAdvice(*n, "lower workers.min"))
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (s *State) admitsWorkers(user string, workers int) error {
 // AllowsPriority returns ErrLimit if a user may not submit a job with this priority.
 func (s *State) AllowsPriority(user string, priority int) error {
 	if limit := s.maxPriority(user); priority > limit {
-		return fmt.Errorf("%w: the job has priority %d, and %s may use at most %d: lower it, or ask an administrator (lockstep cluster limit --max-priority)", ErrLimit, priority, user, limit)
+		return fmt.Errorf("%w: the job has priority %d, but %s may use at most %d: lower it, or ask an administrator (lockstep cluster limit --max-priority)", ErrLimit, priority, user, limit)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (o *Upgrade) apply(s *State, _ Command) (string, error) {
 }
 
 func newerLog(version uint32) error {
-	return fmt.Errorf("log version %d is newer than the %d of lockstep %s: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
+	return fmt.Errorf("the cluster's data has log version %d, which is newer than version %d that lockstep %s can read: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
 }
 
 // LogVersion returns the newest version of log entries that the cluster may write. It never decreases.
@@ -71,7 +71,7 @@ func (s *State) checkVersion(name string, value any) error {
 		return nil
 	}
 	if needed := versionOf(value); !s.Writes(needed) {
-		return fmt.Errorf("%w: this %s needs log version %d, and the cluster has %d; see `lockstep nodes`", ErrLogVersion, name, needed, s.LogVersion())
+		return fmt.Errorf("%w: this %s needs log version %d, but the cluster has %d; upgrade the coordinators that `lockstep nodes` shows with an older release", ErrLogVersion, name, needed, s.LogVersion())
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ const (
 var ErrNoData = errors.New("no such dataset")
 
 // ErrOwner means that the dataset name belongs to another user. The user should choose a different name.
-var ErrOwner = errors.New("only they and administrators may add versions; choose another name")
+var ErrOwner = errors.New("only that user and administrators may add versions to it; choose another name")
 
 // DataSet is a named dataset with its versions. Like a *Job, a *DataSet that State has returned never changes.
 type DataSet struct {
@@ -140,7 +140,7 @@ func (*AddData) kind() string { return "add_data" }
 
 func (o *AddData) apply(s *State, c Command) (string, error) {
 	if o.Name == "" || strings.Contains(o.Name, "@") || o.Root == "" {
-		return "", fmt.Errorf("%w: dataset %q with root %q", ErrInvalid, o.Name, o.Root)
+		return "", fmt.Errorf("%w: a dataset needs a name without @ and a list of files, but it has the name %q and the list %q", ErrInvalid, o.Name, o.Root)
 	}
 	if v, err := s.DataVersion(o.Name, 0); err == nil && v.Root == o.Root {
 		if err := o.owns(s); o.Labels != nil && err != nil {
@@ -199,7 +199,7 @@ func (o *AddData) Allowed(s *State) error {
 		all += len(d.Versions)
 	}
 	if all >= MaxDataVersions {
-		return fmt.Errorf("%w: the cluster has %d versions of datasets; remove some first", ErrPhase, all)
+		return fmt.Errorf("%w: the cluster already has %d versions of datasets, which is the limit; remove some with `lockstep data remove` first", ErrPhase, all)
 	}
 	return o.owns(s)
 }
@@ -238,7 +238,7 @@ func (o *RemoveData) apply(s *State, c Command) (string, error) {
 		}
 		ref := DataRef(d.Name, v.Number)
 		if users := s.DataUsers(ref); len(users) > 0 {
-			return "", fmt.Errorf("%s: %w: %s; wait for the end, or use `lockstep cancel`", ref, ErrPhase, usedBy(users))
+			return "", fmt.Errorf("%s: %w: %s; wait until no job uses the dataset, or use `lockstep cancel`", ref, ErrPhase, usedBy(users))
 		}
 	}
 	d.Versions = kept
@@ -297,7 +297,7 @@ func (s *State) hasData(ref string) error {
 	}
 	version, err := strconv.Atoi(number)
 	if err != nil || version < 1 {
-		return fmt.Errorf("%w: dataset %q", ErrInvalid, ref)
+		return fmt.Errorf("%w: %q is not a dataset version of the form NAME@NUMBER", ErrInvalid, ref)
 	}
 	_, err = s.DataVersion(name, version)
 	return err

@@ -55,10 +55,10 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 	}
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase.Ended() {
-			return fmt.Errorf("%w: it is over (%s)", ErrPhase, j.Phase)
+			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation <= j.Generation {
-			return fmt.Errorf("%w: start of generation %d after %d", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: generation %d cannot start, because the job is already at generation %d", ErrStale, o.Generation, j.Generation)
 		}
 		if err := o.check(s, j); err != nil {
 			return err
@@ -74,7 +74,7 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 // limits, each lane must have exactly one owner, and no worker may be training another job.
 func (o *Start) check(s *State, j *Job) error {
 	if n := len(o.Members); n < j.MinWorkers || n > j.maxMembers() {
-		return fmt.Errorf("%w: %d members, the job takes %d to %d", ErrInvalid, n, j.MinWorkers, j.maxMembers())
+		return fmt.Errorf("%w: %d workers were assigned, but the job takes %d to %d", ErrInvalid, n, j.MinWorkers, j.maxMembers())
 	}
 	seen, owned := map[string]bool{}, make([]bool, j.Lanes)
 	lanes := 0
@@ -93,7 +93,7 @@ func (o *Start) check(s *State, j *Job) error {
 	}
 	for _, m := range o.Members {
 		if other := s.memberOf(m.Worker); other != nil && other.Phase == Running && other.ID != j.ID {
-			return fmt.Errorf("%w: worker %s works on %s", ErrInvalid, m.Worker, other.ID)
+			return fmt.Errorf("%w: worker %s is already training %s", ErrInvalid, m.Worker, other.ID)
 		}
 	}
 	if lanes != j.Lanes {
@@ -190,7 +190,7 @@ func (*Pass) kind() string { return "pass" }
 
 func (o *Pass) apply(s *State, _ Command) (string, error) {
 	if o.Time < 0 || o.Time > MaxPass {
-		return "", fmt.Errorf("%w: %s passed", ErrInvalid, o.Time)
+		return "", fmt.Errorf("%w: the elapsed time %s is out of range", ErrInvalid, o.Time)
 	}
 	s.passed += o.Time
 	return "", nil
@@ -215,10 +215,10 @@ func (*Hold) kind() string { return "hold" }
 func (o *Hold) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase.Ended() {
-			return fmt.Errorf("%w: it is over (%s)", ErrPhase, j.Phase)
+			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation != j.Generation {
-			return fmt.Errorf("%w: hold of generation %d, the job is at %d", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: it would pause generation %d, but the job is at generation %d", ErrStale, o.Generation, j.Generation)
 		}
 		j.crashed(s, c, o.Crashes)
 		if j.Phase == Running && !c.version1 {

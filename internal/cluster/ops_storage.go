@@ -118,15 +118,15 @@ func (*Stored) kind() string { return "stored" }
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
-		return fmt.Errorf("%w: file without checksum", ErrInvalid)
+		return fmt.Errorf("%w: the file to store has no checksum", ErrInvalid)
 	case o.Parts != nil && o.Cursor != nil:
-		return fmt.Errorf("%w: a checkpoint has no parts", ErrInvalid)
+		return fmt.Errorf("%w: a checkpoint cannot be stored in parts", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the job was rolled back", ErrStale)
 	case o.Optimizer && (o.Parts != nil || o.Cursor != nil || j.Phase == Succeeded && o.Blob != j.Optimizer):
-		return fmt.Errorf("%w: the file is not the last state of its optimizer", ErrPhase)
+		return fmt.Errorf("%w: the file is not the job's final optimizer state", ErrPhase)
 	case j.Phase == Succeeded && !o.Optimizer && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
-		return fmt.Errorf("%w: it has succeeded, with the model %s", ErrPhase, j.WeightsSHA)
+		return fmt.Errorf("%w: the job has already succeeded, and the file is not its model, whose SHA-256 is %s", ErrPhase, j.WeightsSHA)
 	case o.Cursor != nil && k != nil && o.Cursor.Compare(k.Cursor) <= 0:
 		return fmt.Errorf("%w: the checkpoint at %s is stored already", ErrStale, k.Cursor)
 	}
@@ -183,7 +183,7 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		ofModel := slices.Contains(j.ModelBlobs(), o.Blob)
 		if !slices.Contains(j.Blobs(), o.Blob) || j.ModelLost && ofModel {
-			return fmt.Errorf("%w: it does not need the file", ErrStale)
+			return fmt.Errorf("%w: the job no longer needs the file", ErrStale)
 		}
 		what := "checkpoint"
 		if slices.Contains(j.Feed.blobs(), o.Blob) {
@@ -222,7 +222,7 @@ func (*Rewind) kind() string { return "rewind" }
 func (o *Rewind) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase.Ended() || o.Generation != j.Generation || j.Floor() == nil {
-			return fmt.Errorf("%w: rewind of generation %d", ErrStale, o.Generation)
+			return fmt.Errorf("%w: generation %d can no longer go back to an earlier checkpoint", ErrStale, o.Generation)
 		}
 		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", s.position(j.Floor().Cursor), j.remaining(s))
 		if j.Abandoned == nil || j.Abandoned.Cursor.Compare(j.floorCursor()) < 0 {
@@ -245,7 +245,7 @@ func (o *Reclaim) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		k := j.Abandoned
 		if j.Phase != Running || k == nil || k.Cursor.Compare(j.floorCursor()) <= 0 {
-			return fmt.Errorf("%w: nothing to reclaim", ErrStale)
+			return fmt.Errorf("%w: the job has no newer checkpoint to continue from", ErrStale)
 		}
 		older := slices.DeleteFunc(slices.Clone(j.Checkpoints), func(other Checkpoint) bool { return other.Cursor.Compare(k.Cursor) >= 0 })
 		j.Checkpoints, j.Abandoned = trim(append(older, *k)), nil

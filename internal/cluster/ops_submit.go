@@ -121,7 +121,7 @@ func (o *Submit) check() error {
 	case o.Name == "":
 		return fmt.Errorf("%w: the job has no name", ErrInvalid)
 	case o.MinWorkers < 1 || o.MaxWorkers < o.MinWorkers || o.Lanes < o.MinWorkers:
-		return fmt.Errorf("%w: %d to %d workers with %d lanes, must be 1 <= min <= max and min <= lanes",
+		return fmt.Errorf("%w: workers.min is %d, but it must be at least 1, and at most workers.max (%d) and the number of lanes (%d)",
 			ErrInvalid, o.MinWorkers, o.MaxWorkers, o.Lanes)
 	}
 	return nil

@@ -43,7 +43,7 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 			return nil
 		}
 		if j.Phase.Ended() {
-			return fmt.Errorf("%w: it has already %s", ErrPhase, j.Phase)
+			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		j.end(c, Cancelled, cmp.Or(o.Reason, "cancelled by the user"))
 		j.log(c.At, c.Node, "%s", j.cancelEvent(s))
@@ -86,7 +86,7 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 func (o *Resume) resume(s *State, j *Job, c Command) error {
 	switch j.Phase {
 	case Succeeded:
-		return fmt.Errorf("%w: it has already succeeded", ErrPhase)
+		return fmt.Errorf("%w: the job has already succeeded, so there is nothing to resume", ErrPhase)
 	case Running:
 		return nil
 	case Queued, Waiting:
@@ -99,7 +99,7 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 			return err
 		}
 		if err := s.hasData(j.Data); err != nil {
-			return fmt.Errorf("%w: it was removed; add it again and submit the job anew", err)
+			return fmt.Errorf("%w: the job's dataset was removed; add it again, and then submit a new job", err)
 		}
 		j.enter(Queued, "queued: resumed")
 		j.Error, j.EndedAt = "", time.Time{}
@@ -160,7 +160,7 @@ func (o *Delete) apply(s *State, _ Command) (string, error) {
 		return "", fmt.Errorf("%w: %s is a trial of search %s, which needs its results; wait for the search to end, or cancel it", ErrPhase, j.ID, j.Search)
 	}
 	if !j.Phase.Ended() {
-		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, j.ID, j.Phase)
+		return "", fmt.Errorf("%w: %s cannot be deleted while it is %s; cancel it first", ErrPhase, j.ID, j.Phase)
 	}
 	s.forget(j)
 	return j.ID, nil

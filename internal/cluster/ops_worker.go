@@ -17,7 +17,7 @@ import (
 // since moved to another generation or is neither running nor waiting.
 func (j *Job) current(generation uint64) error {
 	if !j.Phase.Holds() || generation != j.Generation {
-		return fmt.Errorf("%w: report of generation %d, the job is %s at generation %d", ErrStale, generation, j.Phase, j.Generation)
+		return fmt.Errorf("%w: a worker reported on generation %d, but the job is %s at generation %d", ErrStale, generation, j.Phase, j.Generation)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (*Saved) kind() string { return "saved" }
 func (o *Saved) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if o.Worker == "" || o.SHA256 == "" {
-			return fmt.Errorf("%w: checkpoint without worker or checksum", ErrInvalid)
+			return fmt.Errorf("%w: the report of a checkpoint lacks the worker or the checksum", ErrInvalid)
 		}
 		if o.Known(j) || o.Key != "" && o.Key != j.Key {
 			return nil
@@ -275,7 +275,7 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if o.WeightsSHA == "" {
-			return fmt.Errorf("%w: done without the checksum of the weights", ErrInvalid)
+			return fmt.Errorf("%w: the report that the job has finished lacks the checksum of the weights", ErrInvalid)
 		}
 		j.advance(Cursor{Epoch: int32(j.Epochs)})
 		j.extend(o.History)
@@ -341,7 +341,7 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 		}
 		m := j.Member(o.Worker)
 		if m == nil {
-			return fmt.Errorf("%w: worker %s is not a member", ErrInvalid, o.Worker)
+			return fmt.Errorf("%w: worker %s is not a member of the job", ErrInvalid, o.Worker)
 		}
 		j.exclude(c, o.Worker, m.Incarnation, text)
 		return nil

@@ -59,7 +59,7 @@ func (*Reconcile) kind() string { return "reconcile" }
 func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	from := &o.State
 	if slices.Contains(from.Jobs, nil) || slices.Contains(from.Searches, nil) || slices.Contains(from.Data, nil) {
-		return "", fmt.Errorf("%w: an empty job, search or dataset", ErrInvalid)
+		return "", fmt.Errorf("%w: the state to restore is damaged: it contains an empty job, search or dataset", ErrInvalid)
 	}
 	m := &merger{State: s, op: o, c: c, horizon: s.recovery.Horizon}
 	if o.WentBack || len(s.recovery.Findings) == 0 {

@@ -34,7 +34,7 @@ func (s *State) Empty() bool {
 // cluster's users and workers are admitted only after its jobs have been added.
 func (s *State) Merge(other *State, source string, replace bool, now time.Time) ([]*Reconcile, error) {
 	if !replace && !s.related(other) {
-		return nil, fmt.Errorf("%w: the backup is of another cluster, and this one has %s and %s of its own: remove them with `lockstep delete` and "+
+		return nil, fmt.Errorf("%w: the backup comes from another cluster, and this one has %s and %s of its own: remove them with `lockstep delete` and "+
 			"`lockstep data remove`, or restore into a new cluster", ErrPhase, count(len(s.Jobs())+len(s.searches), "job"), count(len(s.DataSets()), "named dataset"))
 	}
 	// Split the jobs over several operations, to limit the size of each log entry.
@@ -45,7 +45,7 @@ func (s *State) Merge(other *State, source string, replace bool, now time.Time) 
 		}
 		text, err := json.Marshal(j)
 		if err != nil {
-			return nil, fmt.Errorf("%w: job %s: %v", ErrInvalid, j.ID, err)
+			return nil, fmt.Errorf("%w: job %s cannot be restored: %v", ErrInvalid, j.ID, err)
 		}
 		last := &parts[len(parts)-1]
 		last.Jobs, size = append(last.Jobs, j), size+len(text)

@@ -63,7 +63,7 @@ func (s *State) Search(id string) (*Search, error) {
 	if h, ok := s.searches[id]; ok {
 		return h, nil
 	}
-	return nil, fmt.Errorf("search %q: %w; `lockstep searches` lists all", id, ErrNoSearch)
+	return nil, fmt.Errorf("search %q: %w; `lockstep searches` lists all searches", id, ErrNoSearch)
 }
 
 // Searches returns all searches, oldest first.
@@ -78,7 +78,7 @@ func (s *State) changeSearch(id string, f func(*Search) error) (string, error) {
 		return "", err
 	}
 	if old.Phase.Ended() {
-		return "", fmt.Errorf("search %s: %w: it has ended as %s", id, ErrPhase, old.Phase)
+		return "", fmt.Errorf("search %s: %w: the search has already ended (%s)", id, ErrPhase, old.Phase)
 	}
 	h := *old
 	h.Trials = slices.Clone(h.Trials)
@@ -133,7 +133,7 @@ func (*StartSearch) kind() string { return "start_search" }
 
 func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	if o.Name == "" || o.Planned < 1 || o.Planned > MaxTrials {
-		return "", fmt.Errorf("%w: a search named %q with %d trials, must be 1 to %d", ErrInvalid, o.Name, o.Planned, MaxTrials)
+		return "", fmt.Errorf("%w: the search %q has %d trials, but a search needs a name and 1 to %d trials", ErrInvalid, o.Name, o.Planned, MaxTrials)
 	}
 	var ended []*Search
 	running := 0
@@ -151,7 +151,7 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 		return "", err
 	}
 	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
-		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), limitAdvice(*n, "cancel a search or wait for its end"))
+		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), limitAdvice(*n, "cancel a search or wait for it to end"))
 	}
 	// In log version 1, starting a search also dropped old searches. In later versions, Plan decides that.
 	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ {
@@ -189,7 +189,7 @@ func (*RecordTrial) kind() string { return "record_trial" }
 func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
 	return s.changeSearch(o.Search, func(h *Search) error {
 		if o.Trial < 0 || o.Trial > min(len(h.Trials), h.Planned) {
-			return fmt.Errorf("%w: trial %d after %d of %d", ErrInvalid, o.Trial, len(h.Trials), h.Planned)
+			return fmt.Errorf("%w: trial %d is out of order: the search has recorded %d of %d trials", ErrInvalid, o.Trial, len(h.Trials), h.Planned)
 		}
 		if o.Trial == len(h.Trials) {
 			h.Trials = append(h.Trials, SearchTrial{})
@@ -255,7 +255,7 @@ func (s *State) endSearch(c Command, id string, p Phase, failure string) (string
 // the losing trials.
 func (s *State) deleteSearch(h *Search, keepBest bool) (string, error) {
 	if !h.Phase.Ended() {
-		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, h.ID, h.Phase)
+		return "", fmt.Errorf("%w: %s cannot be deleted while it is %s; cancel it first", ErrPhase, h.ID, h.Phase)
 	}
 	for _, t := range h.Trials {
 		if j := s.jobs[t.Job]; j != nil && j.Phase.Ended() && (!keepBest || s.losing(j)) {

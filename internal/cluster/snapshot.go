@@ -60,7 +60,7 @@ func (s *State) Snapshot() ([]byte, error) {
 
 	b, err := json.Marshal(snap)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot: %w", err)
+		return nil, fmt.Errorf("cannot encode a snapshot of the cluster's state: %w", err)
 	}
 	return b, nil
 }
@@ -83,7 +83,7 @@ func (s *State) Clone() *State {
 func Restore(r io.Reader) (*State, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
-		return nil, fmt.Errorf("restore: %w", err)
+		return nil, fmt.Errorf("cannot restore the cluster's state: %w", err)
 	}
 	// Check the versions before decoding strictly, so that a newer snapshot gives a clear error instead of one about an
 	// unknown field.
@@ -92,17 +92,17 @@ func Restore(r io.Reader) (*State, error) {
 		LogVersion uint32 `json:"log_version"`
 	}
 	if err := json.Unmarshal(data, &v); err != nil {
-		return nil, fmt.Errorf("restore: %w", err)
+		return nil, fmt.Errorf("cannot restore the cluster's state: %w", err)
 	}
 	if v.Version != snapshotVersion {
-		return nil, fmt.Errorf("restore: snapshot version %d, this program knows %d", v.Version, snapshotVersion)
+		return nil, fmt.Errorf("cannot restore the cluster's state: the snapshot has version %d, but this release reads only version %d", v.Version, snapshotVersion)
 	}
 	if v.LogVersion > buildinfo.LogVersion {
-		return nil, fmt.Errorf("restore: %w", newerLog(v.LogVersion))
+		return nil, fmt.Errorf("cannot restore the cluster's state: %w", newerLog(v.LogVersion))
 	}
 	var snap snapshot
 	if err := strict(data, &snap); err != nil {
-		return nil, fmt.Errorf("restore: %w", err)
+		return nil, fmt.Errorf("cannot restore the cluster's state: %w", err)
 	}
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed

@@ -34,10 +34,10 @@ var (
 	ErrNotFound = errors.New("no such job")
 	// ErrStale means that the operation is outdated, typically a report from a set of workers that has since been
 	// replaced. The caller should drop it.
-	ErrStale = errors.New("generation is over")
+	ErrStale = errors.New("the request is outdated")
 	// ErrPhase means that the job's current phase does not allow the operation. The caller should report that to the
 	// user.
-	ErrPhase = errors.New("not possible now")
+	ErrPhase = errors.New("the operation is not possible")
 	// ErrInvalid means that the operation contradicts the state or itself. The caller should plan again from the
 	// current state.
 	ErrInvalid = errors.New("invalid operation")
@@ -101,7 +101,7 @@ func (s *State) Job(id string) (*Job, error) {
 		return nil, u.notQueued(ErrNotFound)
 	}
 	if s.wasDeleted(id) {
-		return nil, fmt.Errorf("job %q: %w: it was deleted; the log of the coordinators says when and why", id, ErrNotFound)
+		return nil, fmt.Errorf("job %q: %w: it was deleted; the coordinators' log shows when and why", id, ErrNotFound)
 	}
 	return nil, fmt.Errorf("job %q: %w; `lockstep jobs` lists all jobs", id, ErrNotFound)
 }
@@ -159,7 +159,7 @@ func (s *State) discard(key string) {
 // whatever c contains.
 func (s *State) Apply(c Command) (string, error) {
 	if c.Op == nil {
-		return "", fmt.Errorf("empty command: %w", ErrInvalid)
+		return "", fmt.Errorf("the command is empty: %w", ErrInvalid)
 	}
 	return c.Op.apply(s, c)
 }

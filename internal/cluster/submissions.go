@@ -141,11 +141,11 @@ func (e submissionError) Unwrap() error { return e.kind }
 func (u *Submission) notQueued(kind error) error {
 	switch u.Phase {
 	case Cancelled:
-		return submissionError{fmt.Sprintf("%s was cancelled before it was queued; only a new submission runs it", u.ID), kind}
+		return submissionError{fmt.Sprintf("%s was cancelled before it was queued; submit it again to run it", u.ID), kind}
 	case Failed:
-		return submissionError{fmt.Sprintf("%s failed before it was queued; `lockstep jobs %[1]s` says why", u.ID), kind}
+		return submissionError{fmt.Sprintf("%s failed before it was queued; `lockstep jobs %[1]s` shows the reason", u.ID), kind}
 	}
-	return submissionError{fmt.Sprintf("%s is still %s; `lockstep watch %[1]s` waits for it", u.ID, u.Phase), kind}
+	return submissionError{fmt.Sprintf("%s is still %s, and is not queued yet; wait for it with `lockstep watch %[1]s`", u.ID, u.Phase), kind}
 }
 
 // dateFrom sets a new job's SubmittedAt to the time at which its submission began, before its data were uploaded and

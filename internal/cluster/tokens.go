@@ -58,7 +58,7 @@ func (o *PutToken) apply(s *State, c Command) (string, error) {
 	case i >= 0:
 		all[i].Revoked = all[i].Revoked || o.Token.Revoked
 	case len(all) >= maxTokens && !o.Token.Revoked:
-		return "", fmt.Errorf("%w: the cluster has %d tokens; use one for many workers", ErrLimit, len(all))
+		return "", fmt.Errorf("%w: the cluster already has %d tokens; one token can admit many workers, so reuse an existing one", ErrLimit, len(all))
 	default:
 		all = append(all, o.Token)
 	}

@@ -117,7 +117,7 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 // Send implements [Link.Send]. It writes directly from payload to avoid a copy.
 func (c *Conn) Send(ctx context.Context, wait time.Duration, h ringlink.Header, payload []byte) error {
 	if len(payload) > MaxSegmentBytes || int(h.Bytes) != len(payload) {
-		return c.fail(fmt.Errorf("allreduce: a segment of %d bytes, its header says %d: at most %d", len(payload), h.Bytes, MaxSegmentBytes))
+		return c.fail(fmt.Errorf("allreduce: cannot send a segment of %d bytes whose header says %d: the sizes must match, and be at most %d", len(payload), h.Bytes, MaxSegmentBytes))
 	}
 	if err := c.ended(); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (c *Conn) checkSendDeadline() {
 	case s.ctx.Err() != nil:
 		c.fail(context.Cause(s.ctx))
 	case !time.Now().Before(s.until):
-		c.fail(c.blameRight(fmt.Errorf("takes no more segments: %w, %s", ErrTimeout, s.wait)))
+		c.fail(c.blameRight(fmt.Errorf("it has stopped receiving data: %w of %s", ErrTimeout, s.wait)))
 	default:
 		c.sendTimer.Reset(min(time.Until(s.until), sendCheckInterval))
 	}
@@ -184,7 +184,7 @@ func (c *Conn) sendFailed(err error) error {
 	case <-c.rightGone:
 		return c.fail(c.blameRight(ErrLeft))
 	default:
-		return c.fail(c.blameRight(fmt.Errorf("lost: %w", err)))
+		return c.fail(c.blameRight(fmt.Errorf("the connection was lost: %w", err)))
 	}
 }
 
@@ -223,7 +223,7 @@ func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*ringlink.Se
 	case s, ok := <-c.in:
 		return c.received(s, ok)
 	case <-c.recvTimer.C:
-		err = c.blameLeft(fmt.Errorf("sent no segment: %w, %s", ErrTimeout, wait))
+		err = c.blameLeft(fmt.Errorf("it sent no data: %w of %s", ErrTimeout, wait))
 	case <-c.broken:
 	case <-c.closing:
 	case <-ctx.Done():

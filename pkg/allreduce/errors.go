@@ -17,7 +17,7 @@ var ErrClosed = errors.New("the ring is closed")
 
 // ErrStale means that the ring has been replaced by a newer generation, that is, by a new set of members. The caller
 // should abandon any work that it began on the old ring.
-var ErrStale = errors.New("a newer generation has taken over")
+var ErrStale = errors.New("a newer generation of the ring has replaced this one")
 
 // NeighbourError reports a failure in communicating with a neighbour. It identifies the worker with which this rank
 // lost contact, which is not necessarily the worker that caused the failure.

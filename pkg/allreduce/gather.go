@@ -15,7 +15,7 @@ import (
 func (r *Ring) Gather(ctx context.Context, parts [][]int32) error {
 	switch {
 	case len(parts) != r.size:
-		return fmt.Errorf("allreduce: %d parts for a ring of %d", len(parts), r.size)
+		return fmt.Errorf("allreduce: Gather got %d parts, but needs one for each of the ring's %d members", len(parts), r.size)
 	case r.broken != nil:
 		return fmt.Errorf("the ring broke earlier: %w", r.broken)
 	case r.size == 1:

@@ -78,11 +78,11 @@ func testNeighbourOfAnotherGeneration(t *testing.T) {
 		code                   codes.Code
 		want                   string
 	}{
-		{"4", "1", "2", codes.FailedPrecondition, "generation 4 is over, 5 is held here"},
-		{"6", "1", "2", codes.FailedPrecondition, "generation 6 did not begin here within 300ms"},
+		{"4", "1", "2", codes.FailedPrecondition, "generation 4 is over"},
+		{"6", "1", "2", codes.FailedPrecondition, "generation 6 within 300ms"},
 		{"5", "0", "2", codes.InvalidArgument, "not its right neighbour"},
 		{"5", "1", "3", codes.InvalidArgument, "not its right neighbour"},
-		{"5", "1", "2", codes.AlreadyExists, "has its left neighbour already"},
+		{"5", "1", "2", codes.AlreadyExists, "already connected"},
 		{"x", "1", "2", codes.InvalidArgument, "metadata lockstep-generation"},
 		{"", "-1", "99999999999", codes.InvalidArgument, "want one value"},
 	} {

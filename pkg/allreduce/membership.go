@@ -36,7 +36,7 @@ func (m Membership) Validate() error {
 		errs = append(errs, errors.New("Job is empty"))
 	}
 	if m.Rank < 0 || m.Rank >= len(m.Members) {
-		errs = append(errs, fmt.Errorf("Rank %d: must be at least 0 and below the %d members", m.Rank, len(m.Members)))
+		errs = append(errs, fmt.Errorf("Rank %d: must be at least 0 and less than the number of members, %d", m.Rank, len(m.Members)))
 	}
 	for i, w := range m.Members {
 		if len(m.Members) > 1 && w.Address == "" {

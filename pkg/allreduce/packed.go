@@ -66,7 +66,7 @@ func (o operands) slice(from, n int) [2][]int32 {
 func (r *Ring) start(ctx context.Context, o operands) error {
 	switch {
 	case o.width < 2 || o.width > 32:
-		return fmt.Errorf("allreduce: a packed sum of %d bits: must be 2 to 32", o.width)
+		return fmt.Errorf("allreduce: cannot pack a sum into %d bits: the width must be 2 to 32", o.width)
 	case r.broken != nil:
 		return fmt.Errorf("the ring broke earlier: %w", r.broken)
 	case r.size == 1 || o.len() == 0:
@@ -287,7 +287,7 @@ func (r *Ring) recvPacked(ctx context.Context, w *wave, want ringlink.Header, li
 		}
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%w: %d bytes after the packed integers", ringlink.ErrFrame, len(rest))
+		return fmt.Errorf("%w: it has %d extra bytes after the packed integers", ringlink.ErrFrame, len(rest))
 	}
 	return nil
 }

@@ -64,13 +64,13 @@ func (o Options) withDefaults(size int) (Options, error) {
 		errs = append(errs, fmt.Errorf("SegmentBytes %d: must be a multiple of 4 from 4 to %d", o.SegmentBytes, MaxSegmentBytes))
 	}
 	if o.Window < 1 || o.Window > DefaultWindow {
-		errs = append(errs, fmt.Errorf("Window %d: must be 1 to %d, what every link holds", o.Window, DefaultWindow))
+		errs = append(errs, fmt.Errorf("Window %d: must be 1 to %d, which is the number of segments that a link can buffer", o.Window, DefaultWindow))
 	}
 	if o.StepTimeout < 0 {
 		errs = append(errs, fmt.Errorf("StepTimeout %s: must not be negative", o.StepTimeout))
 	}
 	if len(o.Members) != 0 && len(o.Members) != size {
-		errs = append(errs, fmt.Errorf("Members: %d names for a ring of %d", len(o.Members), size))
+		errs = append(errs, fmt.Errorf("Members has %d names, but the ring has %d members", len(o.Members), size))
 	}
 	return o, errors.Join(errs...)
 }
@@ -103,13 +103,13 @@ type Ring struct {
 // New returns the Ring for the given rank in a ring of size ranks. The link may be nil if size is 1.
 func New(rank, size int, link ringlink.Link, opts Options) (*Ring, error) {
 	if size < 1 || rank < 0 || rank >= size {
-		return nil, fmt.Errorf("allreduce: rank %d of %d: must be at least 0 and below the size", rank, size)
+		return nil, fmt.Errorf("allreduce: rank %d of %d is not valid: the rank must be at least 0 and less than the ring's size", rank, size)
 	}
 	if size > 1 && link == nil {
-		return nil, fmt.Errorf("allreduce: a ring of %d needs a link", size)
+		return nil, fmt.Errorf("allreduce: a ring of %d members needs a link, but the link is nil", size)
 	}
 	if !littleEndian() {
-		return nil, errors.New("allreduce: this machine is big-endian; rings of lockstep need little-endian machines")
+		return nil, errors.New("allreduce: this machine is big-endian, but lockstep's all-reduce needs little-endian machines")
 	}
 	opts, err := opts.withDefaults(size)
 	if err != nil {
@@ -280,7 +280,7 @@ func check(s *ringlink.Segment, want ringlink.Header) error {
 		return err
 	}
 	if n := len(s.Payload); n != int(want.Bytes) {
-		return fmt.Errorf("%w: the header says %d bytes of numbers, %d came", ringlink.ErrFrame, want.Bytes, n)
+		return fmt.Errorf("%w: its header announces %d bytes of data, but %d arrived", ringlink.ErrFrame, want.Bytes, n)
 	}
 	return nil
 }

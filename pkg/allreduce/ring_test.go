@@ -217,7 +217,7 @@ func TestNewRefuses(t *testing.T) {
 		{0, 2, link, allreduce.Options{SegmentBytes: 6}, "SegmentBytes 6"},
 		{0, 2, link, allreduce.Options{Window: 9}, "Window 9"},
 		{0, 2, link, allreduce.Options{StepTimeout: -1}, "StepTimeout -1ns"},
-		{0, 2, link, allreduce.Options{Members: []string{"a"}}, "1 names for a ring of 2"},
+		{0, 2, link, allreduce.Options{Members: []string{"a"}}, "Members has 1 names"},
 	} {
 		if _, err := allreduce.New(c.rank, c.size, c.link, c.opts); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)

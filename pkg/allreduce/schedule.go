@@ -17,7 +17,7 @@ type Schedule struct {
 // send the same number of messages.
 func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
 	if size < 2 || rank < 0 || rank >= size || n < 1 {
-		return Schedule{}, fmt.Errorf("allreduce: rank %d of %d sends nothing for a sum of %d numbers", rank, size, n)
+		return Schedule{}, fmt.Errorf("allreduce: there is no schedule for rank %d of %d and a sum of %d numbers: it needs at least 2 members, a rank among them, and at least 1 number", rank, size, n)
 	}
 	o, err := o.withDefaults(size)
 	if err != nil {

@@ -21,7 +21,7 @@ const keyAccepted = "lockstep-accepted"
 // redialBackoff is how long to wait before redialing a neighbour that is not available yet.
 const redialBackoff = 50 * time.Millisecond
 
-var errNotTaken = errors.New("it answered without taking the stream")
+var errNotTaken = errors.New("it answered, but did not accept the ring connection")
 
 // dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. The argument
 // reach is the time limit for establishing a network connection. Once connected, dialRight waits until the neighbour
@@ -31,7 +31,7 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d *wireDialer
 	defer giveUp(nil)
 	late := time.AfterFunc(reach, func() {
 		if !d.reached() {
-			giveUp(fmt.Errorf("not reached: %w, %s", ErrTimeout, reach))
+			giveUp(fmt.Errorf("it could not be reached: %w of %s", ErrTimeout, reach))
 		}
 	})
 	defer late.Stop()
@@ -43,10 +43,10 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d *wireDialer
 			break
 		}
 		if ctx.Err() != nil {
-			return c.blameRight(fmt.Errorf("did not take the stream: %w", errors.Join(context.Cause(ctx), cmp.Or(last, err))))
+			return c.blameRight(fmt.Errorf("it did not accept the ring connection: %w", errors.Join(context.Cause(ctx), cmp.Or(last, err))))
 		}
 		if status.Code(err) != codes.Unavailable {
-			return c.blameRight(fmt.Errorf("refused the stream: %w", err))
+			return c.blameRight(fmt.Errorf("it refused the ring connection: %w", err))
 		}
 		// A dial can hit the deadline just before ctx reports it. Do not let that timeout replace the earlier error.
 		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) {
@@ -89,7 +89,7 @@ func (c *Conn) watch() {
 		close(c.rightGone)
 		return
 	}
-	c.fail(c.blameRight(fmt.Errorf("lost: %w", err)))
+	c.fail(c.blameRight(fmt.Errorf("the connection was lost: %w", err)))
 }
 
 // takeLeft registers an incoming stream from the left neighbour, the previous rank in the ring. It fails if the Conn
@@ -99,9 +99,9 @@ func (c *Conn) takeLeft() error {
 	defer c.mu.Unlock()
 	switch {
 	case c.closed, c.cause != nil:
-		return status.Errorf(codes.FailedPrecondition, "ring of job %s: generation %d has ended here", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.FailedPrecondition, "ring of job %s: this worker has already left generation %d", c.m.Job, c.m.Generation)
 	case c.leftAttached:
-		return status.Errorf(codes.AlreadyExists, "ring of job %s: generation %d has its left neighbour already", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.AlreadyExists, "ring of job %s: in generation %d, this worker's left neighbour is already connected", c.m.Job, c.m.Generation)
 	}
 	c.leftAttached = true
 	c.work.Add(1)
@@ -116,7 +116,7 @@ func (c *Conn) awaitLeft(ctx context.Context) error {
 	case <-c.broken:
 		return c.ended()
 	case <-ctx.Done():
-		return c.blameLeft(fmt.Errorf("did not call: %w", context.Cause(ctx)))
+		return c.blameLeft(fmt.Errorf("it did not connect to this worker: %w", context.Cause(ctx)))
 	}
 }
 
@@ -163,7 +163,7 @@ func (c *Conn) read(stream *wireLeft) error {
 		case errors.Is(err, ringlink.ErrFrame):
 			return err
 		case err != nil:
-			return fmt.Errorf("lost: %w", err)
+			return fmt.Errorf("the connection was lost: %w", err)
 		}
 		select {
 		case c.in <- s:

@@ -216,7 +216,7 @@ func (l *wireLeft) recv(into *inPlace) (*ringlink.Segment, error) {
 		return nil, err
 	}
 	if h.Bytes > MaxSegmentBytes {
-		return nil, fmt.Errorf("%w: a segment of %d bytes, at most %d", ringlink.ErrFrame, h.Bytes, MaxSegmentBytes)
+		return nil, fmt.Errorf("%w: it has %d bytes, but at most %d are allowed", ringlink.ErrFrame, h.Bytes, MaxSegmentBytes)
 	}
 	s := l.segment()
 	s.Header, s.Payload = h, nil

@@ -65,7 +65,7 @@ func TestAddDataWithoutRoom(t *testing.T) {
 	_, err := c.AddData(t.Context(), "a", map[string]string{"x": "datasets_test.go"}, nil)
 	var refusal *Error
 	if !errors.As(err, &refusal) || refusal.Code != codes.ResourceExhausted ||
-		!strings.HasPrefix(refusal.Message, "coordinator at "+address+": no room for the data") {
+		!strings.HasPrefix(refusal.Message, "coordinator at "+address+": not enough storage space") {
 		t.Errorf("%v", err)
 	}
 }

@@ -129,7 +129,7 @@ func TestAttachToAnEarlierJobWarns(t *testing.T) {
 
 		time.Sleep(2 * calls.Grace)
 		answer := second.submit(leased)
-		if answer.JobId != id || !strings.Contains(strings.Join(answer.Notes, "\n"), "has started "+later+" after "+id) {
+		if answer.JobId != id || !strings.Contains(strings.Join(answer.Notes, "\n"), later+", which is newer than "+id) {
 			t.Errorf("got %v", answer)
 		}
 	})

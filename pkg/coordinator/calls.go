@@ -92,7 +92,7 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 
 	j, err := g.c.fsm.ByKey(key)
 	if who := auth.UserOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.Name) == nil {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.Name, j.ID)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s is not one of the workers that train job %s", who.Name, j.ID)
 	}
 	return &l.clients, j, g.c.toStatus(err)
 }

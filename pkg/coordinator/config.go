@@ -209,22 +209,22 @@ func (c Config) Validate() error {
 		bad("--data-dir is missing: give a directory for the coordinator's log")
 	}
 	if c.Listen == "" && c.Listener == nil {
-		bad("--listen is missing: give host:port")
+		bad("--listen is missing: give the address to listen on, as host:port")
 	}
 	if host, _, err := net.SplitHostPort(c.Advertise); err != nil {
-		bad("--advertise %q: give host:port", c.Advertise)
+		bad("--advertise %q is not a valid address: give host:port", c.Advertise)
 	} else if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		bad("--advertise %q: others cannot connect to this address; give the name or address of this machine", c.Advertise)
+		bad("--advertise %q: other machines cannot connect to this address; give the name or address of this machine", c.Advertise)
 	}
 	for id, address := range c.Peers {
 		if _, _, err := net.SplitHostPort(address); id == "" || err != nil {
-			bad("--peers %s=%s: give id=host:port", id, address)
+			bad("the entry %s=%s of --peers is not valid: write it as id=host:port", id, address)
 		}
 	}
 	if own, ok := c.Peers[c.ID]; !ok {
 		bad("--peers does not list %q: it must name every coordinator, including this one", c.ID)
 	} else if own != c.Advertise {
-		bad("--peers says %s=%s, --advertise says %s: they must agree", c.ID, own, c.Advertise)
+		bad("--peers lists this coordinator as %s=%s, but --advertise is %s: they must agree", c.ID, own, c.Advertise)
 	} else if n := len(raftnode.PeerName(c.ID, own, buildinfo.LogVersion)); len(c.Peers) > 1 && n > raftnode.MaxName {
 		bad("--id and the address are too long: they take %d bytes, at most %d are allowed", n, raftnode.MaxName)
 	}
@@ -235,7 +235,7 @@ func (c Config) Validate() error {
 		bad("--join needs --peers: name the coordinators of the group, and this one")
 	}
 	if minTTL := 3 * c.HeartbeatInterval; c.WorkerTTL < minTTL {
-		bad("--worker-ttl %s: must be at least %s, three heartbeats", c.WorkerTTL, minTTL)
+		bad("--worker-ttl %s: must be at least %s, which is three heartbeat intervals", c.WorkerTTL, minTTL)
 	}
 	if c.ElectionTimeout < 50*time.Millisecond {
 		bad("ElectionTimeout %s: must be at least 50ms", c.ElectionTimeout)

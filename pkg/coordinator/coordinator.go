@@ -159,7 +159,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	}
 	c.toWorkers, c.tunnels = newConnPool(options), &tunnels{c: c}
 	if err := os.MkdirAll(conf.DataDir, 0o700); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
+		return nil, fmt.Errorf("cannot create the data directory: %w", err)
 	}
 	if c.access, err = webAccess(conf); err != nil {
 		return nil, err
@@ -368,7 +368,7 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	select {
 	case <-followed:
 	case <-time.After(drainTimeout + c.conf.ElectionTimeout):
-		c.log.Warn("the leader's loop has not ended in time; stopping anyway")
+		c.log.Warn("the scheduling loop did not stop in time; stopping anyway")
 	}
 	c.raft.StopWrites()
 	err := errors.Join(c.endRaft(), c.raft.Close())

@@ -143,7 +143,7 @@ func testDownloadFromANewLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer g.connect(&pb.Hello{WorkerId: "w1"}).cancel()
-	if _, err := stream.Recv(); err == nil || strings.Contains(err.Error(), "not alive") { // this worker has no server
+	if _, err := stream.Recv(); err == nil || strings.Contains(err.Error(), "offline") { // this worker has no server
 		t.Errorf("download: %v", err)
 	}
 }

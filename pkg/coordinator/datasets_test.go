@@ -139,7 +139,7 @@ func testDataSets(t *testing.T) {
 		"data.name=flats@7":     "the dataset flats has no version 7; the newest is 2",
 		"data.train=trian.csv":  `the dataset flats@2 has no trian.csv; did you mean "train.csv"?`,
 		"data.train=/etc/hosts": "/etc/hosts is not in the dataset flats",
-		"data.name=Flats":       `"Flats" is not a name`,
+		"data.name=Flats":       `"Flats" is not a valid dataset name`,
 	} {
 		if _, err := g.try("/", set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", set, err, want)
@@ -317,7 +317,7 @@ func TestDataSetWithoutRoom(t *testing.T) { synctest.Test(t, testDataSetWithoutR
 func testDataSetWithoutRoom(t *testing.T) {
 	g := newGroup(t, 1, func(c *Config) { c.SentData = 100 })
 	_, err := flatsUpload(t, flats+flats).Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {})
-	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes (flag --sent-data)") {
+	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes, as set by its --sent-data") {
 		t.Error(err)
 	}
 }

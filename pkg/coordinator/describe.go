@@ -53,7 +53,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 		return d, nil
 	}
 	if j.Abridged() {
-		d.Problem = "the job is archived, or came back from a worker: only its model, job file and final results are kept"
+		d.Problem = "the job was archived, or recovered from a worker, so only its model, job file and final results are kept"
 		return d, nil
 	}
 	if j, err = s.c.files.LoadJob(ctx, j); err == nil {
@@ -80,7 +80,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	for _, m := range slices.Concat(l.sessions.Serving(j.Members, j.Labels), l.sessions.Sample(1, j.Labels, j.MinLevel)) {
 		address := l.sessions.AddressOf(m.Worker)
 		if address == "" {
-			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
+			errs = append(errs, fmt.Errorf("worker %s is offline", m.Worker))
 			continue
 		}
 		conn, err := l.c.connTo(m.Worker, address)
@@ -93,5 +93,5 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 		}
 		errs = append(errs, fmt.Errorf("worker %s: %s", m.Worker, status.Convert(err).Message()))
 	}
-	return nil, cmp.Or(errors.Join(errs...), errors.New("no worker that may have its data is alive"))
+	return nil, cmp.Or(errors.Join(errs...), errors.New("none of the workers that may have the job's data is online"))
 }

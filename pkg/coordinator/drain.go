@@ -35,7 +35,7 @@ func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainR
 	known = append(known, l.sessions.Known()...)
 	for _, id := range r.WorkerIds {
 		if !slices.Contains(known, id) {
-			return nil, status.Errorf(codes.NotFound, "the cluster has no worker %.100q%s", id, cmp.Or(suggest.DidYouMean(id, known), "; `lockstep nodes` lists them"))
+			return nil, status.Errorf(codes.NotFound, "the cluster has no worker %.100q%s", id, cmp.Or(suggest.DidYouMean(id, known), "; `lockstep nodes` lists the workers"))
 		}
 	}
 	if _, err := l.c.propose(&cluster.Drain{Workers: r.WorkerIds, Return: r.Undo}); err != nil {

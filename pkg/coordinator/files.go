@@ -79,7 +79,7 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 		return err
 	}
 	if r.Unfinished && (r.WithoutBase || r.BaseSha256 != "" || r.Optimizer) {
-		return status.Error(codes.InvalidArgument, "an unfinished model is always self-contained, and has no optimizer state")
+		return status.Error(codes.InvalidArgument, "an unfinished model can only be downloaded as one complete file: it cannot be separated from its base model, and has no optimizer state")
 	}
 	if j.Phase != cluster.Succeeded && r.Unfinished {
 		return l.downloadUnfinished(j, stream)
@@ -98,7 +98,7 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 		return status.Error(codes.FailedPrecondition, problem)
 	}
 	if r.BaseSha256 != "" && auth.UserOf(stream.Context()).Role < secure.Admin {
-		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")
+		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base model")
 	}
 	return l.models().Download(j, r, stream)
 }

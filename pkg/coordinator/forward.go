@@ -60,7 +60,7 @@ func (f *forwarder) route(ctx context.Context, method string, deadline time.Time
 		}
 		md, _ := metadata.FromIncomingContext(ctx)
 		if len(md.Get(forwardedKey)) > 0 {
-			return nil, f.unavailable("coordinator " + f.id + " no longer leads")
+			return nil, f.unavailable("coordinator " + f.id + " is no longer the leader; try again")
 		}
 		if a := f.raft.LeaderAddress(); a != "" && a != f.address {
 			return f.conns.get(a)
@@ -84,9 +84,9 @@ func (f *forwarder) leaderless() string {
 		return cannotWrite(f.id, err)
 	}
 	if err := f.raft.WriteError(); err != nil {
-		return cannotWrite(f.id, fmt.Errorf("free space in %s, and it will continue: %w", f.dataDir, err))
+		return cannotWrite(f.id, fmt.Errorf("%w; free disk space in %s, and the coordinator will continue", err, f.dataDir))
 	}
-	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(f.raft.Voters()))
+	return fmt.Sprintf("the cluster has had no leader for %s: check that a quorum of the %d coordinators are running, can reach each other and have free disk space", leaderTimeout, len(f.raft.Voters()))
 }
 
 // unary handles a unary RPC locally or forwards it to the leader. Forwarded RPCs are safe to repeat, so if the leader
@@ -155,7 +155,7 @@ func (f *forwarder) whileLeads(ctx context.Context, address string, call func(co
 	})
 	err := call(ctx)
 	if err != nil && errors.Is(context.Cause(ctx), replica.ErrNotLeading) {
-		err = f.unavailable("the leader changed")
+		err = f.unavailable("the cluster's leader changed during the request; try again")
 	}
 	cancel(nil)
 	watch.Wait()

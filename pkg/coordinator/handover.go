@@ -56,14 +56,14 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.Read, Group: noGroup{}})
 	}
 	if err != nil {
-		return fmt.Errorf("%w. Keep %s, which may have the only copies of models, but cannot be read: %w", left, conf.DataDir, err)
+		return fmt.Errorf("%w. Do not delete %s, because it may have the only copies of some models. It cannot be read, so they were not handed over: %w", left, conf.DataDir, err)
 	}
 	only, err := f.handOver(ctx, left.By)
 	if err != nil {
-		return fmt.Errorf("%w. Keep %s: it may have the only copies of revocations and models (%s), and handing them over has failed: %s. Start %s again to repeat that; "+
-			"if the survivor is gone, run --forget-others here", left, conf.DataDir, suggest.Shortened(only), status.Convert(err).Message(), conf.ID)
+		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of certificate revocations and models (%s), and handing them over has failed: %s. Start %s again to retry; "+
+			"if the other coordinator is gone, run --forget-others here", left, conf.DataDir, suggest.Shortened(only), status.Convert(err).Message(), conf.ID)
 	}
-	return fmt.Errorf("%w. It now has the jobs, models and revocations of %s, but no uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
+	return fmt.Errorf("%w. That coordinator now has the jobs, models and certificate revocations of %s, but not its uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
 }
 
 // handOver sends this coordinator's state to the surviving coordinator at address, followed by the models that the

@@ -36,7 +36,7 @@ type jobs struct {
 func (s *jobs) leader() (*leader, error) {
 	l := s.c.leading.Load()
 	if l == nil {
-		return nil, s.c.notLeader(codes.Unavailable, "coordinator "+s.c.conf.ID+" does not lead")
+		return nil, s.c.notLeader(codes.Unavailable, "coordinator "+s.c.conf.ID+" is not the leader")
 	}
 	if err := s.c.raft.VerifyLeader().Error(); err != nil {
 		return nil, s.c.notLeader(codes.Unavailable, err.Error())

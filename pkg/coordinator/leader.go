@@ -106,13 +106,13 @@ func (c *Coordinator) trackLeadership(ctx context.Context) {
 // written.
 func (c *Coordinator) leadReadOnly(ctx context.Context) {
 	if err := c.raft.Replay(); err != nil {
-		c.log.Error("cannot read the log", zap.Error(err))
+		c.log.Error("cannot read the Raft log", zap.Error(err))
 		return
 	}
 	l := newLeader(ctx, c)
 	l.readOnly = true
 	c.leading.Store(l)
-	c.log.Warn("answering only reads until the log can be written", zap.Error(c.raft.WriteError()))
+	c.log.Warn("this coordinator cannot write its Raft log, so it is answering only reads until it can", zap.Error(c.raft.WriteError()))
 }
 
 func (c *Coordinator) readOnly() bool {
@@ -152,7 +152,7 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 		if err == nil {
 			return true
 		}
-		c.log.Warn("elected, but could not catch up", zap.Error(err))
+		c.log.Warn("this coordinator was elected leader, but could not catch up with the Raft log", zap.Error(err))
 		if c.raft.State() != raft.Leader || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return false
 		}
@@ -212,7 +212,7 @@ func (l *leader) loop() {
 		}
 		logJobs()
 		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
-			l.log.Warn("could not commit a decision", zap.Error(err))
+			l.log.Warn("could not commit a scheduling decision to the Raft log", zap.Error(err))
 		}
 		// Pause so that a large cluster cannot keep this loop permanently busy. Ignore the error: the select above
 		// notices when the leadership ends.

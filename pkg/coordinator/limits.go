@@ -20,7 +20,7 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 	}
 	if changesLimit(r) {
 		if who := auth.UserOf(ctx); who.Role < secure.Admin {
-			return nil, status.Errorf(codes.PermissionDenied, "your certificate has the role %s, and only administrators may change limits: ask one", who.Role)
+			return nil, status.Errorf(codes.PermissionDenied, "your certificate has the role %s, and only administrators may change limits: ask an administrator", who.Role)
 		}
 		op := &cluster.Restrict{User: r.User, Limit: cluster.Limit{Workers: toInt[int](r.Workers), Jobs: toInt[int](r.Jobs), Priority: toInt[int](r.Priority)}, Remove: r.Remove}
 		if _, err := a.c.propose(op); err != nil {

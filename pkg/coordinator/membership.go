@@ -70,7 +70,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 		return nil, err
 	}
 	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(raftnode.PeerName(r.Id, r.Address, buildinfo.LogVersion)) > raftnode.MaxName {
-		return nil, status.Errorf(codes.InvalidArgument, "coordinator %q at %q: give a short name and host:port", r.Id, r.Address)
+		return nil, status.Errorf(codes.InvalidArgument, "cannot add coordinator %q at %q: it needs a short name, and an address of the form host:port", r.Id, r.Address)
 	}
 	known := a.c.raft.Members()
 	if old, ok := known[r.Id]; ok && old != r.Address {
@@ -85,12 +85,12 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	}
 	if err := a.awaitCatchUp(ctx, r.Address); err != nil {
 		if !added {
-			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but did not copy the state: %v", r.Id, err)
+			return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s is a member of the cluster, but did not copy the cluster's state in time: %v", r.Id, err)
 		}
 		if err := a.c.raft.Retract(r.Id, r.Address, changeTimeout); err != nil {
 			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
 		}
-		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is not a member: %v", r.Id, err)
+		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s did not copy the cluster's state in time, so it is not a member: %v", r.Id, err)
 	}
 	if err := a.c.files.Supply(ctx, r.Id, r.Address); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 			continue
 		}
 		if err := a.awaitCatchUp(ctx, n.Address); err != nil {
-			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but %s does not know that yet: %v", r.Id, n.Id, err)
+			return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s was added, but coordinator %s does not know that yet: %v", r.Id, n.Id, err)
 		}
 	}
 	return &pb.AddResponse{}, nil
@@ -125,13 +125,13 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	state, err := a.c.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
-		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s; if it runs, it may be too far away, as %s", r.Address, r.Id, status.Convert(err).Message(), distanceAdvice())
+		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join (the error was: %s). If it is already running, it may be too far away, because %s", r.Address, r.Id, status.Convert(err).Message(), distanceAdvice())
 	case a.c.incompatible(state) != "":
-		return status.Errorf(codes.FailedPrecondition, "%s cannot join: %s", r.Id, a.c.incompatible(state))
+		return status.Errorf(codes.FailedPrecondition, "coordinator %s cannot join: %s", r.Id, a.c.incompatible(state))
 	case state.Id != r.Id:
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
 	case len(state.Members) > 0 && known[r.Id] == "", a.c.identity.Foreign(state.ClusterId):
-		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
+		return status.Errorf(codes.FailedPrecondition, "coordinator %s already belongs to another cluster (with the coordinators %s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}
 	return a.checkDistance(ctx, r)
 }
@@ -151,7 +151,7 @@ func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
 			return nil
 		}
 	}
-	return status.Errorf(codes.FailedPrecondition, "%s cannot join: it answers %s after %s, and %s", r.Id, a.c.conf.ID, trip.Round(time.Millisecond), distanceAdvice())
+	return status.Errorf(codes.FailedPrecondition, "coordinator %s cannot join: its round trip to %s takes %s, but %s", r.Id, a.c.conf.ID, trip.Round(time.Millisecond), distanceAdvice())
 }
 
 func distanceAdvice() string {
@@ -203,7 +203,7 @@ func (a *admin) awaitCatchUp(ctx context.Context, address string) error {
 			return nil
 		}
 		if ctxtime.Sleep(ctx, pollEvery) != nil {
-			return fmt.Errorf("it has %d of %d log entries after %s; its log says why", state.GetApplied(), target, joinTimeout)
+			return fmt.Errorf("it has copied only %d of %d Raft log entries after %s; see its log for the cause", state.GetApplied(), target, joinTimeout)
 		}
 	}
 }
@@ -231,12 +231,12 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 	case !present:
 		return nil, status.Errorf(codes.NotFound, "%s is not a coordinator of this cluster; `lockstep nodes` lists them", r.Id)
 	case alive <= rest/2:
-		return nil, status.Errorf(codes.FailedPrecondition, "without %s, %d of %d coordinators would work, which is not a quorum: `lockstep nodes` names those that do not; repair or add some first", r.Id, alive, rest)
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot remove %s: only %d of %d remaining coordinators would work, which is not a quorum. Repair the others (see `lockstep nodes`), or add a coordinator first", r.Id, alive, rest)
 	case r.Id == a.c.conf.ID:
 		if err := a.c.transferLeadership(ctx); err != nil {
-			return nil, status.Errorf(codes.FailedPrecondition, "%s leads and cannot hand over: %v", r.Id, err)
+			return nil, status.Errorf(codes.FailedPrecondition, "cannot remove %s, because it is the leader and could not transfer the leadership: %v", r.Id, err)
 		}
-		return nil, a.c.notLeader(codes.Unavailable, r.Id+" handed over, to be removed by the new leader")
+		return nil, a.c.notLeader(codes.Unavailable, r.Id+" has transferred the leadership so that the new leader can remove it; repeat the request")
 	}
 	// Before the coordinator leaves, make sure that a quorum of the remaining coordinators has its files.
 	if err := a.c.files.Evacuate(ctx, r.Id); err != nil {

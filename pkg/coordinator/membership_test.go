@@ -212,7 +212,7 @@ func testCoordinatorThatCannotWrite(t *testing.T) {
 	time.Sleep(time.Second) // the follower is stuck in the write of this entry
 	defer brokenDisks.Clear()
 	g.nodes[stuck].c.raft.SetWriteError(full)
-	if m := g.nodes[stuck].c.forward.leaderless(); !strings.Contains(m, "free space in "+g.dirs[stuck]) {
+	if m := g.nodes[stuck].c.forward.leaderless(); !strings.Contains(m, "free disk space in "+g.dirs[stuck]) {
 		t.Errorf("without a leader, users see: %s", m)
 	}
 	nodes, err := jobs.Nodes(g.ctx(), &pb.NodesRequest{})

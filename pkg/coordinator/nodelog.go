@@ -40,7 +40,7 @@ func (m *maintenance) NodeLog(ctx context.Context, r *pb.NodeLogRequest) (*pb.No
 func (c *Coordinator) logOfCoordinator(ctx context.Context, r *pb.NodeLogRequest, address string) (*pb.NodeLogResponse, error) {
 	// Do not pass the request on twice, or it would circle when a different coordinator has taken over the address.
 	if len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0 {
-		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s answers at its address", c.conf.ID)
+		return nil, status.Errorf(codes.FailedPrecondition, "a different coordinator, %s, now answers at that address", c.conf.ID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeLogTimeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func (c *Coordinator) logOfCoordinator(ctx context.Context, r *pb.NodeLogRequest
 		answer, err = pb.NewNodeLogsClient(conn).NodeLog(outgoing(ctx), r)
 	}
 	if err != nil {
-		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s does not send its log, so read it on its machine: %s", r.NodeId, status.Convert(err).Message())
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot fetch the log of coordinator %s, so read it on its machine: %s", r.NodeId, status.Convert(err).Message())
 	}
 	return answer, nil
 }
@@ -66,7 +66,7 @@ func (m *maintenance) logOfWorker(_ context.Context, request any) (any, error) {
 	text, known := l.sessions.LogOf(id)
 	switch {
 	case !known:
-		return nil, status.Errorf(codes.NotFound, "the leader knows no node %.100q; `lockstep nodes` lists them", id)
+		return nil, status.Errorf(codes.NotFound, "the cluster has no node %.100q; `lockstep nodes` lists the nodes", id)
 	case text == "":
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s has only just connected, and has sent no log yet; try again in a few seconds", id)
 	}

@@ -111,7 +111,7 @@ func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):
 			node.Trouble = "it belongs to another group: if it was recovered with --forget-others, stop the other coordinators; otherwise stop it, and add it again with a new --data-dir"
 		case err == nil && state.Applied < target:
-			node.Trouble = fmt.Sprintf("it lacks %d log entries; its own log says why", target-state.Applied)
+			node.Trouble = fmt.Sprintf("it is %d Raft log entries behind the leader; see its own log for the cause", target-state.Applied)
 		case err == nil:
 			node.Trouble = ""
 		}

@@ -121,7 +121,7 @@ func testOwnersOfDataSets(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := pb.NewDataSetsClient(g.as(dir, c.name, node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: more.ID})
-		if status.Code(err) != c.code || err != nil && !strings.Contains(err.Error(), "added by sue: only they and administrators may add versions; choose another name") {
+		if status.Code(err) != c.code || err != nil && !strings.Contains(err.Error(), "added by sue") {
 			t.Errorf("%s adds a version: %v", c.name, err)
 		}
 	}
@@ -166,7 +166,7 @@ func testLimitsOfUsers(t *testing.T) {
 	}{
 		{&pb.LimitRequest{Jobs: new(int32(1))}, ""},
 		{&pb.LimitRequest{User: "ada", Jobs: new(int32(9))}, "sue has 1 unfinished job, and may have 1"},
-		{&pb.LimitRequest{User: "sue", Jobs: new(int32(2)), Workers: new(int32(0))}, "the job needs 1 worker, and sue may have 0 at once"},
+		{&pb.LimitRequest{User: "sue", Jobs: new(int32(2)), Workers: new(int32(0))}, "the job needs 1 worker, but sue may use at most 0"},
 		{&pb.LimitRequest{User: "sue", Workers: new(int32(-1))}, ""},
 		{&pb.LimitRequest{User: "sue", Remove: true}, "may have 1"},
 	} {
@@ -182,7 +182,7 @@ func testLimitsOfUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	request = &pb.SubmitRequest{JobYaml: []byte(flatsJob), Overrides: []string{"workers.min=3", "workers.max=3", "lanes=3", "global_batch=3"}} // whose data are not looked at
-	if err := submit(); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "the job needs 3 workers, and sue may have 2 at once") {
+	if err := submit(); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "the job needs 3 workers, but sue may use at most 2") {
 		t.Errorf("a job for too many workers: %v", err)
 	}
 	if _, err := ada.Limit(g.ctx(), &pb.LimitRequest{User: "sue", Remove: true}); err != nil {

@@ -428,7 +428,7 @@ func TestUploadKeepsItsRoom(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		g.crash(g.leader())
 		time.Sleep(10 * time.Second)
-		if err := admit("second", true); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "Uploads in progress keep 1.0 MiB") {
+		if err := admit("second", true); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "Uploads in progress reserve 1.0 MiB") {
 			t.Errorf("beside the first, under a new leader: %v", err)
 		}
 

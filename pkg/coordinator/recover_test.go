@@ -56,7 +56,7 @@ func TestSurvivorContinues(t *testing.T) {
 	if _, err := group.Add(g.ctx(), &pb.AddRequest{Id: "c4", Address: g.peers["c4"]}); err != nil {
 		t.Error(err)
 	}
-	refused(Config{ID: "c1", Listen: conf.Listen, DataDir: t.TempDir()}, "no data of a coordinator")
+	refused(Config{ID: "c1", Listen: conf.Listen, DataDir: t.TempDir()}, "does not contain a coordinator's data")
 }
 
 // refusal returns the error with which a stopped node refuses to start.
@@ -175,7 +175,7 @@ func TestForgottenMajorityHandsOver(t *testing.T) {
 		}
 		j.downloads("the model", j.model, func(w io.Writer) error { return g.backupClient().Download(g.ctx(), j.id, w) })
 		g.stop("c3")
-		if why := g.refusal("c1"); !strings.Contains(why, "Keep "+g.dirs["c1"]) || !strings.Contains(why, j.id) {
+		if why := g.refusal("c1"); !strings.Contains(why, "Do not delete "+g.dirs["c1"]) || !strings.Contains(why, j.id) {
 			t.Errorf("while the survivor is down: %s", why)
 		}
 	})

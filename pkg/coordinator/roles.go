@@ -37,7 +37,7 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	if who.Role > secure.Submit || owner == "" || owner == who.Name {
 		return nil // An unknown id has no owner and also passes this check. The handler then reports it as not found.
 	}
-	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, which only allows to change your own jobs; ask %s or an administrator",
+	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, so you may only change your own jobs; ask %s or an administrator",
 		id, owner, who.Role, owner)
 }
 
@@ -61,7 +61,7 @@ func (g gate) serves(cert *x509.Certificate) error {
 		if errors.Is(err, watchdog.ErrStalled) {
 			return status.Errorf(codes.Unavailable, "the coordinator is not ready: %v", err)
 		}
-		return status.Errorf(codes.Unavailable, "this coordinator cannot write its log: call another, or repair its disk: %v", err)
+		return status.Errorf(codes.Unavailable, "this coordinator cannot write its log: connect to another coordinator, or repair this one's disk: %v", err)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (g gate) allow(ctx context.Context, method string) error {
 		return err
 	}
 	if who.Role < policy.role && !(who.Role == secure.Worker && policy.workers) {
-		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, policy.role)
+		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this request needs the role %s: ask an administrator for another certificate", who.Role, policy.role)
 	}
 	return nil
 }
@@ -117,11 +117,11 @@ func (g gate) webUI(next http.Handler) http.Handler {
 		}
 		who, known := r.Context().Value(auth.VisitorKey{}).(auth.Caller)
 		if known && who.Role == secure.Worker {
-			http.Error(w, "your certificate is that of a worker: ask an administrator for a token for a user", http.StatusForbidden)
+			http.Error(w, "your certificate is for a worker, so it cannot open the web UI: ask an administrator for a user token", http.StatusForbidden)
 			return
 		}
 		if known && who.Role < secure.Submit && r.Method != http.MethodGet && r.Method != http.MethodHead {
-			http.Error(w, "your certificate has the role view: ask an administrator for one with the role submit", http.StatusForbidden)
+			http.Error(w, "your certificate has the role view, which is read-only: ask an administrator for one with the role submit", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -30,7 +30,7 @@ func (s *jobs) Runs(r *pb.RunsRequest, stream pb.RunFiles_RunsServer) error {
 	for _, prefix := range r.Ids {
 		id, err := store.Find(prefix)
 		if err != nil {
-			return status.Errorf(codes.NotFound, "the cluster has no run %q, or several that begin with it; `lockstep runs` with the same -c lists them", prefix)
+			return status.Errorf(codes.NotFound, "the cluster has no run %q, or several run ids begin with that text; `lockstep runs` with the same -c lists the runs", prefix)
 		}
 		ids = append(ids, id)
 	}

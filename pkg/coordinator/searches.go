@@ -30,7 +30,7 @@ type searches struct {
 // Submit starts a hyperparameter search, after validating the job file, its data and its search section.
 func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.SubmitSearchResponse, error) {
 	if r.Job == nil || r.Parallel < 0 {
-		return nil, status.Error(codes.InvalidArgument, "a search needs a job, and parallel must not be negative")
+		return nil, status.Error(codes.InvalidArgument, "the request for a hyperparameter search must contain a job, and its field parallel must not be negative")
 	}
 	l, err := s.jobs.leader()
 	if err != nil {

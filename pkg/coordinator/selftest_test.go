@@ -27,7 +27,7 @@ func TestFailedSelfTestPreparesOnlyForThisMachine(t *testing.T) {
 	for _, c := range []*Coordinator{at(":7000", "localhost:7000", failing), at("127.0.0.1:7000", "proxy:7000", failing)} {
 		_, err := c.newChecker().Receive(t.Context(), &pb.SubmitRequest{})
 		// With InvalidArgument, a search would count its trial as failed.
-		if err = jobcheck.Refusal(err); status.Code(err) != codes.Internal || !strings.Contains(err.Error(), "c1 prepares no records for other machines: wrong JPEG") {
+		if err = jobcheck.Refusal(err); status.Code(err) != codes.Internal || !strings.Contains(err.Error(), "self-test failed: wrong JPEG") {
 			t.Errorf("on %s: got %v, want a refusal with its cause", c.conf.Listen, err)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *sessionService) Connect(stream pb.Sessions_ConnectServer) error {
 	s.c.awaitElection(stream.Context())
 	l := s.c.leading.Load()
 	if l == nil {
-		return s.c.notLeader(codes.FailedPrecondition, "coordinator "+s.c.conf.ID+" does not lead")
+		return s.c.notLeader(codes.FailedPrecondition, "coordinator "+s.c.conf.ID+" is not the leader")
 	}
 	return l.streams.Serve(stream)
 }
@@ -61,7 +61,7 @@ const reachTimeout = time.Second
 // they cannot, and "" if they can.
 func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) string {
 	if secure.Loopback(hello.Address) && !secure.Loopback(c.conf.Advertise) {
-		return "other machines cannot call a loopback address"
+		return "other machines cannot connect to a loopback address"
 	}
 	who := &pb.IdentifyRequest{WorkerId: hello.WorkerId, Incarnation: hello.Incarnation}
 	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachTimeout); err != nil {

@@ -80,8 +80,8 @@ func testSubmitWithUpload(t *testing.T) {
 		"both set":             try(uploadOf(train), "/data"),
 		"not the id":           try(nil, "sha256:abc"),
 		"not an absolute path": try(&pb.Upload{Root: "data", Files: []*pb.UploadFile{train}}, ""),
-		"not the path":         try(uploadOf(uploadFile("", flats)), ""),
-		"expected 32 bytes":    try(uploadOf(&pb.UploadFile{Path: "train.csv", Sha256: []byte("abc")}), ""),
+		"not a valid path":     try(uploadOf(uploadFile("", flats)), ""),
+		"must be 32 bytes":     try(uploadOf(&pb.UploadFile{Path: "train.csv", Sha256: []byte("abc")}), ""),
 		"two different files":  try(uploadOf(train, uploadFile("train.csv", "other")), ""),
 		"data.train":           try(uploadOf(uploadFile("other.csv", flats)), ""),
 	} {

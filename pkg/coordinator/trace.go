@@ -25,21 +25,21 @@ func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse
 		return nil, s.c.toStatus(err)
 	}
 	if !member(j, r.WorkerId) {
-		return nil, status.Errorf(codes.NotFound, "worker %q does not train job %s", r.WorkerId, j.ID)
+		return nil, status.Errorf(codes.NotFound, "worker %q is not one of the workers that train job %s", r.WorkerId, j.ID)
 	}
 	address := l.sessions.AddressOf(r.WorkerId)
 	if address == "" {
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s is not alive", r.WorkerId)
+		return nil, status.Errorf(codes.FailedPrecondition, "worker %s is offline, so its trace cannot be fetched", r.WorkerId)
 	}
 	conn, err := l.c.connTo(r.WorkerId, address)
 	if err != nil {
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s: %v", r.WorkerId, err)
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot connect to worker %s to fetch its trace: %v", r.WorkerId, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 	answer, err := pb.NewInspectionClient(conn).Trace(ctx, &pb.TraceRequest{JobId: j.Key})
 	if err != nil { // Return FailedPrecondition whatever the worker's error was, so that the client does not retry.
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s: %s", r.WorkerId, status.Convert(err).Message())
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot fetch the trace from worker %s: %s", r.WorkerId, status.Convert(err).Message())
 	}
 	return answer, nil
 }

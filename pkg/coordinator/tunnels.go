@@ -28,7 +28,7 @@ type tunnels struct {
 func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	l, r := t.c.leading.Load(), tunnel.RequestOf(stream.Context())
 	if l == nil {
-		return t.c.notLeader(codes.Unavailable, "coordinator "+t.c.conf.ID+" does not lead")
+		return t.c.notLeader(codes.Unavailable, "coordinator "+t.c.conf.ID+" is not the leader")
 	}
 	if err := auth.CheckWorkerName(stream.Context(), r.Caller); err != nil {
 		return err

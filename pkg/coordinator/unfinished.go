@@ -71,9 +71,9 @@ func (l *leader) downloadUnfinished(j *cluster.Job, stream pb.Jobs_DownloadServe
 		}
 	}
 	if len(problems) == 0 {
-		problems = []string{"none that can read the checkpoint is alive; start one"}
+		problems = []string{"no worker that can read the checkpoint is online; start one"}
 	}
-	return status.Errorf(codes.FailedPrecondition, "a worker must convert the checkpoint of %s to a model: %s", j.ID, strings.Join(problems, "; "))
+	return status.Errorf(codes.FailedPrecondition, "no worker could convert the checkpoint of %s to a model: %s", j.ID, strings.Join(problems, "; "))
 }
 
 // converters returns the live workers that can read a checkpoint, beginning with those that have it on their disks.

@@ -27,7 +27,7 @@ func TestValidateReportsAll(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, want := range []string{"--id is missing", "--data-dir is missing", "--advertise \":7\"", "--peers c2=nowhere", "three heartbeats", "--keep-runs 10"} {
+	for _, want := range []string{"--id is missing", "--data-dir is missing", "--advertise \":7\"", "c2=nowhere of --peers", "three heartbeat", "--keep-runs 10"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in:\n%v", want, err)
 		}

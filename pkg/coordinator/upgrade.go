@@ -112,7 +112,7 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	}
 	// Try to raise the cluster's log version now, because a newly created cluster may not have raised it yet.
 	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
-		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
+		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. If the job needs its edition only for mixed or int8 precision, you can use %s instead",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
 	return nil

@@ -38,7 +38,7 @@ func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
 	case <-l.ctx.Done():
-		return l.c.notLeader(codes.Unavailable, "the leader changed")
+		return l.c.notLeader(codes.Unavailable, "the cluster's leader changed during the request; try again")
 	}
 }
 

@@ -62,7 +62,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	upload := send("train.csv", []byte(flats))
 	uploaded, inFolder := submit("sue", upload, "data.name=null"), submit("ada", dir, "data.name=null")
 	again(sue, uploaded, "")
-	again(ben, uploaded, "another user sent them: choose the files on your machine")
+	again(ben, uploaded, "another user uploaded them: choose the files on your machine")
 	again(ada, inFolder, "")
 	again(ben, inFolder, "may not read")
 

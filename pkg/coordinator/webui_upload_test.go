@@ -62,5 +62,5 @@ func testUploadOnPage(t *testing.T) {
 	post("sue", "/api/jobs", job(listed), `"id":`)
 
 	post("ben", "/api/files/missing", listed, fmt.Sprintf(`{"%x":0}`, hash))
-	post("ben", "/api/jobs", job(listed), "you have not sent")
+	post("ben", "/api/jobs", job(listed), "you have not uploaded")
 }

@@ -131,9 +131,9 @@ func (w *watchdog) run(ctx context.Context) error {
 		}
 		switch err := w.disk(); {
 		case err != nil && (sinceProgress >= timeout<<falseAlarms || w.hung.Load()):
-			w.leave(job, fmt.Sprintf("it leaves the cluster until it can write again: %v", err))
+			w.leave(job, fmt.Sprintf("this worker leaves the cluster until it can write to its disk again: %v", err))
 		case busySinceProgress >= timeout<<falseAlarms+time.Duration(work.slack.Load()):
-			w.leave(job, fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", busySinceProgress))
+			w.leave(job, fmt.Sprintf("this worker's work has not advanced for %s, so it leaves the cluster until the work continues; check the machine and its disks, or raise --step-timeout", busySinceProgress))
 		case w.hung.Swap(false):
 			w.log.Info("the work advances again", zap.String("job", job))
 			falseAlarms = min(falseAlarms+1, 10)

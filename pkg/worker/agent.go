@@ -22,9 +22,9 @@ import (
 var (
 	// errSuperseded is the cancellation cause when a new order from the leader ends the current training run
 	// (generation).
-	errSuperseded = errors.New("superseded by a new order")
+	errSuperseded = errors.New("the leader has given this worker a new assignment")
 	// errStopping is the cancellation cause when training ends because the worker is shutting down.
-	errStopping = errors.New("the worker stops")
+	errStopping = errors.New("the worker is stopping")
 )
 
 // agent carries out the leader's orders to join or leave a job. For each assignment it runs a generation, which is a
@@ -124,7 +124,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}
 	rank := slices.IndexFunc(want.Members, func(m *pb.Member) bool { return m.WorkerId == a.id })
 	if rank < 0 && !want.Invited {
-		a.log.Error("assignment without this worker", zap.String("job", want.JobId), zap.Uint64("generation", want.Generation))
+		a.log.Error("ignored an assignment that does not list this worker as a member", zap.String("job", want.JobId), zap.Uint64("generation", want.Generation))
 		return
 	}
 	if a.job != nil && a.job.id != want.JobId {
@@ -215,7 +215,7 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 	if errors.As(err, &panicked) {
 		defer a.drop(j)
 		a.log.Error("panic in a job", zap.String("job", j.id), zap.Error(err), zap.ByteString("stack", panicked.Stack))
-		err = fmt.Errorf("panic in job %s: %v", j.id, panicked.Value)
+		err = fmt.Errorf("panic in job %s: %v; this is a bug in lockstep, so please report it", j.id, panicked.Value)
 	}
 	if j.replica == nil || !j.replica.held {
 		a.reporter.forget()

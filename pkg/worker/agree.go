@@ -55,10 +55,10 @@ func (g *generation) agree(ctx context.Context) error {
 	floor := positionOf(g.assignment.GetCheckpoint().GetCursor())
 	switch {
 	case len(holders) == 0 && floor != position{}:
-		return &brokenError{err: fmt.Errorf("no member has a state of job %s; workers %v have its checkpoint at %s: start one of them",
+		return &brokenError{err: fmt.Errorf("none of the current workers has the training state of job %s; workers %v have its checkpoint at %s: start one of them",
 			g.task.job, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) > 0 && best.compare(floor) < 0:
-		return &brokenError{err: fmt.Errorf("the members of job %s have only a state at %s; workers %v have its checkpoint at %s: start one of them",
+		return &brokenError{err: fmt.Errorf("the current workers of job %s only have the training state at %s; workers %v have its newer checkpoint at %s: start one of them",
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()
@@ -116,7 +116,7 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 		words[agreeWords*rank+5] += stagesVote
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
-		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
+		return best, nil, nil, broken(g.members, fmt.Errorf("the workers could not agree on the step to continue from: %w", err))
 	}
 	g.hasRelease011 = *own-measured >= release011Marker
 	if g.allowStripes != nil {
@@ -178,7 +178,7 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 	})
 	g.reporter.work.resume()
 	if err != nil {
-		failure := &brokenError{err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
+		failure := &brokenError{err: fmt.Errorf("cannot copy the training state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
 		// Blame the rank that was to send the state, unless it replied with FailedPrecondition. That reply means that
 		// the rank is alive, but has left the ring or could not get the state itself.
 		if status.Code(err) != codes.FailedPrecondition {
@@ -187,10 +187,10 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 		return failure
 	}
 	if err := g.replica.restore(g.task, state); err != nil {
-		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("state from worker %s (%s): %w", who.WorkerId, who.Address, err)}
+		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("cannot load the training state from worker %s (%s): %w", who.WorkerId, who.Address, err)}
 	}
 	if g.replica.at != at {
-		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("the state from worker %s (%s) is at %s, want %s", who.WorkerId, who.Address, g.replica.at, at)}
+		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("the training state from worker %s (%s) is at %s, but it should be at %s", who.WorkerId, who.Address, g.replica.at, at)}
 	}
 	g.log.Info("state copied", zap.String("from", who.WorkerId), zap.Stringer("at", at), zap.Int64("bytes", disk.BytesOf(state.Tensors)))
 	return nil

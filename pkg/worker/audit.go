@@ -43,7 +43,7 @@ func openAudit(path string) (*audit, error) {
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
-		return nil, fmt.Errorf("--audit: %w", err)
+		return nil, fmt.Errorf("cannot write the file of --audit: %w", err)
 	}
 	return &audit{file: f}, nil
 }
@@ -75,12 +75,12 @@ func (a *audit) committed(job string, gen uint64, at position) error {
 func (a *audit) write(line any) error {
 	text, err := json.Marshal(line)
 	if err != nil {
-		return fmt.Errorf("--audit: %w", err)
+		return fmt.Errorf("cannot write the file of --audit: %w", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if _, err := a.file.Write(append(text, '\n')); err != nil {
-		return fmt.Errorf("--audit: %w", err)
+		return fmt.Errorf("cannot write the file of --audit: %w", err)
 	}
 	return nil
 }

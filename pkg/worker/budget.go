@@ -72,7 +72,7 @@ func (b *budget) release() {
 // memory.
 func (b *budget) examine(ctx context.Context, job string, need float64) (release func(), err error) {
 	if b.exceeds(4 * need) {
-		return nil, fmt.Errorf("the model needs about %.1f GB, more than a quarter of this worker's memory", need/1e9)
+		return nil, fmt.Errorf("the model needs about %.1f GB, but evaluating it may use at most a quarter of this worker's memory", need/1e9)
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
@@ -90,9 +90,9 @@ func (b *budget) borrow(need float64) (release func(), err error) {
 	defer b.mu.Unlock()
 	if b.exceeds(b.training + b.copying + b.examining + need) {
 		if b.job == "" {
-			return nil, fmt.Errorf("the model needs about %.1f GB, and less of this worker's memory is free", need/1e9)
+			return nil, fmt.Errorf("the model needs about %.1f GB of memory, which is more than this worker has free", need/1e9)
 		}
-		return nil, fmt.Errorf("the model needs about %.1f GB, and job %s leaves less of this worker's memory", need/1e9, b.job)
+		return nil, fmt.Errorf("the model needs about %.1f GB of memory, which is more than this worker has free while it trains job %s", need/1e9, b.job)
 	}
 	b.examining += need
 	return func() {

@@ -72,7 +72,7 @@ func (g *generation) allGather(ctx context.Context, values ...uint64) ([][]uint6
 		words[2*(i*n+g.rank)], words[2*(i*n+g.rank)+1] = int32(v>>32), int32(v)
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
-		return nil, broken(g.members, fmt.Errorf("all-gather at %s: %w", g.replica.at, err))
+		return nil, broken(g.members, fmt.Errorf("the all-gather at %s failed: %w", g.replica.at, err))
 	}
 	all := make([]uint64, len(words)/2)
 	for i := range all {

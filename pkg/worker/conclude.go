@@ -133,7 +133,7 @@ func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, erro
 		if of.EstimatesError() {
 			start, err := startmodel.Read(j.Spec, j.Root)
 			if err != nil {
-				return nil, local("start weights: %w", err)
+				return nil, local("cannot load the model's initial weights: %w", err)
 			}
 			if _, head := start.Keeps(&j.Spec.Start); head {
 				of.StartError = start.ProbeError
@@ -172,7 +172,7 @@ func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 			}
 			loaded, err := j.WithWeights() // Read the initial weights again, because the trainer has freed them.
 			if err != nil {
-				return nil, local("start weights: %w", err)
+				return nil, local("cannot load the model's initial weights: %w", err)
 			}
 			return nn.InitialParameters(w.engine, loaded.Plan)
 		}}

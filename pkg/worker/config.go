@@ -173,10 +173,10 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("--data-dir is missing: give a directory for this worker's checkpoints and models"))
 	}
 	if c.CacheSize < 0 {
-		errs = append(errs, errors.New("--cache-size: must be more than 0"))
+		errs = append(errs, errors.New("--cache-size must be more than 0"))
 	}
 	if c.ShardCache < 0 {
-		errs = append(errs, errors.New("--shard-cache: must be more than 0"))
+		errs = append(errs, errors.New("--shard-cache must be more than 0"))
 	}
 	if c.Threads < 0 {
 		errs = append(errs, fmt.Errorf("--threads %d: must be 0 (all cores) or more", c.Threads))
@@ -207,7 +207,7 @@ func (c Config) advertised(listening net.Addr) (string, error) {
 		host = configured
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("--listen %s listens on every address of this machine: use --advertise host:port to tell others which one to call", c.Listen)
+		return "", fmt.Errorf("--listen %s listens on every address of this machine: use --advertise host:port to tell the other machines which one to connect to", c.Listen)
 	}
 	return net.JoinHostPort(host, port), nil
 }

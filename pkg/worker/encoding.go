@@ -40,7 +40,7 @@ func (w *worker) newEncodingServer() *encodingServer {
 // empty, Encode only discards the results that it has cached, and returns.
 func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	if err := s.selfTest(); err != nil {
-		s.log.Warn("refused to encode data for the leader", zap.Error(err))
+		s.log.Warn("refused to encode data for the leader, because this worker's self-test failed", zap.Error(err))
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
 

@@ -19,7 +19,7 @@ import (
 func (w *worker) startEngine(cores, cpus int) (err error) {
 	c := &w.config
 	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: cmp.Or(c.Threads, cores)}); err != nil {
-		return fmt.Errorf("tensor engine: %w", err)
+		return fmt.Errorf("cannot start the tensor engine: %w", err)
 	}
 	if choice := w.engine.AMX(); choice != "" {
 		c.Log.Info("the CPU has AMX", zap.String("amx", choice))

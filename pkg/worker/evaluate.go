@@ -128,7 +128,7 @@ func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int)
 		return err
 	}
 	if err := g.ring.SumInt32(ctx, stats); err != nil {
-		return broken(g.members, fmt.Errorf("evaluation at %s: %w", g.replica.at, err))
+		return broken(g.members, fmt.Errorf("the evaluation at %s failed: %w", g.replica.at, err))
 	}
 	return g.withSuspects(v.Compare("the evaluation", measure))
 }
@@ -138,7 +138,7 @@ func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int)
 func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f func(*nn.Batch) error) error {
 	source, err := on.open(ctx, lanes)
 	if err != nil {
-		return local("%s data: %w", on, err)
+		return local("cannot read the %s data: %w", on, err)
 	}
 	defer source.Close()
 
@@ -152,10 +152,10 @@ func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f
 		for range on.steps {
 			batch, err := source.Next(ctx)
 			if err != nil {
-				return local("%s data: %w", on, err)
+				return local("cannot read the %s data: %w", on, err)
 			}
 			if err := f(batch); err != nil {
-				return fmt.Errorf("evaluation at %s: %w", g.replica.at, err)
+				return fmt.Errorf("the evaluation at %s failed: %w", g.replica.at, err)
 			}
 		}
 		return nil

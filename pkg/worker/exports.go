@@ -69,7 +69,7 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	defer e.mu.RUnlock()
 	for e.encode == nil || e.offer != want {
 		if ctx.Err() != nil {
-			return fmt.Errorf("job %s: this worker has no state of generation %d at %s: %w",
+			return fmt.Errorf("job %s: this worker does not have the training state of generation %d at %s: %w",
 				want.job, want.generation, position{Epoch: int(want.epoch), Step: int(want.step)}, ctx.Err())
 		}
 		changed := e.changed
@@ -96,7 +96,7 @@ func (e *exports) unlocked(wait func()) {
 }
 
 // errWithdrawn aborts the transfer of a training state that is no longer offered, and may therefore have changed.
-var errWithdrawn = errors.New("the generation ended during the transfer of its state")
+var errWithdrawn = errors.New("the job's workers changed while its training state was being transferred")
 
 // chunkWriter splits an encoded training state into chunks and sends them as they are written. The caller must hold
 // exports.mu for reading.

@@ -62,7 +62,7 @@ func forUsers(err error) string {
 	case !ok:
 		return err.Error()
 	case errors.Is(err, allreduce.ErrLeft):
-		return fmt.Sprintf("worker %s has left it", lost.WorkerID)
+		return fmt.Sprintf("worker %s has left the ring", lost.WorkerID)
 	}
 	return fmt.Sprintf("no contact with worker %s (%s)", lost.WorkerID, status.Convert(lost.Err).Message())
 }

@@ -102,7 +102,7 @@ func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save b
 		return false, err
 	}
 	if rank := slices.Index(all[3], 1); rank >= 0 && leaves == nil {
-		leaves = &brokenError{err: fmt.Errorf("worker %s leaves at %s", g.members[rank].WorkerId, g.replica.at)}
+		leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", g.members[rank].WorkerId, g.replica.at)}
 	}
 
 	g.loader.allow(int(all[0][0]))
@@ -132,7 +132,7 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 	if err != nil {
 		g.failing = cmp.Or(g.failing, time.Now())
 		if time.Since(g.failing) > feedTimeout {
-			return nil, &brokenError{err: fmt.Errorf("ask the leader for the batch of step %d: %w", step+1, err)}
+			return nil, &brokenError{err: fmt.Errorf("cannot ask the leader for the batch of step %d: %w", step+1, err)}
 		}
 		_ = ctxtime.Sleep(ctx, feedRetry) // Ignore the error: the caller checks for cancellation itself.
 		return nil, nil

@@ -55,7 +55,7 @@ func (d *fedData) read(ctx context.Context, into *dataset.FedReader, lanes []int
 		case errors.Is(b.err, batchfile.ErrUnfit), errors.As(b.err, new(*panics.Error)):
 			return fedBatch{err: fmt.Errorf("step %d: %w", step+1, b.err)}
 		case code == codes.FailedPrecondition, time.Since(began) > feedTimeout, ctxtime.Sleep(ctx, feedRetry) != nil:
-			return fedBatch{err: &brokenError{err: fmt.Errorf("read the batch of step %d: %s", step+1, status.Convert(b.err).Message())}}
+			return fedBatch{err: &brokenError{err: fmt.Errorf("cannot read the batch of step %d: %s", step+1, status.Convert(b.err).Message())}}
 		}
 	}
 }

@@ -32,7 +32,7 @@ func (p *peers) receive(ctx context.Context, source *pb.Member, want *pb.FetchSt
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := p.timeout()
-	late := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("received nothing for %s", timeout)) })
+	late := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the other worker sent nothing for %s", timeout)) })
 	defer late.Stop()
 	stream, err := pb.NewPeerClient(conn).FetchState(ctx, want)
 	if err != nil {
@@ -64,7 +64,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 			return 0, io.EOF // If the stream ended too early, the checkpoint decoder will detect that.
 		}
 		if err != nil {
-			return 0, fmt.Errorf("after %d of about %d bytes: %w", r.received, r.total, err)
+			return 0, fmt.Errorf("the transfer stopped after %d of about %d bytes: %w", r.received, r.total, err)
 		}
 		r.left, r.total = chunk.Data, cmp.Or(r.total, chunk.TotalBytes)
 		r.received += int64(len(chunk.Data))

@@ -118,7 +118,7 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	err = g.work(hardStop, softStop)
 	wrong, differs := errors.AsType[*mismatchError](err)
 	if differs {
-		g.log.Error("results differ", zap.Error(wrong))
+		g.log.Error("the workers computed different results", zap.Error(wrong))
 		g.outbox.Fact(g.task.job, factMismatch, wrong.message(g.task.job))
 	} else if err != nil {
 		return err

@@ -36,9 +36,9 @@ func (g *generation) optimizerStore() func(context.Context) error {
 
 		fullSince = cmp.Or(fullSince, time.Now())
 		if time.Since(fullSince) < maxOptimizerWait {
-			return fmt.Errorf("its optimizer's state, which is given up after %.0f minutes: %w", maxOptimizerWait.Minutes(), err)
+			return fmt.Errorf("cannot store the optimizer state (after %.0f minutes, the job ends without it): %w", maxOptimizerWait.Minutes(), err)
 		}
-		g.outbox.Note(session.Note(g.task.job, "ends without the optimizer's state: "+err.Error()))
+		g.outbox.Note(session.Note(g.task.job, "the job ends without the optimizer's state, which could not be stored: "+err.Error()))
 		return nil
 	}
 }

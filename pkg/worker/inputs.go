@@ -80,7 +80,7 @@ func modelPaths(spec *job.Spec) (paths []string) {
 // has files at the same path.
 func openDataError(root string, err error) error {
 	if !blobstore.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
-		return local("data: %w; `lockstep submit --upload always` sends files that are not on every worker", err)
+		return local("data: %w; if the files are not on every worker, upload them with `lockstep submit --upload always`", err)
 	}
 	return local("data: %w", err)
 }

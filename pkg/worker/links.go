@@ -60,10 +60,10 @@ type linkMeter struct {
 func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
 	// Require a machine certificate, because the caller chooses the address that this worker will dial.
 	if callerRole(ctx) != secure.Machine {
-		return nil, status.Error(codes.PermissionDenied, "a worker that has joined with a token may not start a probe")
+		return nil, status.Error(codes.PermissionDenied, "a worker that has joined with a token may not start a network measurement")
 	}
 	if r.To == nil {
-		return nil, status.Error(codes.InvalidArgument, "the request names no worker")
+		return nil, status.Error(codes.InvalidArgument, "the request does not say to which worker the link should be measured")
 	}
 	conn, err := m.endpoint.NewClient(r.To)
 	if err != nil {

@@ -115,7 +115,7 @@ func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchMod
 func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResponse, error) {
 	spans := p.times.Spans(r.GetJobId())
 	if len(spans) == 0 {
-		return nil, status.Error(codes.NotFound, "it has not trained the job since it started, or has trained another one since")
+		return nil, status.Error(codes.NotFound, "the worker has no trace of this job: it has not trained the job since its last start, or has trained another job afterwards")
 	}
 	answer := &pb.TraceResponse{ClockStart: timestamppb.New(p.times.Start()), CpuWait: p.cpuWait.inJob()}
 	for _, s := range spans {
@@ -132,7 +132,7 @@ func (p *peerServer) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Exa
 
 	text, err := p.examiner.of(ctx, r)
 	if err != nil {
-		return nil, status.Errorf(codes.FailedPrecondition, "examine the model: %v", err)
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot evaluate the model: %v", err)
 	}
 	return &pb.ExamineResponse{Examination: text}, nil
 }
@@ -142,7 +142,7 @@ func sendFile(f io.Reader, total int64, stream pb.Peer_FetchModelServer) error {
 		// Each chunk needs its own buffer: gRPC may use a message after Send has returned.
 		chunk := make([]byte, min(chunkBytes, total-sent))
 		if _, err := io.ReadFull(f, chunk); err != nil {
-			return status.Errorf(codes.Internal, "model file: %v", err)
+			return status.Errorf(codes.Internal, "cannot read the model file: %v", err)
 		}
 		m := &pb.StateChunk{Data: chunk}
 		if sent == 0 {

@@ -75,7 +75,7 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	p.ended = time.Now()
 	for rank, m := range g.members {
 		if leaves == nil && p.words[pollWords*rank+pollLeaves] != 0 {
-			leaves = &brokenError{err: fmt.Errorf("worker %s leaves at %s", m.WorkerId, g.replica.at)}
+			leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", m.WorkerId, g.replica.at)}
 		}
 	}
 	return leaves
@@ -95,7 +95,7 @@ func (g *generation) poll(ctx context.Context, leaves bool) error {
 		own[pollLeaves] = 1
 	}
 	if err := g.ring.SumInt32(ctx, p.words); err != nil {
-		return broken(g.members, fmt.Errorf("poll at %s: %w", g.replica.at, err))
+		return broken(g.members, fmt.Errorf("the workers could not exchange their status at %s: %w", g.replica.at, err))
 	}
 	p.latency = time.Since(began)
 	if p.steps > 0 {

@@ -70,7 +70,7 @@ func (p *postmortem) report(outbox *session.Outbox) {
 	p.previous, p.outbox = map[string][]byte{crashFile: crash, lastLogFile: lines, lastJobFile: job}, outbox
 	cause := causeOfDeath(crash)
 	fmt.Fprintf(p.recent, "%s\n", bytes.TrimSpace(append(lines, crash...)))
-	p.log.Warn("the previous process " + cause)
+	p.log.Warn("this worker's previous process " + cause)
 
 	if len(job) > 0 {
 		message := "this worker is back; its previous process " + cause + "; administrators can read more with `lockstep logs --node " + p.id + "`"
@@ -104,7 +104,7 @@ func (p *postmortem) start(ctx context.Context) (stop func()) {
 		err = errors.Join(debug.SetCrashOutput(f, debug.CrashOptions{}), f.Close())
 	}
 	if err != nil {
-		p.log.Warn("a crash of this worker will leave no report", zap.Error(err))
+		p.log.Warn("could not set up the crash report file, so a crash of this worker will leave no report", zap.Error(err))
 	}
 
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

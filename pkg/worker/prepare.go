@@ -77,7 +77,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		err = data.refit.set.Augment(j.Spec.Augment, j.Spec.Seed)
 	}
 	if err != nil {
-		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
+		return nil, errors.Join(local("this worker cannot use the job file: %w", j.Spec.Explain(err)), t.close())
 	}
 	t.newLearner = func(lanes []int, old learner) (learner, error) {
 		return w.newTrainer(a.JobId, j, len(lanes), t.members, old)
@@ -119,7 +119,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	decoding := dataset.Decoding{Cache: w.config.DataCache, Threads: w.dataThreads}
 	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
 	if err != nil {
-		return nil, local("job file: %w", err)
+		return nil, local("this worker cannot use the job file: %w", err)
 	}
 	all, err := manifests.Decode(a.TrainManifest, a.TestManifest, a.ValidationManifest)
 	if err != nil {
@@ -127,7 +127,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	}
 	j, err := prepare.FitOutline(spec, from.root, dataset.Manifests{Train: all[0], Test: all[1], Validation: all[2]})
 	if err != nil {
-		return nil, local("job file: %w", err)
+		return nil, local("this worker cannot use the job file: %w", err)
 	}
 	return j, nil
 }
@@ -145,7 +145,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, members []*pb.
 		if !w.memory.exceeds(need - scratch + j.ThreadMemory(1)) {
 			advice = "start the worker with fewer --threads"
 		}
-		return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB: %s",
+		return nil, local("the job needs about %.1f GB of memory for %d lanes, but this worker may use only %.1f GB: %s",
 			need/1e9, lanes, float64(w.memory.limit)/1e9, advice)
 	}
 	cache := w.memory.train(id, need, j.FeatureCache())
@@ -157,7 +157,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, members []*pb.
 	} else {
 		loaded, err := j.WithWeights()
 		if err != nil {
-			return nil, local("job file: %w", err)
+			return nil, local("this worker cannot use the job file: %w", err)
 		}
 		// Converting the loaded weights has left garbage. Free it before the trainer is allocated.
 		if loaded.Plan != j.Plan {
@@ -206,7 +206,7 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	}
 	j, err := withRulesOfShards(j, a)
 	if err != nil {
-		return nil, nil, local("job file: %w", err)
+		return nil, nil, local("this worker cannot use the job file: %w", err)
 	}
 	shards := w.shardsOf(a, firstLanes(j), &w.reporter.work)
 	shards.preshuffleHelps = preshuffleHelps(j)

@@ -96,7 +96,7 @@ func TestPrepareWithoutFiles(t *testing.T) {
 	a.DataRoot = t.TempDir()
 	_, absent := w.prepare(t.Context(), a)
 	for _, err := range []error{forbidden, absent} {
-		if err == nil || !strings.Contains(err.Error(), "`lockstep submit --upload always` sends files that are not on every worker") {
+		if err == nil || !strings.Contains(err.Error(), "`lockstep submit --upload always`") {
 			t.Error(err)
 		}
 	}

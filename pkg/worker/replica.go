@@ -311,7 +311,7 @@ func (r *replica) describe() (string, error) {
 	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped,
 		Conclusion: r.conclusion, Batches: r.batches})
 	if err != nil {
-		return "", fmt.Errorf("training state: %w", err)
+		return "", fmt.Errorf("cannot encode the training state: %w", err)
 	}
 	return string(text), nil
 }

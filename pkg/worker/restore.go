@@ -41,7 +41,7 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 			if !errors.As(err, new(*localError)) {
 				a.discard(j)
 			}
-			return fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
+			return fmt.Errorf("cannot set up training for lanes %v: %w", lanes, err)
 		}
 		if r.learner == nil {
 			r.bytes = disk.BytesOf(tensorsOf(l.Checkpoint()))
@@ -85,12 +85,12 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	// Report a broken ring rather than fail the job. The coordinators will either repair their copies of the checkpoint
 	// or discard it.
 	case err != nil && k.GetStored():
-		return &brokenError{err: fmt.Errorf("fetch the checkpoint at %s: %w", floor, err)}
+		return &brokenError{err: fmt.Errorf("cannot fetch the checkpoint at %s: %w", floor, err)}
 	case err == nil:
 		err = j.replica.restore(j.task, state)
 	}
 	if err != nil {
-		return local("the copy of the checkpoint at %s: %w", floor, err)
+		return local("cannot load the copy of the checkpoint at %s: %w", floor, err)
 	}
 	a.log.Info("checkpoint fetched", zap.String("job", j.id), zap.Stringer("at", j.replica.at))
 	a.outbox.Note(session.Note(j.id, "continues from the copy of the checkpoint at "+j.replica.at.String()))

@@ -104,7 +104,7 @@ func (s *jobShards) advise(err error) error {
 	if !s.preshuffleHelps || !errors.Is(err, shardcache.ErrTooSmall) {
 		return err
 	}
-	return fmt.Errorf("%w; or to hold only a window of each lane, which changes the hash, use %s", err, remedy.SetInEdition("preshuffle", true, 11))
+	return fmt.Errorf("%w. Alternatively, to cache only a part of each lane's data at a time, which changes the model's hash, use %s", err, remedy.SetInEdition("preshuffle", true, 11))
 }
 
 // rebuildShards recreates the job's shards from its raw data files, and stores them in this worker's dataset cache. It

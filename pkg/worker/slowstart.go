@@ -53,7 +53,7 @@ func (s *slowStart) stepped(job string, times *timeline.Recorder) {
 	pause := all - (to.Time[timeline.Ring] - from.Time[timeline.Ring])
 	lost := min(cost.SlowStart(s.trip, pause.Seconds(), float64(to.Sent-from.Sent)), waiting.Seconds())
 	if from.At > 0 && lost > minSlowStart*all.Seconds() {
-		s.warning.Raise(job, fmt.Sprintf("its TCP begins every all-reduce with slow start, which takes several round trips of %s; %s",
+		s.warning.Raise(job, fmt.Sprintf("TCP slow start delays every all-reduce on this worker by several round trips of %s; to avoid that, %s",
 			s.trip.Round(time.Millisecond), congestion.Remedy))
 		s.trip = 0
 	}

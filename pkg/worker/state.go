@@ -73,13 +73,13 @@ func (r progressReader) Read(p []byte) (int, error) {
 // recordOf checks that checkpoint s belongs to the job t, and parses its JSON metadata.
 func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
 	if s.Job != t.digest && !slices.Contains(t.earlier, s.Job) {
-		return rec, errors.New("the state belongs to another job, or to this job with other data")
+		return rec, errors.New("the saved training state belongs to another job, or to this job with other data")
 	}
 	if err := json.Unmarshal([]byte(s.Meta[metaReplica]), &rec); err != nil {
-		return rec, fmt.Errorf("record of the state: %w", err)
+		return rec, fmt.Errorf("the saved training state is damaged: its metadata cannot be read: %w", err)
 	}
 	if s.Cursor.Epoch > math.MaxInt32 || s.Cursor.Step > math.MaxInt32 || min(rec.Attempt, rec.Edition) < 0 || max(rec.Attempt, rec.Edition) > math.MaxInt32 {
-		return rec, fmt.Errorf("the state has an impossible position: %v attempt %d edition %d", s.Cursor, rec.Attempt, rec.Edition)
+		return rec, fmt.Errorf("the saved training state is damaged: it has the impossible position %v, attempt %d, edition %d", s.Cursor, rec.Attempt, rec.Edition)
 	}
 	return rec, nil
 }

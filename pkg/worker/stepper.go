@@ -149,7 +149,7 @@ func (s *stepper) update(steps int) (nn.Outcome, error) {
 	}
 	if _, err = s.attempts(steps, true); err == nil {
 		s.replica.held = false // Discard the training state, because the faulty first attempt may have corrupted it.
-		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
+		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of these machines sometimes computes wrong results: %s; "+
 			"resume the job from its checkpoint, or submit it with %s to find the machine", s.replica.at, names(s.members), remedy.Set("workers.verify", 1))
 	}
 	return outcome, err
@@ -197,7 +197,7 @@ func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 		return nil, dataError(err)
 	}
 	if batch.Epoch != at.Epoch || batch.Step != at.Step {
-		return nil, fmt.Errorf("the loader returned the batch at %s, want the one at %s", position{Epoch: batch.Epoch, Step: batch.Step}, at)
+		return nil, fmt.Errorf("the data loader returned the batch at %s instead of the one at %s; this is a bug in lockstep, so please report it", position{Epoch: batch.Epoch, Step: batch.Step}, at)
 	}
 	return batch, s.checkUnderflow(batch, at)
 }
@@ -258,5 +258,5 @@ func dataError(err error) error {
 	if errors.Is(err, batchfile.ErrUnfit) {
 		return err
 	}
-	return local("training data: %w", err)
+	return local("cannot read the training data: %w", err)
 }

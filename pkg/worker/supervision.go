@@ -183,8 +183,8 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 	if err := g.synced(ctx); err != nil {
 		return false, err
 	}
-	return false, fmt.Errorf("after step %d, nothing was heard from the job's callback for %s: its program has ended or is cut off, "+
-		"or the leader cannot reach worker %s, as its log then says; `lockstep resume` continues the job without the callback",
+	return false, fmt.Errorf("after step %d, nothing was heard from the job's callback for %s: its program has ended or lost its connection, "+
+		"or the leader cannot reach worker %s (see the leader's log); `lockstep resume` continues the job without the callback",
 		result.GlobalStep, maxClientSilence, g.members[0].WorkerId)
 }
 
@@ -206,7 +206,7 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 		return undecided, err
 	}
 	if rank := slices.Index(all[0], rankLeaves); rank >= 0 && leaves == nil {
-		leaves = &brokenError{err: fmt.Errorf("worker %s leaves at %s", g.members[rank].WorkerId, g.replica.at)}
+		leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", g.members[rank].WorkerId, g.replica.at)}
 	}
 	return all[0][0], leaves
 }

@@ -55,7 +55,7 @@ func (w *worker) withUnfinished(ctx context.Context, a *pb.Assignment, use func(
 
 	release, err := w.memory.borrow(j.MinMemory(1) + j.ThreadMemory(1))
 	if err != nil {
-		return fmt.Errorf("%w; try again when it is idle, for example after `lockstep cancel`", err)
+		return fmt.Errorf("%w; try again when the worker is idle, for example after `lockstep cancel`", err)
 	}
 	defer release()
 	if j, err = j.WithWeights(); err != nil {
@@ -99,7 +99,7 @@ func (w *worker) readCheckpoint(ctx context.Context, a *pb.Assignment, decode ch
 		unread = err
 	}
 	if !k.GetStored() && !k.GetCopied() {
-		return nil, cmp.Or(unread, errors.New("the checkpoint is no longer on its disk"))
+		return nil, cmp.Or(unread, errors.New("the checkpoint is no longer on this worker's disk"))
 	}
 	return w.disk.Restore(ctx, a.JobId, k, decode)
 }

@@ -130,7 +130,7 @@ func (w *worker) run(ctx context.Context) (err error) {
 	listener := c.Listener
 	if listener == nil {
 		if listener, err = net.Listen("tcp", c.Listen); err != nil {
-			return fmt.Errorf("--listen %s: %w", c.Listen, err)
+			return fmt.Errorf("cannot listen on --listen %s: %w", c.Listen, err)
 		}
 	}
 	defer listener.Close()

@@ -47,6 +47,6 @@ def test_warnings_of_a_job_and_of_its_predictions_point_to_the_caller(client: lo
 
     first.download("start.safetensors")
     worse = client.submit(spec | {"start": {"weights": "start.safetensors"}, "optimizer": {"adam": 50}, "epochs": 1, "early_stop": {"patience": 1}})
-    with pytest.warns(UserWarning, match="no epoch was better than the start") as caught:
+    with pytest.warns(UserWarning, match="no epoch was better than") as caught:
         worse.wait()
     assert [warning.filename for warning in caught] == [__file__]

@@ -44,7 +44,7 @@ func (t *Texts) Each(use func(text []byte) error) error {
 			return err
 		}
 		if text.Len() > maxText {
-			return fmt.Errorf("a job file is larger than %d bytes", maxText)
+			return fmt.Errorf("a job file in the backup is larger than the limit of %d bytes", maxText)
 		}
 		if err := use(text.Bytes()); err != nil {
 			return err

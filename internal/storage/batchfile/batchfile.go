@@ -87,7 +87,7 @@ func Encode(records int, arrays []Array) (Batch, error) {
 		size += a.Bytes
 	}
 	if !withinLimits(records, size, len(layout)) {
-		return nil, fmt.Errorf("%d records of %d bytes in %d arrays are not supported; a record must have 1 byte to 1 GiB", records, size, len(arrays))
+		return nil, fmt.Errorf("a batch of %d records of %d bytes each in %d arrays is not supported; a record's size must be between 1 byte and 1 GiB", records, size, len(arrays))
 	}
 
 	digest := sha256.New()

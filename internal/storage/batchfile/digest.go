@@ -23,7 +23,7 @@ func (d Digest) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, d[:
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (d *Digest) UnmarshalText(text []byte) error {
 	if len(text) != hex.EncodedLen(len(d)) {
-		return fmt.Errorf("%.70q is not a SHA-256", text)
+		return fmt.Errorf("%.70q is not a SHA-256 hash of 64 hexadecimal digits", text)
 	}
 	_, err := hex.Decode(d[:], text)
 	return err

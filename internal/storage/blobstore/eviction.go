@@ -139,7 +139,7 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 		}
 		short = need + pending + reserve - free
 		if short > spare {
-			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of %s",
+			return fmt.Errorf("%w: the files need %s, but the disk has %s left, of which %s must stay free; free space on the disk of %s",
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve), s.Machine)
 		}
 	}
@@ -344,13 +344,13 @@ func (s *Store) Used() int64 {
 func (s *Store) full(need int64, inUse int) error {
 	others := ""
 	if inUse > 0 {
-		others = ", with those of named datasets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
+		others = " (including named datasets, the files of unfinished jobs, and the models and checkpoints that `lockstep delete` removes)"
 	}
-	return fmt.Errorf("%w: they take %s%s, and %s keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, s.Machine, Bytes(s.limit))
+	return fmt.Errorf("%w: the files need %s%s, but %s keeps at most %s, as set by its --sent-data", ErrFull, Bytes(need), others, s.Machine, Bytes(s.limit))
 }
 
 func (s *Store) noUploadsError() error {
-	return fmt.Errorf("%w: %s accepts none (flag --sent-data)", ErrFull, s.Machine)
+	return fmt.Errorf("%w: %s accepts no uploads; its operator can allow them with --sent-data", ErrFull, s.Machine)
 }
 
 // Bytes formats a byte count in human-readable form, such as "1.5 GiB".

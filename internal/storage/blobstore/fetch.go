@@ -88,9 +88,9 @@ func inList(id string, err error) error {
 	case err == nil:
 		return nil
 	case IsID(id):
-		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
+		return fmt.Errorf("cannot fetch the uploaded files %.20s…: %w", id, resend(err))
 	default:
-		return fmt.Errorf("%.20s…: %w", id, err)
+		return fmt.Errorf("cannot fetch the files %.20s…: %w", id, err)
 	}
 }
 
@@ -225,7 +225,7 @@ func (f *fetcher) absent() error {
 // files.
 func resend(err error) error {
 	if errors.Is(err, ErrAbsent) {
-		return fmt.Errorf("%w; submit the job again to send them", err)
+		return fmt.Errorf("%w; submit the job again to upload them", err)
 	}
 	return err
 }

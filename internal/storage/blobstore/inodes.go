@@ -67,7 +67,7 @@ func (s *Store) spareInodesLocked(files []File, n int64) ([]storedFile, error) {
 	}
 	spare := slices.DeleteFunc(append(s.unpinnedLocked(), parts...), func(k storedFile) bool { return keep[k.name] || s.pins[k.name] })
 	if int64(len(spare)) < n {
-		return nil, fmt.Errorf("%w: the disk lacks %d inodes for %d files; pack small files into .tar files, or free inodes on the disk of %s",
+		return nil, fmt.Errorf("%w: the disk needs %d more free inodes to store %d files; pack small files into .tar files, or free inodes on the disk of %s",
 			ErrFull, n-int64(len(spare)), len(files), s.Machine)
 	}
 

@@ -91,7 +91,7 @@ func (l *List) encode() (text []byte, id string, err error) {
 		return nil, "", err
 	}
 	if len(text) > maxList {
-		return nil, "", fmt.Errorf("%w: %d files are too many to send one by one; pack them into .tar files and name those in the job", ErrInvalid, len(l.Files))
+		return nil, "", fmt.Errorf("%w: %d files are too many to upload one by one; pack them into .tar files and use those in the job", ErrInvalid, len(l.Files))
 	}
 	sum := sha256.Sum256(text)
 	return text, fmt.Sprintf("%s%x:%d", scheme, sum, len(text)), nil
@@ -110,7 +110,7 @@ func (s *Store) PutList(ctx context.Context, root string, files []Entry) (id str
 	for _, f := range files {
 		at := pathscope.UploadPath(l.Root, f.Path)
 		if !isPath(at) || at == "/" || at == l.Root {
-			return "", fmt.Errorf("%w: %.200q is not the path of a file", ErrInvalid, f.Path)
+			return "", fmt.Errorf("%w: %.200q is not a valid path for an uploaded file", ErrInvalid, f.Path)
 		}
 		if err := f.check(); err != nil {
 			return "", fmt.Errorf("%.200s: %w", f.Path, err)
@@ -147,24 +147,24 @@ func (s *Store) putList(ctx context.Context, l *List) (id string, err error) {
 func decodeList(text []byte) (*List, error) {
 	l := &List{}
 	if err := json.Unmarshal(text, l); err != nil {
-		return nil, fmt.Errorf("list of sent files: %w", err)
+		return nil, fmt.Errorf("the list of uploaded files is damaged: %w", err)
 	}
 	if !isPath(l.Root) {
-		return nil, fmt.Errorf("list of sent files: data root %.200q is not a valid absolute path on %s; rename it", l.Root, runtime.GOOS)
+		return nil, fmt.Errorf("the upload's data root %.200q is not a valid absolute path on %s; rename it", l.Root, runtime.GOOS)
 	}
 	for i, f := range l.Files {
 		switch {
 		case !isPath(f.Path) || f.Path == "/":
-			return nil, fmt.Errorf("list of sent files: %.200q is not a valid absolute path on %s; rename it", f.Path, runtime.GOOS)
+			return nil, fmt.Errorf("the uploaded file %.200q does not have a valid absolute path on %s; rename it", f.Path, runtime.GOOS)
 		case i > 0 && f.Path <= l.Files[i-1].Path:
-			return nil, fmt.Errorf("list of sent files: %.200q is out of order", f.Path)
+			return nil, fmt.Errorf("the list of uploaded files is damaged: %.200q is out of order", f.Path)
 		case !isHash(f.SHA256) || f.Size < 0:
-			return nil, fmt.Errorf("list of sent files: %.200q has no valid hash and length", f.Path)
+			return nil, fmt.Errorf("the list of uploaded files is damaged: %.200q has no valid hash and length", f.Path)
 		}
 	}
 	for _, k := range l.Kept {
 		if err := k.check(); err != nil {
-			return nil, fmt.Errorf("list of shards: %w", err)
+			return nil, fmt.Errorf("the list of the dataset's shards is damaged: %w", err)
 		}
 	}
 	return l, nil
@@ -187,7 +187,7 @@ func pathOf(file string) (_ string, err error) {
 	}
 	p := pathscope.UploadPath("/", file)
 	if !isPath(p) || strings.Contains(filepath.ToSlash(file), `\`) {
-		return "", errors.New("file names with a backslash or of more than 4096 bytes cannot be sent: " + file)
+		return "", errors.New("cannot upload a file whose path contains a backslash or is longer than 4096 bytes; rename it: " + file)
 	}
 	return p, nil
 }
@@ -203,7 +203,7 @@ func FileOf(p *pb.FilePart) File { return File{hex.EncodeToString(p.GetSha256())
 
 func (f File) check() error {
 	if !isHash(f.SHA256) || f.Size < 0 {
-		return fmt.Errorf("%w: got the sha256 %.100q and the size %d; expected 32 bytes (base64 in JSON) and a size of at least 0", ErrInvalid, f.SHA256, f.Size)
+		return fmt.Errorf("%w: a file has the sha256 %.100q and the size %d, but the sha256 must be 32 bytes (base64 in JSON) and the size at least 0", ErrInvalid, f.SHA256, f.Size)
 	}
 	return nil
 }

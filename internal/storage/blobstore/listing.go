@@ -22,7 +22,7 @@ func (s *Store) Expand(ctx context.Context, u *pb.Upload, from []Source) (*pb.Up
 		return nil, fmt.Errorf("%w: upload.files and upload.list are both set; give one of them", ErrInvalid)
 	}
 	if f.Size > maxList {
-		return nil, fmt.Errorf("%w: the list of the files takes more than %s; pack them into .tar files", ErrInvalid, Bytes(maxList))
+		return nil, fmt.Errorf("%w: there are so many files that their list is larger than %s; pack them into .tar files", ErrInvalid, Bytes(maxList))
 	}
 	if err := s.FetchFile(ctx, f, from); err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ func PackNamed(ctx context.Context, name string, files map[string]string, progre
 	for to, file := range files {
 		at := path.Join(root, to)
 		if !isPath(at) || !strings.HasPrefix(at, root+"/") {
-			return nil, fmt.Errorf("%s: files with such names cannot be sent", file)
+			return nil, fmt.Errorf("%s cannot be uploaded, because its path is not valid within a dataset; rename it", file)
 		}
 		within[at] = file
 	}

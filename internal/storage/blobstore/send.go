@@ -60,7 +60,7 @@ func PackPlaced(ctx context.Context, root string, paths []string, placed map[str
 	}
 	for at, path := range placed {
 		if !isPath(at) {
-			return nil, errors.New("files with such names cannot be sent: " + at)
+			return nil, errors.New(at + " cannot be uploaded, because its path is not valid on the cluster; rename it")
 		}
 		files[at] = path
 	}
@@ -143,7 +143,7 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files
 	defer cancel(nil)
 	// Allow extra time for the coordinator to verify the files that it already has.
 	idleTimer := time.AfterFunc(idleTimeout+ReadTime(all), func() {
-		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
+		cancel(status.Error(codes.Unavailable, "the upload stalled, because the coordinator has stopped accepting data"))
 	})
 	defer idleTimer.Stop()
 	_, resends := ctx.Value(jobKey{}).(uploadJob)
@@ -236,7 +236,7 @@ func (p *Upload) sendOne(m *pb.FilePart, link *slowlink.Meter, send func(*pb.Fil
 		return sent
 	})
 	if err != nil && sent == nil {
-		return fmt.Errorf("%s changed while it was sent; send it again: %w", path, err)
+		return fmt.Errorf("%s changed while it was being uploaded; upload it again: %w", path, err)
 	}
 	return err
 }

@@ -73,7 +73,7 @@ func (s *Server) sender(ctx context.Context) Sender {
 // store lacks or that this user has not sent before.
 func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	if !s.Accepts {
-		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
+		return nil, status.Error(codes.Unimplemented, "this address belongs to a worker, which accepts no uploads; upload the files to a coordinator")
 	}
 	if s.Store.noUploads && !r.GetOutput() {
 		return nil, toStatus(s.Store.noUploadsError())
@@ -130,7 +130,7 @@ func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
 // Send stores the files that a user sends.
 func (s *Server) Send(stream pb.Files_SendServer) error {
 	if !s.Accepts {
-		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
+		return status.Error(codes.Unimplemented, "this address belongs to a worker, which accepts no uploads; upload the files to a coordinator")
 	}
 	// Allow time for a full chunk on a slow link, because not all clients adapt their chunk size.
 	timeout := idleTimeout + slowlink.Time(chunkBytes)
@@ -152,9 +152,9 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	}()
 	select {
 	case <-idleTimer.C:
-		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", timeout)
+		return status.Errorf(codes.DeadlineExceeded, "the upload stalled: the coordinator received nothing for %s", timeout)
 	case <-diskTimer.C:
-		return status.Error(codes.Unavailable, "the coordinator has stopped taking data: check its disk")
+		return status.Error(codes.Unavailable, "the upload stalled, because the coordinator has stopped accepting data: check its disk")
 	case <-stream.Context().Done():
 		return status.FromContextError(stream.Context().Err()).Err()
 	case err := <-ended:

@@ -21,9 +21,9 @@ import (
 
 var (
 	// ErrFull means that the files do not fit into the store. Free disk space or raise the store's limit.
-	ErrFull = errors.New("no room for the data")
+	ErrFull = errors.New("not enough storage space")
 	// ErrDiffers means that a file's content does not match its hash. Send the file again.
-	ErrDiffers = errors.New("a file changed on its way: send it again")
+	ErrDiffers = errors.New("a file changed during the transfer, so its checksum does not match: upload it again")
 	// ErrInvalid means that a hash, a path or an id is malformed: correct the request.
 	ErrInvalid = errors.New("invalid upload")
 	// ErrAbsent means that no machine has the files: send them again.
@@ -32,7 +32,7 @@ var (
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that a chunk cannot be stored, because earlier bytes of the file are missing or no space was
 	// reserved for it. The sender should call the Missing RPC to learn where to resume.
-	errGap = errors.New("earlier parts of the file are missing, or it was not announced; Files.Missing says where to continue")
+	errGap = errors.New("earlier parts of the file are missing, or it was not announced; call Files.Missing to learn where to continue the upload")
 )
 
 // syncBytes is how much of a large file is written between two syncs. A single long sync at its
@@ -109,7 +109,7 @@ func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	_, unmade := s.makeFolders()
 	_, uncounted := s.recount()
 	if err = errors.Join(err, unmade, uncounted, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
-		return nil, fmt.Errorf("blob store: %w", err)
+		return nil, fmt.Errorf("cannot open the blob store: %w", err)
 	}
 	return s, nil
 }
@@ -194,7 +194,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		return err
 	}
 	if offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
-		return fmt.Errorf("%w: %d bytes at offset %d do not fit into a file of %d", ErrInvalid, len(data), offset, f.Size)
+		return fmt.Errorf("%w: %d bytes at offset %d do not fit into a file of %d bytes", ErrInvalid, len(data), offset, f.Size)
 	}
 
 	s.mu.Lock()

@@ -246,7 +246,7 @@ func TestChangedFiles(t *testing.T) {
 	s := newStore(t, 0)
 	to := serve(t, s, true)
 	path := p.paths[p.files[0].SHA256]
-	for text, want := range map[string]string{"12": "changed while it was sent", "4321": ErrDiffers.Error()} {
+	for text, want := range map[string]string{"12": "changed while", "4321": ErrDiffers.Error()} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -307,7 +307,7 @@ func TestRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := send(t, parcels[3], to); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "jobs that have not ended") {
+	if _, err := send(t, parcels[3], to); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "unfinished jobs") {
 		t.Errorf("with all in use: %v", err)
 	}
 	if err := open.Close(); err != nil {

@@ -137,7 +137,7 @@ func readChunk(r io.Reader, f File, offset int64, data []byte) error {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
-		return fmt.Errorf("after %d of %d bytes: %w", offset, f.Size, err)
+		return fmt.Errorf("the transfer stopped after %d of %d bytes: %w", offset, f.Size, err)
 	}
 	return nil
 }

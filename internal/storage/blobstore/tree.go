@@ -42,7 +42,7 @@ func (s *Store) Open(ctx context.Context, id string) (*Tree, error) {
 	s.mu.Unlock()
 	if err := t.link(ctx); err != nil {
 		t.Close()
-		return nil, fmt.Errorf("upload %s: %w", id, err)
+		return nil, fmt.Errorf("cannot open the uploaded files %s: %w", id, err)
 	}
 	return t, nil
 }
@@ -118,7 +118,7 @@ func copyFile(ctx context.Context, from, to string) error {
 func TreeScope(dir, list string, index digest.Index) (*pathscope.Scope, error) {
 	l, err := readList(list)
 	if err != nil {
-		return nil, fmt.Errorf("the list of the upload: %w", err)
+		return nil, fmt.Errorf("cannot read the list of uploaded files: %w", err)
 	}
 	return pathscope.Below(dir).WithIndex(index).WithUpload(l.sumsBelow(dir), false), nil
 }

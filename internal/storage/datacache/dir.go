@@ -59,7 +59,7 @@ const (
 )
 
 // ErrNoRoom means that a file cannot be added to the cache. Continue without the cache.
-var ErrNoRoom = errors.New("the data cache has no room")
+var ErrNoRoom = errors.New("there is not enough disk space for the data cache")
 
 // Dir is the path of a data cache directory. The empty string disables caching, so that nothing is found and nothing
 // can be added.

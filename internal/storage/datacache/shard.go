@@ -25,7 +25,7 @@ type File interface {
 }
 
 // ErrChecksum means that a shard's content does not match the SHA-256 in its name. Build the shard again.
-var ErrChecksum = errors.New("wrong checksum")
+var ErrChecksum = errors.New("the cached file is damaged: it has the wrong checksum")
 
 // ShardPath returns the path of a shard's file. The file is never modified, but may be evicted at any time.
 func (d Dir) ShardPath(name string) string { return d.path(name + shardSuffix) }

@@ -67,7 +67,7 @@ func TryLease(path string) (*Lease, error) {
 	if errors.Is(err, ErrLocked) {
 		return nil, err
 	} else if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", path, err)
+		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 	}
 	l := &Lease{file: filepath.Join(dir, name), record: record, lost: make(chan struct{})}
 	l.reportLost = sync.OnceFunc(func() { close(l.lost) })

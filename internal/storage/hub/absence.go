@@ -84,9 +84,9 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 		return meta, s.assumeAbsentLocked(name, c.endpoint.Host+" answers 404 without the hub's error code")
 	case hinted:
 		s.hints.failure = err
-		return meta, s.assumeAbsentLocked(name, "the cache lacks it and the hub cannot be asked")
+		return meta, s.assumeAbsentLocked(name, "it is not in the cache and the hub cannot be reached")
 	case c.cfg.Offline && !listed:
-		return meta, fmt.Errorf("%w; the model may have this file. To use just the cached files, name the folder %s as the model", err, s.Dir)
+		return meta, fmt.Errorf("%w; the model may have this file. To use only the cached files, give the folder %s as the model", err, s.Dir)
 	}
 	return meta, err
 }
@@ -106,7 +106,7 @@ func (s Snapshot) lacksErrorCodesLocked(ctx context.Context) bool {
 func (s Snapshot) assumeAbsentLocked(name, reason string) error {
 	s.hints.absent[name] = true
 	s.hints.notice.Do(func() {
-		s.client.cfg.Notice(fmt.Sprintf("%s: assuming that the model has no %s, because %s; likewise for other files", Ref{Repo: s.Repo}, name, reason))
+		s.client.cfg.Notice(fmt.Sprintf("%s: assuming that the model has no %s, because %s; the same applies to other missing files", Ref{Repo: s.Repo}, name, reason))
 	})
 	return fs.ErrNotExist
 }

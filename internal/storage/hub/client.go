@@ -18,7 +18,7 @@ import (
 var (
 	// ErrUnavailable means that something is not cached and the hub cannot be reached, or that the
 	// client is offline. Try again with a connection.
-	ErrUnavailable = errors.New("the hub is unavailable")
+	ErrUnavailable = errors.New("the model hub is unavailable")
 	// ErrAccess means that the model is gated or private, or that the token is invalid. Supply a
 	// token that has access.
 	ErrAccess = errors.New("access denied")
@@ -94,7 +94,7 @@ func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
 		return Snapshot{}, fmt.Errorf("%s: %w", ref, err)
 	}
 	if err := cache.setCommit(revision, meta.commit); err != nil {
-		return Snapshot{}, fmt.Errorf("%s: cannot write to the model cache (HF_HOME selects another one): %w", ref, err)
+		return Snapshot{}, fmt.Errorf("%s: cannot write to the model cache (set HF_HOME to use another folder): %w", ref, err)
 	}
 	return at(meta.commit), nil
 }

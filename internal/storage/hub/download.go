@@ -108,7 +108,7 @@ func (d *download) get(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(c.cfg.StallTimeout, func() { cancel(fmt.Errorf("no data for %v", c.cfg.StallTimeout)) })
+	stall := time.AfterFunc(c.cfg.StallTimeout, func() { cancel(fmt.Errorf("the server sent no data for %v", c.cfg.StallTimeout)) })
 	defer stall.Stop()
 	resp, err := c.request(ctx, http.MethodGet, c.fileURL(d.Repo, d.Commit, d.name), d.done)
 	if err != nil {
@@ -228,7 +228,7 @@ func checkBlob(ctx context.Context, path string) error {
 		//
 		// Ignore the error of EvalSymlinks: the path resolved a moment ago, when the file was opened.
 		content, _ := filepath.EvalSymlinks(path)
-		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", content)
+		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, copy its folder and give the copy as the model", content)
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (c *Client) head(ctx context.Context, fallback bool, repo, revision, name s
 		defer resp.Body.Close()
 		meta = parseMetadata(resp)
 		if meta.commit != "" && meta.commit != revision && hashPattern.MatchString(revision) {
-			return false, fmt.Errorf("%w: %s answered with the commit %s instead; check HF_ENDPOINT", ErrNotFound, c.endpoint.Host, meta.commit)
+			return false, fmt.Errorf("%w: %s answered with the commit %s instead of the requested one; check HF_ENDPOINT", ErrNotFound, c.endpoint.Host, meta.commit)
 		}
 		if resp.StatusCode >= 400 {
 			return false, c.statusError(resp, repo)

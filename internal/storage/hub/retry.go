@@ -63,7 +63,7 @@ func (c *Client) wait(ctx context.Context, cause error, backoff time.Duration) e
 	case limit.wait > maxRateLimitWait:
 		return fmt.Errorf("%w; try again in %v", cause, limit.wait)
 	default:
-		c.cfg.Notice(fmt.Sprintf("%v; waiting %v, as it asks", cause, limit.wait))
+		c.cfg.Notice(fmt.Sprintf("%v; waiting %v, as the hub requests", cause, limit.wait))
 		return c.sleep(ctx, limit.wait)
 	}
 }

@@ -14,7 +14,7 @@ var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
 func ParseData(ref string) (name string, version int, err error) {
 	name, number, pinned := strings.Cut(ref, "@")
 	if !nameForm.MatchString(name) {
-		return "", 0, fmt.Errorf("%.100q is not a name for a dataset; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", name)
+		return "", 0, fmt.Errorf("%.100q is not a valid dataset name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", name)
 	}
 	if !pinned {
 		return name, 0, nil
@@ -30,7 +30,7 @@ func ParseData(ref string) (name string, version int, err error) {
 func ParseName(ref string) (string, error) {
 	name, version, err := ParseData(ref)
 	if err == nil && version != 0 {
-		err = fmt.Errorf("%s: the cluster numbers the versions itself; give the name alone", ref)
+		err = fmt.Errorf("%s: give the dataset's name without a version, because the cluster numbers the versions itself", ref)
 	}
 	return name, err
 }

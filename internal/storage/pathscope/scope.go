@@ -24,7 +24,7 @@ import (
 
 // ErrOutside means that a file is outside the directories that jobs may read on this machine. Use another file, or ask
 // the operator to allow its directory.
-var ErrOutside = errors.New("jobs may not read this on this machine")
+var ErrOutside = errors.New("jobs may not read this path on this machine")
 
 // Scope defines which files a job may read, and maps the job's paths to local ones. A nil *Scope allows every file on
 // this machine. A Scope is immutable.
@@ -46,7 +46,7 @@ func Within(dirs []string) (*Scope, error) {
 	s := &Scope{}
 	for _, d := range dirs {
 		if !filepath.IsAbs(d) {
-			return nil, fmt.Errorf("%q: give an absolute path", d)
+			return nil, fmt.Errorf("%q is a relative path: give an absolute path", d)
 		}
 		s.dirs = append(s.dirs, filepath.Clean(d))
 	}
@@ -150,14 +150,14 @@ func (s *Scope) outside(path string) error {
 	if len(s.dirs) == 0 {
 		return fmt.Errorf("%s: %w; upload it, or ask the operator to list its directory in --data-roots", path, ErrOutside)
 	}
-	return fmt.Errorf("%s: %w; the operator allows %s", path, ErrOutside, strings.Join(s.dirs, ", "))
+	return fmt.Errorf("%s: %w; the operator allows only %s", path, ErrOutside, strings.Join(s.dirs, ", "))
 }
 
 // explain converts the os.Root error for a path that escapes its directory to an ErrOutside.
 func (s *Scope) explain(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) && strings.Contains(path.Err.Error(), "escapes") {
-		return s.outside(path.Path + " leads to another directory")
+		return s.outside(path.Path + " (which leads to another directory)")
 	}
 	return err
 }

@@ -36,7 +36,7 @@ type bucket struct {
 }
 
 // errKeysInURL is the error for a URL with embedded credentials, such as s3://KEY:SECRET@BUCKET.
-var errKeysInURL = errors.New("an s3:// URL cannot hold keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
+var errKeysInURL = errors.New("an s3:// URL must not contain access keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
 
 // newBucket connects to the bucket of an s3:// URL. Like the AWS CLI, it takes the credentials, endpoint and region
 // from the environment or the AWS profile. Without credentials, it can still read public buckets.
@@ -228,7 +228,7 @@ func Try(ctx context.Context, address string) error {
 // writable returns an error unless the address has the form s3://bucket/name.
 func writable(address string) error {
 	if _, key := split(address); !isS3(address) || key == "" {
-		return errorAt(address, errors.New("only addresses such as s3://bucket/name can be written"))
+		return errorAt(address, errors.New("cannot write to this URL: only S3 URLs such as s3://bucket/name are supported"))
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func explain(err error) error {
 		}
 		return fmt.Errorf("%s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", said)
 	case minio.NoSuchBucket:
-		return fmt.Errorf("%s; is AWS_ENDPOINT_URL set, if the bucket is not with AWS?", said)
+		return fmt.Errorf("%s; check the bucket's name, and set AWS_ENDPOINT_URL if the bucket is not hosted by AWS", said)
 	}
 	return err
 }

@@ -19,7 +19,7 @@ type Folder string
 // Check returns an error unless the folder is an s3:// URL without embedded credentials.
 func (f Folder) Check() error {
 	if bucket, _ := split(string(f)); !isS3(string(f)) || bucket == "" {
-		return fmt.Errorf("%q: give an address such as s3://bucket/folder", pathscope.RedactURL(string(f)))
+		return fmt.Errorf("%q is not an S3 folder: give a URL such as s3://bucket/folder", pathscope.RedactURL(string(f)))
 	}
 	if pathscope.RedactURL(string(f)) != string(f) {
 		return errKeysInURL

@@ -59,7 +59,7 @@ func awsFile(variable, name string) (*ini.File, error) {
 	text, _ := os.ReadFile(path) // Ignore the error: a service account may not even be able to read its home directory.
 	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, text)
 	if err != nil { // Leave out the parser's message, because it may quote a secret key.
-		return nil, fmt.Errorf("%s is not a valid INI file: correct it, or name another in %s", path, variable)
+		return nil, fmt.Errorf("%s is not a valid INI file: correct it, or set %s to another file", path, variable)
 	}
 	return file, nil
 }

@@ -29,7 +29,7 @@ import (
 )
 
 // ErrAbsent means that no file exists at a URL.
-var ErrAbsent = errors.New("there is nothing at this address")
+var ErrAbsent = errors.New("there is no file at this URL")
 
 const (
 	// idleTimeout is how long a server may send nothing before a request fails.
@@ -106,7 +106,7 @@ func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
 func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) {
 	locked, err := c.lock(ctx)
 	if err != nil {
-		return "", fmt.Errorf("folder for copies of remote files: %w", err)
+		return "", fmt.Errorf("cannot create the folder for downloaded files: %w", err)
 	}
 	defer func() { err = errors.Join(err, locked.Close()) }()
 	place, err := c.Place(address)
@@ -220,7 +220,7 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 		return err
 	}
 	if size := begin + arrived; o.size >= 0 && size != o.size {
-		return transient{error: fmt.Errorf("%d bytes arrived, not %d: %w", size, o.size, io.ErrUnexpectedEOF)}
+		return transient{error: fmt.Errorf("the download has %d bytes, but the server announced %d: %w", size, o.size, io.ErrUnexpectedEOF)}
 	}
 	return atomicfile.Rename(part, file)
 }

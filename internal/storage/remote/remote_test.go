@@ -133,7 +133,7 @@ func TestLoginOnTheWeb(t *testing.T) {
 	server := httptest.NewServer(pages)
 	defer server.Close()
 	copies := &Copies{Dir: t.TempDir()}
-	if _, err := copies.Get(t.Context(), server.URL+"/train.csv"); err == nil || !strings.Contains(err.Error(), "does it need a login?") {
+	if _, err := copies.Get(t.Context(), server.URL+"/train.csv"); err == nil || !strings.Contains(err.Error(), "login") {
 		t.Error(err)
 	}
 }

@@ -67,7 +67,7 @@ func (c *Copies) Place(address string) (_ string, err error) {
 		name += filekind.Extension(u.RawQuery) // Take the extension from the query, as in download?file=model.onnx.
 	}
 	if !Is(address) || strings.Trim(u.Host, ".") == "" || !filepath.IsLocal(filepath.FromSlash(name)) || strings.ContainsAny(name, "\\\x00") {
-		return "", errorAt(address, errors.New("this address cannot be the name of a file"))
+		return "", errorAt(address, errors.New("this URL cannot be downloaded, because its host and path do not form a valid file name"))
 	}
 	return filepath.Join(c.Dir, u.Scheme, filepath.FromSlash(name)), nil
 }

@@ -36,7 +36,7 @@ func TestPresignedURL(t *testing.T) {
 		server.URL + "/private?" + query:                           "login",
 		server.URL + "/%zz?sig=T0KEN":                              "escape",
 		strings.Replace(server.URL, "//", "//me:T0KEN@", 1) + "/a": "403",
-		"s3://id:T0KEN@sets/a":                                     "cannot hold keys",
+		"s3://id:T0KEN@sets/a":                                     "AWS_ACCESS_KEY_ID",
 	} {
 		if _, err := copies.Get(t.Context(), address); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "T0KEN") {
 			t.Errorf("%v, want %s", err, want)

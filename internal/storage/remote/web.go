@@ -14,7 +14,7 @@ import (
 )
 
 // errFolder is the error for a URL that returns the HTML index page of a directory.
-var errFolder = errors.New("this is a folder, whose files a web server does not list for programs: name each of them, or pack them into a .tar file")
+var errFolder = errors.New("this URL is a folder, and lockstep cannot list a folder on a web server: give the URL of each file, or pack them into a .tar file")
 
 // web implements the server interface for http:// and https:// URLs. Requests use the proxy from the environment, if
 // one is set.
@@ -86,7 +86,7 @@ func checkHTMLResponse(address string, from *url.URL) error {
 	case err != nil:
 		return err
 	case strings.TrimSuffix(from.Path, "/") != strings.TrimSuffix(asked.Path, "/"):
-		return fmt.Errorf("the server answers with the web page %s: does it need a login?", pathscope.RedactURL(from.String()))
+		return fmt.Errorf("the server answers with the web page %s instead of the file; check whether the URL needs a login", pathscope.RedactURL(from.String()))
 	case strings.HasSuffix(from.Path, "/"):
 		return errFolder
 	}

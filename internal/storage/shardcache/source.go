@@ -141,7 +141,7 @@ func (s *Source) Open(ctx context.Context, name string) (datacache.File, error) 
 	if f := s.openLocal(ctx, name); f != nil {
 		return f, nil
 	}
-	return nil, fmt.Errorf("%w, and the disk has no room to prepare the dataset again; submit the job again", err)
+	return nil, fmt.Errorf("%w, and there is not enough disk space to prepare the dataset again; submit the job again", err)
 }
 
 func (s *Source) openLocal(ctx context.Context, name string) datacache.File {
@@ -218,11 +218,11 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	defer s.mu.Unlock()
 	size, listed := s.sizes[name]
 	if !listed {
-		return shard, 0, nil, fmt.Errorf("%w: the job's list of shards lacks it", blobstore.ErrLost)
+		return shard, 0, nil, fmt.Errorf("%w: the shard is not in the job's list of shards", blobstore.ErrLost)
 	}
 	if s.open[name] == 0 {
 		if limit := s.conf.Store.Limit(); s.openBytes+size > limit {
-			return shard, 0, nil, fmt.Errorf("%w: this worker's lanes read more than its %s at once, of the job's %s; %s",
+			return shard, 0, nil, fmt.Errorf("%w: it holds %s, but this worker needs more than that at once (the job's data takes %s in total); %s",
 				ErrTooSmall, blobstore.Bytes(limit), blobstore.Bytes(s.totalLocked()), s.adviceLocked(name))
 		}
 		s.openBytes += size
@@ -257,7 +257,7 @@ func (s *Source) adviceLocked(refused string) string {
 	all := s.listBytes + s.totalLocked()
 	need = min(need+need/4, all) // Add a 25% margin, because later parts of the epoch may need more shards at once.
 	gib := func(n int64) float64 { return math.Ceil(float64(n)/(1<<30)*100) / 100 }
-	return fmt.Sprintf("raise --shard-cache to about %g (%g holds all shards), or give the job more workers", gib(need), gib(all))
+	return fmt.Sprintf("raise --shard-cache to about %g GiB (%g holds all shards), or give the job more workers", gib(need), gib(all))
 }
 
 // totalLocked returns the size of all shards of the job.

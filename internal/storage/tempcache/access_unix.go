@@ -33,7 +33,7 @@ func checkPrivate(dir string) error {
 
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok || int(stat.Uid) != os.Geteuid() || !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
-		return fmt.Errorf("%s is not a private folder of this user", dir)
+		return fmt.Errorf("%s is not a private folder: it must belong to you, and others must not be able to write to it", dir)
 	}
 	return nil
 }

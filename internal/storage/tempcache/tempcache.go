@@ -24,7 +24,7 @@ func Dir(name string) (string, error) {
 		err = checkPrivate(root)
 	}
 	if err != nil {
-		return "", fmt.Errorf("there is no writable home, and no temporary folder to replace it: %w; set HOME or TMPDIR to a folder of your own", err)
+		return "", fmt.Errorf("neither the home folder nor a temporary folder can hold lockstep's cache: %w; set HOME or TMPDIR to a folder of your own", err)
 	}
 	return filepath.Join(root, name), nil
 }

@@ -115,7 +115,7 @@ func TestRestoreNamesLostDataAndReusesNoVersion(t *testing.T) {
 	says("the data of net-1, net-2,", "cluster", "restore", backup)
 	fresh.until("the jobs say what they lack", func() bool {
 		jobs := lockstep(t, "jobs", "--json", to)
-		return strings.Contains(jobs, "its uploaded files are missing") && strings.Contains(jobs, "its dataset points@1 are missing")
+		return strings.Contains(jobs, "uploaded files are missing") && strings.Contains(jobs, "its dataset points@1 are missing")
 	})
 	says("uploaded the files of points@1 again", "data", "add", "points", filepath.Dir(job))
 	fresh.until("the warning ends", func() bool { return !strings.Contains(lockstep(t, "jobs", "net-2", to), "are missing") })

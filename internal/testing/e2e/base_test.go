@@ -194,7 +194,7 @@ func TestModelWithoutItsBase(t *testing.T) {
 	noError(t, os.Rename(d.path(baseFile), d.path("moved")))
 	noError(t, os.WriteFile(d.path(baseFile), content, 0o644))
 	for _, line := range []string{generate, "train more.yaml", "export start.safetensors --gguf x.gguf"} {
-		d.fails(line, "base is missing", d.baseSum, "has other content", "LOCKSTEP_BASE_PATH")
+		d.fails(line, "base model is missing", d.baseSum, "has different content", "LOCKSTEP_BASE_PATH")
 	}
 	for _, line := range []string{"train more.yaml", "export start.safetensors --safetensors whole.safetensors"} {
 		cmd := exec.Command(program("lockstep"), strings.Fields(line)...)

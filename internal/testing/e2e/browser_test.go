@@ -72,7 +72,7 @@ func TestBrowserTrainsOnAFileOfTheUser(t *testing.T) {
 	noError(t, page.Wait(`document.querySelector('select option')`))
 	noError(t, page.Run(`const target = document.querySelector('select'); target.value = 'rent'; target.dispatchEvent(new Event('change'))`))
 	h.run("first", "", "cluster", "limit", "anna", "--max-jobs", "0")
-	submit("may have 0")
+	submit("at most 0")
 	h.run("first", "", "cluster", "limit", "anna", "--max-jobs", "5")
 	submit("Submitted: flats-1")
 	click("flats-1")

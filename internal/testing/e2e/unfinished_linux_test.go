@@ -56,7 +56,7 @@ func TestUnfinishedModelOfAClusterJob(t *testing.T) {
 	c.kill("w1")
 	c.kill(c.leader())
 	c.until("the new leader", findStored)
-	d.fails("download tiny-1 --unfinished"+c.flag(), "a worker must convert the checkpoint")
+	d.fails("download tiny-1 --unfinished"+c.flag(), "convert the checkpoint")
 	c.startWorker("w2")
 	c.awaitWorkers(1)
 	d.run("download tiny-1 --unfinished -o cluster.safetensors" + c.flag())

@@ -233,7 +233,7 @@ func replacedCoordinators(s *scenario) {
 	s.fill(true, "c4")
 	s.damage("c4")
 	s.check(s.client.RemoveCoordinator(ctx, "c1"))
-	if err := s.client.RemoveCoordinator(ctx, "c2"); err == nil || !strings.Contains(err.Error(), "must have all files") {
+	if err := s.client.RemoveCoordinator(ctx, "c2"); err == nil || !strings.Contains(err.Error(), "could not be copied to the other coordinators") {
 		s.t.Errorf("removing c2 while c4 has no room: %v", err)
 	}
 	s.fill(false, "c4")

@@ -61,10 +61,10 @@ func TestUnreachableWorkersTrain(t *testing.T) {
 		reason      string
 		relays      bool
 	}{
-		"one": {site{workers: 3, nat: []string{"w3"}}, []string{"w3"}, "no connection within 1s", false},
+		"one": {site{workers: 3, nat: []string{"w3"}}, []string{"w3"}, "address within 1s", false},
 		"all": {site{workers: 4, nat: []string{"w1", "w2", "w3", "w4"}}, []string{"w1", "w2", "w3", "w4"}, "no connection", true},
 		"the address of another worker": {site{workers: 3, nat: []string{"w2", "w3"}, equip: func(m *machine) { m.advertise = "10.0.2.1:7400" }},
-			[]string{"w2", "w3"}, "another worker, w1, answers there", true},
+			[]string{"w2", "w3"}, "another worker, w1,", true},
 		"loopback": {site{workers: 2, equip: func(m *machine) { m.advertise = "127.0.0.1:7500" }}, []string{"w1", "w2"}, "loopback", true},
 	}) {
 		t.Run(name, func(t *testing.T) {

@@ -179,7 +179,7 @@ func (r *returns) byForgetting() func() {
 		for _, other := range others {
 			select {
 			case err := <-other.now.done:
-				if other.now, other.out = nil, true; !strings.Contains(fmt.Sprint(err), "It now has the jobs") {
+				if other.now, other.out = nil, true; !strings.Contains(fmt.Sprint(err), "now has the jobs") {
 					r.t.Errorf("%s ends with %v", other.id, err)
 				}
 			case <-time.After(recovery):

@@ -161,7 +161,7 @@ func submitCountingRefusals(t *testing.T, user *client.Client, dir string, setti
 		if err == nil {
 			return r.JobId, refusals
 		}
-		if !strings.Contains(err.Error(), "no room for the data") || time.Now().After(end) {
+		if !strings.Contains(err.Error(), "not enough storage space") || time.Now().After(end) {
 			t.Errorf("submit: %v", err)
 			return "", refusals
 		}

@@ -155,10 +155,10 @@ func drainedFullWorker(s *scenario) {
 func drainedIntoFullStore(s *scenario) {
 	id := s.submit("workers.max=1")
 	s.fill(true, "c1", "c2", "c3")
-	s.warns(id, "no room")
+	s.warns(id, "not enough storage space")
 	s.check(s.client.Drain(s.t.Context(), "w1"))
 	s.until(id, "suspension", func(j *pb.Job) bool { return strings.HasPrefix(j.GetReason(), "suspended, waiting for w1") })
-	s.warns(id, "no room")
+	s.warns(id, "not enough storage space")
 	s.fill(false, "c1", "c2", "c3")
 	if j := s.delivers(id); len(j.GetWarnings()) > 0 || s.committed("w1")+s.committed("w2") != 15 {
 		s.t.Errorf("warnings %q; w1 has done %d steps, and w2 %d", j.GetWarnings(), s.committed("w1"), s.committed("w2"))

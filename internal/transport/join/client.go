@@ -89,7 +89,7 @@ func Join(ctx context.Context, r Request) (*Identity, error) {
 		}
 		certs := secure.Certificates(got.Certificate)
 		if len(certs) == 0 || !key.PublicKey.Equal(certs[0].PublicKey) {
-			return nil, errors.New("the coordinator sent no certificate for this key: install the same build on all machines")
+			return nil, errors.New("the coordinator did not send a certificate for this machine's key: install the same build on all machines")
 		}
 		record := Record{Name: certs[0].Subject.CommonName, Role: secure.CertifiedRole(certs[0]).String(), TokenID: r.Token.ID}
 		return create(r.Dir, record.with(got.Coordinators, r.Coordinators), key, got.Certificate, got.Authorities)
@@ -120,13 +120,13 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	case err == nil:
 		return got, nil
 	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
-		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or give it this one with --advertise (the command coordinator also has --http-hosts)", *cause)
+		return nil, fmt.Errorf("%w: use one of the host names in the coordinator's certificate, or add this name with the coordinator's --advertise (the coordinator daemon also has --http-hosts)", *cause)
 	case cause != nil && strings.Contains((*cause).Error(), secure.NotYetValid):
 		return nil, fmt.Errorf("%w: %s", *cause, secure.CheckClocks)
 	case cause != nil:
 		return nil, *cause
 	case strings.Contains(err.Error(), "does not look like a TLS handshake"):
-		return nil, errors.New("it does not use TLS, so nobody can join it with a token: start the cluster with `lockstep up --listen`")
+		return nil, errors.New("the cluster does not use TLS, so nobody can join it with a token: start the cluster with `lockstep up --listen`")
 	}
 	return nil, err
 }
@@ -230,7 +230,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 // CheckAddresses returns an error if the list is empty or if any address is not an ASCII host:port.
 func CheckAddresses(addresses []string) error {
 	if len(addresses) == 0 {
-		return errors.New("give the address of a coordinator, such as 10.0.0.1:7400")
+		return errors.New("the coordinator's address is missing: give host:port, such as 10.0.0.1:7400")
 	}
 	for _, a := range addresses {
 		if _, _, err := net.SplitHostPort(a); err != nil {

@@ -73,7 +73,7 @@ func Load(dir string) (*Identity, error) {
 		err = json.Unmarshal(text, &id.record)
 	}
 	if err == nil && len(id.record.Coordinators) == 0 {
-		err = errors.New("it names no coordinators")
+		err = errors.New("the file lists no coordinators")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; delete it, and join the cluster again", path, err)
@@ -128,7 +128,7 @@ func (id *Identity) Check(now time.Time) error {
 	case ends.Equal(secure.Unusable):
 		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.rejoinAdvice(r.Coordinators...))
 	case ends.Before(now):
-		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.rejoinAdvice(r.Coordinators...))
+		return fmt.Errorf("the certificate of %s expired on %s, because it was not used in time to be renewed automatically: %s", r.Name, ends.Format(time.DateOnly), r.rejoinAdvice(r.Coordinators...))
 	}
 	return nil
 }

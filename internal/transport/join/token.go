@@ -48,7 +48,7 @@ func NewToken(worker bool) Token {
 func ParseToken(text string) (Token, error) {
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	if !ok {
-		return Token{}, errors.New("this is not a token, which begins with " + tokenPrefix + ": `lockstep token create` prints one")
+		return Token{}, errors.New("this is not a token: a token begins with " + tokenPrefix + ", and `lockstep token create` prints one")
 	}
 	p := strings.Split(rest, "_")
 	if len(p) != 4 || p[0] != Kind(true) && p[0] != Kind(false) || !ValidID(p[1]) || !base32Of(secretLength, p[2]) || !base32Of(secretLength, p[3]) {
@@ -70,7 +70,7 @@ func ReadToken(value string) (Token, error) {
 		text, err = io.ReadAll(io.LimitReader(f, maxTokenFile))
 	}
 	if err != nil { // Leave the path out of the error, because it may be a mistyped token.
-		return Token{}, fmt.Errorf("expected a token, which begins with %s, or a file that has one (%w)", tokenPrefix, errors.Unwrap(err))
+		return Token{}, fmt.Errorf("expected a token, which begins with %s, or the path of a file that contains one (%w)", tokenPrefix, errors.Unwrap(err))
 	}
 	return ParseToken(string(text))
 }

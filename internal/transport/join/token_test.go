@@ -76,7 +76,7 @@ func TestReadToken(t *testing.T) {
 		}
 	}
 	for _, value := range []string{token.Text()[1:], dir, ""} {
-		if _, err := ReadToken(value); err == nil || !strings.Contains(err.Error(), "or a file") || strings.Contains(err.Error(), token.secret) {
+		if _, err := ReadToken(value); err == nil || !strings.Contains(err.Error(), "path of a file") || strings.Contains(err.Error(), token.secret) {
 			t.Errorf("%q: %v", value, err)
 		}
 	}

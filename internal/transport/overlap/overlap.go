@@ -278,7 +278,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	if i == exchange {
 		p.interrupted = p.interrupted || p.summedParts > 0
 		if err := p.ring.SumInt32(ctx, p.words); err != nil {
-			return p.failed(fmt.Errorf("all-reduce in the middle of the step: %w", err))
+			return p.failed(fmt.Errorf("the all-reduce in the middle of the step failed: %w", err))
 		}
 		return nil
 	}
@@ -294,7 +294,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
 	if err != nil {
-		return p.failed(fmt.Errorf("sum parts %d to %d of the step's %d: %w", p.summedParts+1, i+1, len(p.parts), err))
+		return p.failed(fmt.Errorf("the all-reduce of gradient parts %d to %d of %d failed: %w", p.summedParts+1, i+1, len(p.parts), err))
 	}
 	p.summedParts = (i + 1) % len(p.parts)
 	return nil

@@ -61,7 +61,7 @@ func (c *Call) Accepted() (metadata.MD, error) {
 	case err != nil:
 		return nil, err
 	case h == nil:
-		return nil, fmt.Errorf("%w: data before headers", ErrProtocol)
+		return nil, fmt.Errorf("%w: data arrived before the headers", ErrProtocol)
 	case h.StreamEnded():
 		return nil, refusal(h)
 	}
@@ -76,9 +76,9 @@ func (c *Call) Wait() error {
 	case err != nil:
 		return err
 	case h == nil:
-		return fmt.Errorf("%w: an answer on a one-way stream", ErrProtocol)
+		return fmt.Errorf("%w: an answer arrived on a one-way stream", ErrProtocol)
 	case !h.StreamEnded():
-		return fmt.Errorf("%w: headers in the middle of the stream", ErrProtocol)
+		return fmt.Errorf("%w: headers arrived in the middle of the stream", ErrProtocol)
 	}
 	return statusOf(h)
 }

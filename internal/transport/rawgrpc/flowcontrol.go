@@ -91,7 +91,7 @@ func (q *flowWindow) grow(stream, n uint32) error {
 }
 
 func windowOverflow(window int) error {
-	return fmt.Errorf("%w: a window of %d bytes, at most %d", ErrProtocol, window, maxWindow)
+	return fmt.Errorf("%w: the flow-control window has %d bytes, but at most %d are allowed", ErrProtocol, window, maxWindow)
 }
 
 func (q *flowWindow) wake() {

@@ -27,7 +27,7 @@ func writeHeaders(out *http2.Framer, end bool, fields []hpack.HeaderField) error
 		}
 	}
 	if block.Len() > maxControl {
-		return fmt.Errorf("headers of %d bytes, at most %d", block.Len(), maxControl)
+		return fmt.Errorf("the gRPC headers have %d bytes, but at most %d are allowed", block.Len(), maxControl)
 	}
 	return out.WriteHeaders(http2.HeadersFrameParam{StreamID: streamID, BlockFragment: block.Bytes(), EndStream: end, EndHeaders: true})
 }
@@ -64,7 +64,7 @@ func statusOf(h *http2.MetaHeadersFrame) error {
 	md := metadataOf(h)
 	code, err := strconv.ParseUint(strings.Join(md.Get("grpc-status"), ","), 10, 32)
 	if err != nil {
-		return fmt.Errorf("%w: it ended without a gRPC status; HTTP status %q", ErrProtocol, h.PseudoValue("status"))
+		return fmt.Errorf("%w: the stream ended without a gRPC status, with the HTTP status %q", ErrProtocol, h.PseudoValue("status"))
 	}
 	message := strings.Join(md.Get("grpc-message"), ",")
 	if text, err := url.PathUnescape(message); err == nil {
@@ -79,7 +79,7 @@ func refusal(h *http2.MetaHeadersFrame) error {
 	if err := statusOf(h); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it ended at once", ErrProtocol)
+	return fmt.Errorf("%w: the stream ended before any data was sent", ErrProtocol)
 }
 
 // escape percent-encodes a message, as the grpc-message trailer requires.

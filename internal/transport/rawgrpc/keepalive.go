@@ -17,7 +17,7 @@ const (
 )
 
 // errSilent means that the peer did not answer a keepalive ping, so it is gone or hung.
-var errSilent = errors.New("no answer to a keepalive ping")
+var errSilent = errors.New("the other side did not answer a keepalive ping")
 
 // keepalive closes a connection whose peer is gone or hung, even if the network reports no error:
 //

@@ -210,9 +210,9 @@ func TestRefusals(t *testing.T) {
 	}
 	c.Close()
 	for _, c := range []struct{ sent, want string }{
-		{"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "it begins with"},
+		{"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/2 preface"},
 		{"", "EOF"},
-		{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x01\x00\x00\x00\x00\x00\x01x", "data before headers"},
+		{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x01\x00\x00\x00\x00\x00\x01x", "before the headers"},
 		{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x40\x01\x06\x00\x00\x00\x00\x00", "16385 bytes"},
 		{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\x00\x00\x00\x00\x00\x01", "too large"},
 	} {

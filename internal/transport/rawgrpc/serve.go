@@ -91,7 +91,7 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 		return nil, err
 	}
 	if string(preface) != http2.ClientPreface {
-		return nil, fmt.Errorf("%w: it begins with %q", ErrProtocol, preface)
+		return nil, fmt.Errorf("%w: the connection begins with %q instead of the HTTP/2 preface", ErrProtocol, preface)
 	}
 	err := r.write(func(out *http2.Framer) error {
 		if err := out.WriteSettings(
@@ -112,13 +112,13 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 	case err != nil:
 		return nil, err
 	case h == nil:
-		return nil, fmt.Errorf("%w: data before headers", ErrProtocol)
+		return nil, fmt.Errorf("%w: data arrived before the headers", ErrProtocol)
 	case h.PseudoValue("path") != method:
 		return nil, status.Errorf(codes.Unimplemented, "this connection serves %s, not %q", method, h.PseudoValue("path"))
 	}
 	md := metadataOf(h)
 	if kind := strings.Join(md.Get("content-type"), ","); !strings.HasPrefix(kind, contentType) {
-		return nil, status.Errorf(codes.InvalidArgument, "content-type %q, want %s", kind, contentType)
+		return nil, status.Errorf(codes.InvalidArgument, "the request has the content-type %q, but it must be %s", kind, contentType)
 	}
 	r.clientDone = h.StreamEnded()
 	return md, nil
@@ -175,7 +175,7 @@ func (r *Request) Next() (int, error) {
 		return 0, err
 	}
 	if r.prefix[0] != 0 {
-		return 0, fmt.Errorf("%w: the message is compressed", ErrProtocol)
+		return 0, fmt.Errorf("%w: the message is compressed, which is not supported", ErrProtocol)
 	}
 	r.message = int(binary.BigEndian.Uint32(r.prefix[1:]))
 	return r.message, nil
@@ -189,7 +189,7 @@ func (r *Request) Read(p []byte) error {
 		return net.ErrClosed
 	}
 	if len(p) > r.message {
-		return fmt.Errorf("%w: %d bytes of the message are left, expected %d", ErrProtocol, r.message, len(p))
+		return fmt.Errorf("%w: only %d bytes of the message are left, but %d were expected", ErrProtocol, r.message, len(p))
 	}
 	r.message -= len(p)
 	return r.fill(p)
@@ -226,7 +226,7 @@ func (r *Request) open() error {
 			return err
 		}
 		if h != nil {
-			return fmt.Errorf("%w: headers in the middle of the stream", ErrProtocol)
+			return fmt.Errorf("%w: headers arrived in the middle of the stream", ErrProtocol)
 		}
 		if err := r.begin(fh); err != nil {
 			return err
@@ -246,7 +246,7 @@ func (r *Request) begin(fh http2.FrameHeader) error {
 		r.padding = int(padding)
 		r.frame -= 1 + r.padding
 		if r.frame < 0 {
-			return fmt.Errorf("%w: %d bytes of padding in a frame of %d", ErrProtocol, padding, fh.Length)
+			return fmt.Errorf("%w: %d bytes of padding do not fit into a frame of %d bytes", ErrProtocol, padding, fh.Length)
 		}
 	}
 	r.received += int(fh.Length)

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrProtocol means that the peer sent something that is not valid in the subset of gRPC that this package implements.
-var ErrProtocol = errors.New("not the gRPC stream that was expected")
+var ErrProtocol = errors.New("the other side violated the gRPC protocol")
 
 // Protocol constants. All sizes are in bytes.
 const (
@@ -91,12 +91,12 @@ func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 		}
 		if fh.Type == http2.FrameData {
 			if fh.StreamID != streamID {
-				return fh, nil, fmt.Errorf("%w: data of stream %d, the call is stream %d", ErrProtocol, fh.StreamID, streamID)
+				return fh, nil, fmt.Errorf("%w: data arrived on stream %d, but the call uses stream %d", ErrProtocol, fh.StreamID, streamID)
 			}
 			return fh, nil, nil
 		}
 		if fh.Length > maxControl {
-			return fh, nil, fmt.Errorf("%w: a frame %s of %d bytes, at most %d", ErrProtocol, fh.Type, fh.Length, maxControl)
+			return fh, nil, fmt.Errorf("%w: a %s frame has %d bytes, but at most %d are allowed", ErrProtocol, fh.Type, fh.Length, maxControl)
 		}
 		f, err := w.framer.ReadFrameForHeader(fh)
 		if err != nil {
@@ -104,7 +104,7 @@ func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 		}
 		if h, ok := f.(*http2.MetaHeadersFrame); ok {
 			if fh.StreamID != streamID {
-				return fh, nil, fmt.Errorf("%w: a call on stream %d; a connection carries one call, on stream %d", ErrProtocol, fh.StreamID, streamID)
+				return fh, nil, fmt.Errorf("%w: a call arrived on stream %d, but a connection carries only one call, on stream %d", ErrProtocol, fh.StreamID, streamID)
 			}
 			return fh, h, nil
 		}
@@ -133,10 +133,10 @@ func (w *wire) handleControl(f http2.Frame) error {
 	case *http2.WindowUpdateFrame:
 		return w.flowWindow.grow(f.StreamID, f.Increment)
 	case *http2.RSTStreamFrame:
-		return fmt.Errorf("the other side gave the call up: %s", f.ErrCode)
+		return fmt.Errorf("the other side cancelled the call: %s", f.ErrCode)
 	case *http2.GoAwayFrame:
 		if f.ErrCode != http2.ErrCodeNo || f.LastStreamID < streamID {
-			return fmt.Errorf("the other side ends the connection: %s %s", f.ErrCode, f.DebugData())
+			return fmt.Errorf("the other side closed the connection: %s %s", f.ErrCode, f.DebugData())
 		}
 	}
 	return nil // Frames of other types, and a graceful GOAWAY, can safely be ignored.

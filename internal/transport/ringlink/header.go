@@ -9,7 +9,7 @@ import (
 // ErrFrame means that a neighbour sent something other than the expected segment. The data may be corrupt, may belong
 // to another generation of the ring, or may come from a rank that is out of sync. The ring cannot be used after this
 // error.
-var ErrFrame = errors.New("not the segment that is due")
+var ErrFrame = errors.New("received an unexpected all-reduce segment")
 
 // Kind is the type of the numbers in a segment.
 type Kind uint32
@@ -75,11 +75,11 @@ func (h Header) Put(b []byte) {
 // All errors wrap ErrFrame.
 func ParseHeader(b []byte, size int) (Header, error) {
 	if len(b) < HeaderSize || size < HeaderSize {
-		return Header{}, fmt.Errorf("%w: a frame of %d bytes is shorter than its header of %d", ErrFrame, min(size, len(b)), HeaderSize)
+		return Header{}, fmt.Errorf("%w: a frame of %d bytes is shorter than its header of %d bytes", ErrFrame, min(size, len(b)), HeaderSize)
 	}
 	le := binary.LittleEndian
 	if m := le.Uint32(b); m != magic {
-		return Header{}, fmt.Errorf("%w: the frame begins with %#08x, a frame of this version with %#08x: run the same version on every worker", ErrFrame, m, magic)
+		return Header{}, fmt.Errorf("%w: the frame begins with %#08x, but this version of lockstep expects %#08x: run the same version on every worker", ErrFrame, m, magic)
 	}
 	h := Header{
 		Generation: le.Uint64(b[4:]),
@@ -92,7 +92,7 @@ func ParseHeader(b []byte, size int) (Header, error) {
 		Bytes:      le.Uint32(b[44:]),
 	}
 	if int64(h.Bytes) != int64(size-HeaderSize) {
-		return Header{}, fmt.Errorf("%w: the header says %d bytes of numbers, %d came", ErrFrame, h.Bytes, size-HeaderSize)
+		return Header{}, fmt.Errorf("%w: its header announces %d bytes of data, but %d arrived", ErrFrame, h.Bytes, size-HeaderSize)
 	}
 	return h, nil
 }
@@ -104,7 +104,7 @@ func Match(got, want Header) error {
 		return nil
 	}
 	mismatch := func(what string, got, want any) error {
-		return fmt.Errorf("%w: %s %v, want %v", ErrFrame, what, got, want)
+		return fmt.Errorf("%w: it has %s %v, want %v", ErrFrame, what, got, want)
 	}
 	switch {
 	case got.Generation != want.Generation:

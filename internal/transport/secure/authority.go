@@ -48,16 +48,16 @@ func OpenAuthority(dir string) (*Authority, error) {
 	certs, err := os.ReadFile(filepath.Join(dir, caCert))
 	key, keyErr := os.ReadFile(filepath.Join(dir, caKey))
 	if err = errors.Join(err, keyErr); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no authority in %s: copy the cluster's %s and %s there; only for a new cluster, create them with `lockstep certs`: %w", dir, caCert, caKey, fs.ErrNotExist)
+		return nil, fmt.Errorf("there is no certificate authority in %s: copy the cluster's %s and %s there; only for a new cluster, create them with `lockstep certs`: %w", dir, caCert, caKey, fs.ErrNotExist)
 	} else if err != nil {
-		return nil, fmt.Errorf("authority in %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot read the certificate authority in %s: %w", dir, err)
 	}
 	for _, c := range Certificates(certs) {
 		if pair, err := tls.X509KeyPair(EncodeCertificate(c), key); err == nil {
 			return &Authority{c, pair.PrivateKey}, nil
 		}
 	}
-	return nil, fmt.Errorf("authority in %s: %s is not the key of a certificate in %s", dir, caKey, caCert)
+	return nil, fmt.Errorf("cannot use the certificate authority in %s: %s is not the key of a certificate in %s", dir, caKey, caCert)
 }
 
 // Certificates returns the certificates in a PEM text.
@@ -129,7 +129,7 @@ func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, e
 	// CreateCertificate generates a random serial number.
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, s.Key, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("certificate of %s: %w", s.Name, err)
+		return nil, fmt.Errorf("cannot sign the certificate of %s: %w", s.Name, err)
 	}
 	return x509.ParseCertificate(der)
 }

@@ -72,7 +72,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.Insecure {
-		errs = append(errs, errors.New("--insecure cannot be combined with --tls-…: leave one out"))
+		errs = append(errs, errors.New("--insecure cannot be combined with --tls-ca, --tls-cert and --tls-key: use either TLS or --insecure"))
 	}
 	return errors.Join(errs...)
 }

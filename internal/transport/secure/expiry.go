@@ -51,7 +51,7 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s has no certificate", path)
+		return nil, fmt.Errorf("%s contains no certificate in PEM form", path)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -101,12 +101,12 @@ func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 func (c Config) problem(now time.Time) string {
 	ends, err := c.ends()
 	if err != nil {
-		return fmt.Sprintf("the certificate's files cannot be used, so the former ones count until this process restarts: "+
-			"copy --tls-cert and --tls-key together, readable for this process: %v", err)
+		return fmt.Sprintf("the certificate's files cannot be used, so this process keeps using the previous ones until it restarts: "+
+			"copy --tls-cert and --tls-key together, and make them readable for this process: %v", err)
 	}
 	if warning := ExpiryWarning(ends, now); warning != "" {
 		if cert, err := ReadCertificate(c.Cert); err == nil && Renews(cert) {
-			return "the certificate " + warning + ", and no coordinator has renewed it: start them with --authority"
+			return "the certificate " + warning + ", and no coordinator has renewed it: start the coordinators with --authority"
 		}
 		return "the certificate " + warning + ": create a new one with `lockstep certs` and replace the files; no restart is needed"
 	}

@@ -13,7 +13,7 @@ import (
 // passes. With an empty service name, the check passes as long as the node serves requests.
 func CheckHealth(ctx context.Context, address, service string, c Config) error {
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		return fmt.Errorf("give host:port: %w", err)
+		return fmt.Errorf("the address to check must have the form host:port: %w", err)
 	}
 	options, err := DialOptions(c.ToWorkers())
 	if err != nil {

@@ -48,11 +48,11 @@ func Files(dir, name string) Config {
 // machine that trusts it.
 func GenerateCA(dir string, now time.Time) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("certificate authority: %w", err)
+		return fmt.Errorf("cannot create the certificate authority: %w", err)
 	}
 	for _, name := range []string{caCert, caKey} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return fmt.Errorf("certificate authority: %s: %w", filepath.Join(dir, name), fs.ErrExist)
+			return fmt.Errorf("cannot create a new certificate authority: %s: %w", filepath.Join(dir, name), fs.ErrExist)
 		}
 	}
 	template := &x509.Certificate{
@@ -104,7 +104,7 @@ func addHosts(template *x509.Certificate, hosts []string) {
 // issue adds the validity period and key usage to a certificate template, and signs it with the CA in dir.
 func issue(dir, name string, template *x509.Certificate, now time.Time) error {
 	if name == "" || name == "ca" || strings.ContainsAny(name, `/\ `) {
-		return fmt.Errorf("certificate name %q: expected a plain word other than ca", name)
+		return fmt.Errorf("certificate name %q is not valid: it must not be empty or \"ca\", or contain spaces or slashes", name)
 	}
 	ca, err := OpenAuthority(dir)
 	if err != nil {
@@ -127,11 +127,11 @@ func earlier(a, b time.Time) time.Time {
 func sign(dir, certFile, keyFile string, template *x509.Certificate, ca *Authority) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return fmt.Errorf("private key: %w", err)
+		return fmt.Errorf("cannot generate a private key: %w", err)
 	}
 	template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return fmt.Errorf("serial number: %w", err)
+		return fmt.Errorf("cannot generate a serial number for the certificate: %w", err)
 	}
 	parent, signer := template, any(key)
 	if ca != nil {
@@ -139,11 +139,11 @@ func sign(dir, certFile, keyFile string, template *x509.Certificate, ca *Authori
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
 	if err != nil {
-		return fmt.Errorf("certificate %s: %w", certFile, err)
+		return fmt.Errorf("cannot create the certificate %s: %w", certFile, err)
 	}
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return fmt.Errorf("private key %s: %w", keyFile, err)
+		return fmt.Errorf("cannot encode the private key %s: %w", keyFile, err)
 	}
 	if err := writePEM(filepath.Join(dir, keyFile), "PRIVATE KEY", keyDER, 0o600); err != nil {
 		return err

@@ -15,10 +15,10 @@ const joinProtocol = "lockstep-join"
 
 // ErrOtherCluster means that the server does not belong to the certificate authority that the join token specifies. The
 // client must not send it anything.
-var ErrOtherCluster = errors.New("the token is for another cluster than the one that answers there: check the address, or ask that cluster for a token")
+var ErrOtherCluster = errors.New("the token is for another cluster than the one at this address: check the address, or ask that cluster for a token")
 
 // errNoJoining means that the server did not present a CA certificate, so it is not configured to accept join tokens.
-var errNoJoining = errors.New("this is not a coordinator that takes tokens, but probably a worker: " +
+var errNoJoining = errors.New("the node at this address does not accept tokens, so it is probably a worker and not a coordinator: " +
 	"give the address that `lockstep up --listen` or `lockstep token create` prints, usually with port 7400")
 
 // ForJoiners extends a configuration from ServerTLS to also admit clients that are joining with a token (see

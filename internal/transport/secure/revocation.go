@@ -81,7 +81,7 @@ func OpenRevocations(c *Config, dataDir string) (*RevocationList, error) {
 		err = json.Unmarshal(text, &l.byName)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the revoked certificates: %w; delete %s to get them from the cluster again", err, l.path)
+		return nil, fmt.Errorf("cannot read the list of revoked certificates: %w; delete %s to get them from the cluster again", err, l.path)
 	}
 	if l.byName == nil {
 		l.byName = map[string]Revocation{}

@@ -38,7 +38,7 @@ func RoleNamed(name string) (Role, error) {
 	if i := slices.Index(Roles(), name); i >= 0 {
 		return Role(i), nil
 	}
-	return View, fmt.Errorf("role %q: expected one of %s", name, strings.Join(Roles(), ", "))
+	return View, fmt.Errorf("unknown role %q: expected one of %s", name, strings.Join(Roles(), ", "))
 }
 
 // ParseRole is the inverse of [Role.String]. It returns View for an unknown name.
@@ -119,7 +119,7 @@ func CertificateOf(conn net.Conn) *x509.Certificate {
 // machinesOnly rejects a TLS connection whose client presents a user's certificate.
 func machinesOnly(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) > 0 && !slices.Contains([]Role{Machine, Worker}, CertifiedRole(s.PeerCertificates[0])) {
-		return errors.New("this certificate is for users, who call the coordinators")
+		return errors.New("this is a user's certificate, and users may only connect to coordinators")
 	}
 	return nil
 }

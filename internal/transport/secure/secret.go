@@ -40,11 +40,11 @@ func FromSecret(dir, secret string, hosts []string, now time.Time) (Config, erro
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return Config{}, fmt.Errorf("certificate authority: %w", err)
+		return Config{}, fmt.Errorf("cannot create the certificate authority: %w", err)
 	}
 	authority, err := x509.ParseCertificate(der)
 	if err != nil {
-		return Config{}, fmt.Errorf("certificate authority: %w", err)
+		return Config{}, fmt.Errorf("cannot create the certificate authority: %w", err)
 	}
 
 	if dir, err = os.MkdirTemp(dir, "key-"); err != nil {

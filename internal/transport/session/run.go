@@ -58,7 +58,7 @@ func (s *Session) Run(ctx context.Context) error {
 		case welcomed:
 			pause = backoff{first: min(max(backoffMin, s.spread/8), backoffMax), limit: min(max(backoffMax, s.spread/2), MaxBusyBackoff)}
 			clear(logged)
-			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
+			s.Log.Warn("the session with the coordinator ended", zap.String("coordinator", address), zap.Error(err))
 			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
 				// Skip the address of the leader that was just lost. If its machine is gone, a second attempt could
 				// take longer than a new leader waits for this worker.
@@ -66,7 +66,7 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
-			s.Log.Warn("no session; will keep trying"+s.remedy(err), zap.String("coordinator", address), zap.Error(err))
+			s.Log.Warn("cannot connect to the cluster; will keep trying"+s.remedy(err), zap.String("coordinator", address), zap.Error(err))
 		}
 		if leader != "" && leader != address && !hinted {
 			hint = leader
@@ -123,7 +123,7 @@ func (s *Session) attemptWhileBusy(ctx context.Context, address string, open con
 	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
 	for n := 1; ; n++ {
 		if s.hung() {
-			return false, errors.New("this worker's work hangs")
+			return false, errors.New("this worker is stalled, so it stays disconnected until its work continues")
 		}
 		conn, err := open.take(address, s.Dial)
 		if err != nil {
@@ -146,7 +146,7 @@ func (s *Session) remedy(err error) string {
 	case !s.Joined:
 		return ""
 	case status.Code(err) == codes.AlreadyExists:
-		return ". If this machine is a copy of that one, it needs a certificate of its own: delete the folder identity in its --data-dir " +
+		return ". If this machine is a clone of that worker, it needs a certificate of its own: delete the folder identity in its --data-dir " +
 			"(`lockstep leave worker`), and join with a token"
 	case strings.Contains(text, "tls: bad certificate"):
 		return ". The certificate may have been revoked: get a new token from an administrator, and restart with --token"

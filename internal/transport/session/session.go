@@ -110,7 +110,9 @@ type Session struct {
 func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, timeout time.Duration, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(timeout, func() { cancel(silenceError{fmt.Errorf("no welcome within %s", timeout)}) })
+	late := time.AfterFunc(timeout, func() {
+		cancel(silenceError{fmt.Errorf("the coordinator did not welcome this worker within %s", timeout)})
+	})
 	defer late.Stop()
 
 	stream, err := pb.NewSessionsClient(conn).Connect(ctx)
@@ -125,7 +127,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	}
 	welcome := first.GetWelcome()
 	if welcome == nil {
-		return false, errors.New("the coordinator's first message is not a welcome; it may be of another version")
+		return false, errors.New("the coordinator's first message is not a welcome; it may run another version of lockstep")
 	}
 	late.Stop()
 	s.opened(welcome, address)
@@ -148,11 +150,11 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	}()
 	if s.send(ctx, stream, heartbeat) {
 		// The coordinator ends the stream when it has processed everything.
-		late := time.AfterFunc(s.Timeout, func() { cancel(errors.New("the coordinator does not end the session")) })
+		late := time.AfterFunc(s.Timeout, func() { cancel(errors.New("the coordinator did not close the session in time")) })
 		defer late.Stop()
 		return true, <-received
 	}
-	cancel(errors.New("the stream takes no more messages"))
+	cancel(errors.New("the connection to the coordinator accepts no more messages"))
 	return true, <-received
 }
 

@@ -88,7 +88,7 @@ func TestSessionLogsWhyThereIsNone(t *testing.T) {
 	s.Log = zap.New(core)
 	sessiontest.Background(t, s.Run)
 	waitFor(t, "third call", func() bool { return calls.Load() >= 3 })
-	all := logged.FilterMessage("no session; will keep trying").All()
+	all := logged.FilterMessage("cannot connect to the cluster; will keep trying").All()
 	if len(all) != 1 || !strings.Contains(fmt.Sprint(all[0].ContextMap()), "refused") || logged.Len() != 1 {
 		t.Errorf("logged %v, want the reason once", logged.All())
 	}
@@ -193,7 +193,7 @@ func TestSessionNeedsAWelcome(t *testing.T) {
 	go silent.Serve(l)
 	defer silent.Stop()
 	welcomed, err := s.attemptWhileBusy(t.Context(), l.Addr().String(), conns{}, s.Timeout)
-	if welcomed || err == nil || !strings.Contains(err.Error(), "no welcome within 50ms") {
+	if welcomed || err == nil || !strings.Contains(err.Error(), "welcome this worker within 50ms") {
 		t.Errorf("welcomed %v, error %v; want none and the timeout", welcomed, err)
 	}
 }

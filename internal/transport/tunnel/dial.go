@@ -77,14 +77,14 @@ func (d dialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) 
 // next attempt probes the address again.
 func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect func() (net.Conn, error)) (conn net.Conn, err error) {
 	r := e.routeTo(m)
-	problem := errors.New("it did not answer there lately")
+	problem := errors.New("the worker did not answer at its own address recently")
 	if !r.identified && time.Now().After(r.silentUntil) {
 		r, problem = e.check(ctx, m)
 	}
 	if r.identified {
 		conn, err = direct()
 	} else if conn, err = indirect(); err != nil {
-		err = fmt.Errorf("%w; and through the leader: %v", problem, err)
+		err = fmt.Errorf("%w; connecting through the leader failed too: %v", problem, err)
 	}
 	if err != nil {
 		r = route{}

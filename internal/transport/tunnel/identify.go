@@ -51,7 +51,7 @@ func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, a
 	began := time.Now()
 	raw, err := d.DialContext(connecting, "tcp", address)
 	if err != nil && time.Since(began) >= patience {
-		return fmt.Errorf("no connection within %s", patience)
+		return fmt.Errorf("no connection to the worker's address within %s", patience)
 	} else if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, a
 	case codes.OK:
 		return nil
 	case codes.Unimplemented:
-		return errors.New("another program answers there")
+		return errors.New("another program answers at the worker's address")
 	default:
 		return errors.New(status.Convert(err).Message())
 	}
@@ -76,7 +76,7 @@ func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, a
 // Identify implements the Tunnels.Identify RPC. It succeeds if this endpoint belongs to the requested worker.
 func (e *Endpoint) Identify(_ context.Context, r *pb.IdentifyRequest) (*pb.IdentifyResponse, error) {
 	if r.WorkerId != e.conf.ID || r.Incarnation != "" && r.Incarnation != e.conf.Incarnation {
-		return nil, status.Errorf(codes.NotFound, "another worker, %s, answers there", e.conf.ID)
+		return nil, status.Errorf(codes.NotFound, "another worker, %s, answers at that address", e.conf.ID)
 	}
 	return &pb.IdentifyResponse{}, nil
 }

@@ -60,7 +60,7 @@ func (q *queue) pop() (h Header, slot uint32, ok bool, err error) {
 	d.full.Store(0)
 	q.next++
 	if size := binary.LittleEndian.Uint32(h[HeaderSize-4:]); slot != NoSlot && (slot >= slots || size > SlotSize) {
-		return Header{}, 0, false, fmt.Errorf("%w: %d bytes in slot %d, of %d slots of %d bytes", ErrCorrupt, size, slot, slots, SlotSize)
+		return Header{}, 0, false, fmt.Errorf("%w: it refers to %d bytes in slot %d, but there are %d slots of %d bytes", ErrCorrupt, size, slot, slots, SlotSize)
 	}
 	return h, slot, true, nil
 }

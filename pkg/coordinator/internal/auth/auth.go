@@ -118,7 +118,7 @@ func (c Caller) OnBehalf(ctx context.Context) context.Context {
 // This keeps one worker from impersonating another.
 func CheckWorkerName(ctx context.Context, id string) error {
 	if who := CallerOf(ctx); who.Role == secure.Worker && who.Name != id {
-		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.Name)
+		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to the name in the certificate", id, who.Name)
 	}
 	return nil
 }

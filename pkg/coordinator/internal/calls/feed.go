@@ -36,7 +36,7 @@ type feed struct {
 func (s *feed) ofOwner(ctx context.Context, id string) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Fed {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s takes no batches: its job file lacks the field feed", j.ID)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s does not accept batches from a client, because its job file lacks the field feed", j.ID)
 	}
 	return c, j, err
 }
@@ -105,9 +105,9 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 
 	// Validate the request before reading any data.
 	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() < 1 || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
-		return status.Errorf(codes.InvalidArgument, "a shard needs 1 to %d batches, at most %s, and the digest of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
+		return status.Errorf(codes.InvalidArgument, "an uploaded shard must contain 1 to %d batches, be at most %s in size, and come with the SHA-256 of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
 	}
-	unwanted := status.Errorf(codes.Aborted, "%s takes no batch for step %d now; poll again", j.ID, r.FirstStep)
+	unwanted := status.Errorf(codes.Aborted, "job %s is not expecting the batch of step %d now; poll again to learn which step it needs", j.ID, r.FirstStep)
 	if err := c.checkLease(j, r.Lease); err != nil {
 		return err
 	}

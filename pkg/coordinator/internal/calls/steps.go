@@ -21,13 +21,13 @@ const (
 func CheckStepCallbacks(c *pb.StepCallbacks) error {
 	every := slices.Concat(c.GetEvery(), c.GetScaled())
 	if len(every) > maxIntervals || slices.ContainsFunc(every, func(n int64) bool { return n < 1 }) {
-		return status.Errorf(codes.InvalidArgument, "step_callbacks.every: give at most %d numbers of steps, each at least 1", maxIntervals)
+		return status.Errorf(codes.InvalidArgument, "step_callbacks may have at most %d intervals, and each must be at least 1 step", maxIntervals)
 	}
 	if c.GetOffset() < 0 || c.GetOffset() > maxOffset {
-		return status.Errorf(codes.InvalidArgument, "step_callbacks.offset is %d: give the number of steps before the job", c.GetOffset())
+		return status.Errorf(codes.InvalidArgument, "step_callbacks.offset is %d, which is out of range: it must be the number of steps that were trained before this job", c.GetOffset())
 	}
 	if from := c.GetScaledFrom(); len(c.GetScaled()) > 0 && (from < slices.Max(c.GetScaled()) || from > math.MaxInt32) {
-		return status.Errorf(codes.InvalidArgument, "step_callbacks.scaled_from is %d: give the steps of the training, at least the longest interval", from)
+		return status.Errorf(codes.InvalidArgument, "step_callbacks.scaled_from is %d, which is out of range: it must be the total number of training steps, and at least the longest interval", from)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ type supervision struct {
 func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) && !j.AwaitsCollection() {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s does not pause for callbacks after its epochs, because it was resumed or was not submitted as supervised", j.ID)
 	}
 	return c, j, err
 }
@@ -64,7 +64,7 @@ func (s *supervision) logFailure(id string, err error) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= supervisionTimeout {
 		s.logged = time.Now()
-		s.log.Warn("cannot pass a callback's poll on to the job's first worker; if this lasts, check the route to its port", zap.String("job", id), zap.Error(err))
+		s.log.Warn("cannot reach the job's first worker on behalf of a callback; if this continues, check that the coordinator can connect to that worker's port", zap.String("job", id), zap.Error(err))
 	}
 }
 
@@ -100,7 +100,7 @@ func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterf
 	case codes.OK:
 		return answer, nil
 	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
-		return nil, status.Errorf(codes.FailedPrecondition, "the first worker of %s refuses the coordinator: %s; check its release and its credentials", r.JobId, status.Convert(err).Message())
+		return nil, status.Errorf(codes.FailedPrecondition, "the first worker of %s refused the coordinator's request: %s; check that worker's lockstep version and its credentials", r.JobId, status.Convert(err).Message())
 	}
 	if ctx.Err() == nil {
 		s.logFailure(r.JobId, err)
@@ -123,7 +123,7 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 
 	conn := s.connect(c, j)
 	if conn == nil {
-		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
+		return status.Errorf(codes.Aborted, "cannot fetch the weights of job %s, because it has no workers at the moment; try again", r.JobId)
 	}
 	// Give up if the worker stalls. The timer is stopped while a chunk is being sent to the client, so that a slow
 	// client does not trigger it.
@@ -142,5 +142,5 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 			idle.Reset(supervisionTimeout)
 		}
 	}
-	return status.Errorf(codes.Aborted, "the weights of epoch %d: %s", r.Epoch+1, status.Convert(err).Message())
+	return status.Errorf(codes.Aborted, "cannot fetch the weights of epoch %d from the job's worker: %s", r.Epoch+1, status.Convert(err).Message())
 }

@@ -237,10 +237,10 @@ func warnings(j *cluster.Job, result *pb.EpochResult) (all []string) {
 		all = append(all, w)
 	}
 	if j.Phase == cluster.Succeeded && result.GetEpoch() < 0 {
-		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate")
+		all = append(all, "no epoch was better than the initial model, so the model keeps its initial weights; try a lower learning rate")
 	}
 	if j.LacksModel() {
-		all = append(all, "the coordinators do not have the model: they copy it as soon as a worker that has it is connected")
+		all = append(all, "the coordinators do not have the model yet: they will copy it as soon as a worker that has it is connected")
 	}
 	if j.Provenance.Cause != "" && j.Phase != cluster.Failed {
 		all = append(all, j.Provenance.Cause)

@@ -18,7 +18,7 @@ func TestJobWarnsIfItsModelIsItsStart(t *testing.T) {
 	}{{cluster.Succeeded, true, false, true}, {cluster.Succeeded, true, true, false}, {cluster.Succeeded, false, false, false}, {cluster.Running, true, false, false}} {
 		history := FromHistory([]*pb.EpochResult{{Kept: c.epoch, Start: &pb.EpochResult{Epoch: -1, Kept: c.start, Seen: !c.start}}, {Epoch: 1}})
 		j := ToJob(&cluster.Job{Phase: c.phase, History: history}, nil)
-		if strings.Contains(fmt.Sprint(j.Warnings), "the model has the start parameters") != c.want || j.History[0].Start.Seen == c.start {
+		if strings.Contains(fmt.Sprint(j.Warnings), "initial weights") != c.want || j.History[0].Start.Seen == c.start {
 			t.Errorf("%+v: %v", c, j)
 		}
 	}

@@ -34,7 +34,7 @@ type encodeCall struct {
 func newEncodeCall(ctx context.Context, setupNumber int, setup []byte) *encodeCall {
 	c := &encodeCall{setupNumber: setupNumber, setup: setup, requests: make(chan *pb.EncodeRequest), waiting: map[int64]chan *pb.EncodeResponse{}}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
-	c.silence = time.AfterFunc(encodeTimeout, func() { c.cancel(fmt.Errorf("no result for %s", encodeTimeout)) })
+	c.silence = time.AfterFunc(encodeTimeout, func() { c.cancel(fmt.Errorf("the worker returned no encoded data for %s", encodeTimeout)) })
 	return c
 }
 
@@ -114,7 +114,7 @@ func (c *encodeCall) run(ctx context.Context, t intake.Task) (*pb.EncodeResponse
 			requests = nil
 		case answer := <-result:
 			if len(answer.Output) == 0 {
-				return nil, errors.New("the task failed on the worker")
+				return nil, errors.New("the worker failed to encode its part of the dataset")
 			}
 			return answer, nil
 		case <-c.ctx.Done():

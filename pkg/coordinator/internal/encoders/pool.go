@@ -43,7 +43,7 @@ const (
 	refreshEvery = 200 * time.Millisecond
 )
 
-var errNoEncoder = errors.New("no worker can take the task")
+var errNoEncoder = errors.New("no worker is available to encode the dataset")
 
 // DialFunc returns the connection to a worker.
 type DialFunc func(worker, address string) (*grpc.ClientConn, error)
@@ -173,7 +173,7 @@ func (p *Pool) Run(ctx context.Context, setupNumber int, t intake.Task) ([]byte,
 	}
 	p.repeated++
 	if w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
-		p.log.Warn("a worker could not encode data, so the leader does", zap.String("worker", w.hello.WorkerId), zap.Error(err))
+		p.log.Warn("a worker could not encode data, so the leader encodes it instead", zap.String("worker", w.hello.WorkerId), zap.Error(err))
 		w.call, w.failed = nil, time.Now()
 	}
 	return nil, err
@@ -246,7 +246,7 @@ func (p *Pool) Forget() {
 				err = forgetResults(p.ctx, conn)
 			}
 			if err != nil {
-				p.log.Warn("a worker may keep wrongly encoded data; restart it", zap.String("worker", id), zap.Error(err))
+				p.log.Warn("could not tell a worker to drop data that may be wrongly encoded; restart that worker", zap.String("worker", id), zap.Error(err))
 			}
 		})
 	}

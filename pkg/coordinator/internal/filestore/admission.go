@@ -136,7 +136,7 @@ func (s *Store) followSubmissions(ctx context.Context) {
 func (s *Store) otherUploads() string {
 	const minReported = 1 << 20 // The threshold is larger than most file lists, so that a list alone is not reported.
 	if _, bytes := s.Blobs.Admitted(nil); bytes >= minReported {
-		return fmt.Sprintf("Uploads in progress keep %s, at most until %.0f minutes after their clients have gone. ", blobstore.Bytes(bytes), blobstore.UploadGrace.Minutes())
+		return fmt.Sprintf("Uploads in progress reserve %s, which is released at most %.0f minutes after their clients disconnect. ", blobstore.Bytes(bytes), blobstore.UploadGrace.Minutes())
 	}
 	return ""
 }

@@ -112,7 +112,7 @@ func (s Models) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePa
 	var errs []error
 	// Try the workers that may have the file. As a last resort, ask an arbitrary worker to fetch it from S3.
 	for i, m := range slices.Concat(holders, s.Workers.Sample(1, j.Labels)) {
-		err, inS3 := errors.New("not alive"), i >= len(holders)
+		err, inS3 := errors.New("it is offline"), i >= len(holders)
 		if m.Address != "" {
 			err = s.readModel(ctx, m.Worker, m.Address, j, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3, Part: part}, use)
 		}

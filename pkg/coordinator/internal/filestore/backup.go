@@ -49,7 +49,7 @@ func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backu
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err != nil:
-			s.log.Warn("a backup lacks a file", zap.String("job", t.id), zap.Error(err))
+			s.log.Warn("could not read a job file, so the backup does not contain it", zap.String("job", t.id), zap.Error(err))
 			to.Incomplete = append(to.Incomplete, t.id)
 		default:
 			added[t.Blob] = true
@@ -73,7 +73,7 @@ func (s *Store) Unpack(ctx context.Context, file []byte, accept func(*cluster.St
 	}
 	for _, list := range saved.Lists {
 		if list == nil {
-			return nil, errors.New("a list of files is null")
+			return nil, errors.New("it is damaged: the file list of a dataset is missing")
 		}
 		if _, err := s.Blobs.PutList(ctx, list.Root, list.Files); err != nil {
 			s.log.Warn("cannot restore the list of files of a dataset", zap.String("root", list.Root), zap.Error(err))
@@ -87,7 +87,7 @@ func (s *Store) Unpack(ctx context.Context, file []byte, accept func(*cluster.St
 		return nil, err
 	}
 	if err := s.moveTexts(ctx, state, func(op cluster.Op) (string, error) { return state.Apply(cluster.Command{Op: op}) }); err != nil {
-		s.log.Warn("large job files stay in memory for now", zap.Error(err))
+		s.log.Warn("could not move large job files to disk, so they stay in memory for now", zap.Error(err))
 	}
 	w := s.newTextWriter()
 	if err := saved.Texts.Each(func(text []byte) error { _, err := w.add(ctx, text); return err }); err != nil {

@@ -22,7 +22,7 @@ const batchLease = "batches:"
 // caller must then record the file in Raft. If f has no hash, the content is verified against crc, its CRC-32C.
 func (s *Store) StoreBatches(ctx context.Context, job string, f blobstore.File, crc uint32, content io.Reader) (_ cluster.Blob, err error) {
 	if s.conf.Limit < 0 {
-		return cluster.Blob{}, fmt.Errorf("%w: coordinator %s accepts no uploads (flag --sent-data)", cluster.ErrPhase, s.conf.ID)
+		return cluster.Blob{}, fmt.Errorf("%w: coordinator %s accepts no uploads; its operator can allow them with --sent-data", cluster.ErrPhase, s.conf.ID)
 	}
 
 	if f.SHA256 == "" {
@@ -72,7 +72,7 @@ func (s *Store) putSent(ctx context.Context, f blobstore.File, content io.Reader
 func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, step int64, lanes batchfile.Lanes) error {
 	shard := j.Feed.Shard(step)
 	if shard == nil {
-		return fmt.Errorf("%w: the coordinators no longer have the batch", cluster.ErrPhase)
+		return fmt.Errorf("%w: the coordinators no longer have the requested batch", cluster.ErrPhase)
 	}
 
 	f := blobstore.File(shard.Blob)
@@ -101,7 +101,7 @@ func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, ste
 	}
 	defer intact.Close()
 	if errors.Is(batchfile.CopyLanes(io.Discard, intact, index, lanes), batchfile.ErrDamaged) {
-		return fmt.Errorf("%w: the job's client has sent a shard that does not hold batches", cluster.ErrInvalid)
+		return fmt.Errorf("%w: the job's client has uploaded a file that does not hold valid batches", cluster.ErrInvalid)
 	}
 	return damage
 }

@@ -24,16 +24,16 @@ type datasetMarkers struct {
 func openDatasetMarkers(dir string) (*datasetMarkers, error) {
 	n := &datasetMarkers{dir: dir, roots: map[string]string{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("notes of datasets: %w", err)
+		return nil, fmt.Errorf("cannot open the directory that records the named datasets: %w", err)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("notes of datasets: %w", err)
+		return nil, fmt.Errorf("cannot open the directory that records the named datasets: %w", err)
 	}
 	for _, e := range entries {
 		root, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {
-			return nil, fmt.Errorf("notes of datasets: %w", err)
+			return nil, fmt.Errorf("cannot open the directory that records the named datasets: %w", err)
 		}
 		// Skip a marker that is incomplete because the disk was full. add will write it again.
 		if blobstore.IsID(string(root)) {

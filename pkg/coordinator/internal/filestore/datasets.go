@@ -23,7 +23,7 @@ import (
 
 // ErrUnsent asks the client to upload its data. It is the response to an otherwise acceptable request whose data root
 // is the placeholder blobstore.Unsent.
-var ErrUnsent = intake.Missing(errors.New("the data must be sent first"))
+var ErrUnsent = intake.Missing(errors.New("the data files must be uploaded to the cluster first"))
 
 // AddData registers an upload as a version of a named dataset. The files may have been sent to any coordinator. AddData
 // copies them to this node and to a quorum before it commits the version.
@@ -34,7 +34,7 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	}
 	if r.Upload != nil {
 		if r.DataRoot != "" || r.Upload.Root != "" {
-			return nil, status.Error(codes.InvalidArgument, "data_root and upload.root must be empty: the paths in upload are those within the dataset")
+			return nil, status.Error(codes.InvalidArgument, "to add a dataset, leave data_root and upload.root empty, because the paths in upload are relative to the dataset")
 		}
 		root, err := s.PutList(ctx, pathscope.DataRoot(name), r.Upload)
 		if err != nil {
@@ -87,7 +87,7 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 			return &pb.AddDataResponse{Version: v, Added: added}, nil
 		}
 	}
-	return nil, status.Errorf(codes.Aborted, "%s was removed just now", ref)
+	return nil, status.Errorf(codes.Aborted, "the dataset %s was removed while it was being added; add it again", ref)
 }
 
 // fetchContents copies the caller's upload for a dataset to this node, verifies it, and returns a summary of its
@@ -159,12 +159,12 @@ func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 func unknownData(state *cluster.State, name string, version int) string {
 	ref := cluster.DataRef(name, version)
 	if slices.ContainsFunc(state.Recovery().Lost, func(t cluster.JobTrace) bool { return t.ID == ref }) {
-		return fmt.Sprintf("%s was lost when the cluster went back in time: restore a later backup, or add its files with `lockstep data add %s PATH` and name the new version", ref, name)
+		return fmt.Sprintf("%s was lost when the cluster went back to an earlier state: restore a later backup, or add its files with `lockstep data add %s PATH` and use the new version in the job", ref, name)
 	}
 
 	text := absentData(state, name, version)
 	if version > 0 && len(state.Recovery().Findings) > 0 && !state.DataRemoved(ref) {
-		text += fmt.Sprintf(" (the cluster has gone back in time, as by a restore, so %s may be lost)", ref)
+		text += fmt.Sprintf(" (the cluster has gone back to an earlier state, as after a restore, so %s may be lost)", ref)
 	}
 	return text
 }
@@ -180,7 +180,7 @@ func absentData(state *cluster.State, name string, version int) string {
 		return fmt.Sprintf("the dataset %s has no version %d; the newest is %d", name, version, d.Versions[len(d.Versions)-1].Number)
 	}
 	if len(names) == 0 {
-		return fmt.Sprintf("the cluster has no dataset %q, nor any other; `lockstep data add %s PATH` adds it", name, name)
+		return fmt.Sprintf("the cluster has no dataset %q, nor any other; add it with `lockstep data add %s PATH`", name, name)
 	}
 	if near := suggest.DidYouMean(name, names); near != "" {
 		return fmt.Sprintf("the cluster has no dataset %q%s", name, near)

@@ -161,13 +161,13 @@ func (s *Store) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 func (s *Store) noModel(j *cluster.Job, err error) error {
 	remedy := "start the machines that had it, or submit the job again, which gives the same model"
 	if len(j.BaseBlobs()) > 0 && s.Blobs.HasFile(blobstore.File(j.ModelParts[0])) {
-		remedy = "its base is missing; `lockstep download --without-base` gives the rest, which works with your own copy of the base"
+		remedy = "only its base model is missing; `lockstep download --without-base` downloads the rest, which works with your own copy of the base model"
 	}
 	return status.Errorf(codes.FailedPrecondition, "no machine has an intact copy of the model of %s now (%s): %s", j.ID, strings.ReplaceAll(err.Error(), "\n", "; "), remedy)
 }
 
 func noOptimizer(j *cluster.Job, err error) error {
-	return status.Errorf(codes.FailedPrecondition, "no coordinator has the optimizer's state of %s now (%v): start those that are down, restore a backup with models, or train the job again", j.ID, err)
+	return status.Errorf(codes.FailedPrecondition, "no running coordinator has the optimizer state of %s (%v): start the coordinators that are down, restore a backup with models, or train the job again", j.ID, err)
 }
 
 // KeepAlive runs the given function, and meanwhile sends empty messages on the download stream so that the client does
@@ -218,7 +218,9 @@ func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs
 func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (began bool, err error) {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	idle := time.AfterFunc(relayTimeout, func() { cancel(status.Errorf(codes.Unavailable, "received nothing for %s", relayTimeout)) })
+	idle := time.AfterFunc(relayTimeout, func() {
+		cancel(status.Errorf(codes.Unavailable, "the machine that has the model sent nothing for %s", relayTimeout))
+	})
 	defer idle.Stop()
 	download, err := pb.NewStoredModelsClient(from.Conn).Download(ctx, r)
 	for err == nil {

@@ -92,7 +92,7 @@ func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost
 
 	wanted, room := list.Kept[i], s.Blobs.Room()
 	if wanted.Size > room {
-		return nil, fmt.Errorf("%w: coordinator %s has no space to decode a lost shard again. %s", blobstore.ErrFull, s.conf.ID, s.whatToDelete())
+		return nil, fmt.Errorf("%w: coordinator %s has too little disk space to rebuild a lost shard of the dataset. %s", blobstore.ErrFull, s.conf.ID, s.whatToDelete())
 	}
 
 	isRepeated := slices.ContainsFunc(list.Kept, has)

@@ -44,14 +44,14 @@ func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blo
 		list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0)
 		if err == nil {
 			if slices.ContainsFunc(list.Files, func(e blobstore.Entry) bool { return sent[e.File] }) {
-				return fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s get it", d.Name, d.Labels)
+				return fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s may run it", d.Name, d.Labels)
 			}
 			continue
 		}
 		for f, counts := range sent {
 			if counts && (f.Size == v.Bytes || f.Size < v.Bytes && v.Files > 1) {
-				note = fmt.Sprintf("warning: the job may have a file of the dataset %s, whose files the cluster has lost, so only workers with --label %s get it; "+
-					"if it has none, submit it again after `lockstep data add %s PATH` or `lockstep data remove %[1]s`", cluster.DataRef(d.Name, v.Number), d.Labels, d.Name)
+				note = fmt.Sprintf("warning: the job may contain a file of the restricted dataset %s, so only workers with --label %s may run it. The cluster cannot check, because it has lost that dataset's files. "+
+					"If the job contains none of them, submit it again after `lockstep data add %s PATH` or `lockstep data remove %[1]s`", cluster.DataRef(d.Name, v.Number), d.Labels, d.Name)
 				break
 			}
 		}

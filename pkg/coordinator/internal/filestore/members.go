@@ -26,7 +26,7 @@ func (s *Store) Supply(ctx context.Context, id, address string) error {
 			}
 			err := s.replicateAt(ctx, id, address, w.request)
 			if err != nil && (status.Code(err) != codes.NotFound || s.obtainable(ctx, w.request)) {
-				return status.Errorf(codes.Aborted, "%s cannot copy the files of %s: %s; fix that, and repeat the command", id, w.name, status.Convert(err).Message())
+				return status.Errorf(codes.Aborted, "the new coordinator %s cannot copy the files of %s: %s; fix that, and repeat the command", id, w.name, status.Convert(err).Message())
 			}
 			done[w.key] = true
 		}
@@ -67,7 +67,7 @@ func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 			there = s.replicateAt(ctx, leaving, s.conf.Group.Members()[leaving], w.request)
 		}
 		if there == nil {
-			return status.Errorf(codes.FailedPrecondition, "the others must have all files before %s leaves: %s", leaving, status.Convert(err).Message())
+			return status.Errorf(codes.FailedPrecondition, "cannot remove %s, because its files could not be copied to the other coordinators: %s", leaving, status.Convert(err).Message())
 		}
 		switch {
 		case !w.precious || status.Code(there) == codes.NotFound:
@@ -84,10 +84,10 @@ func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 func onlyCopy(leaving string, models, datasets []string) error {
 	var remedies []string
 	if len(models) > 0 {
-		remedies = append(remedies, "bring models back with `lockstep cluster restore`, or give them up with `lockstep delete`")
+		remedies = append(remedies, "restore the models with `lockstep cluster restore`, or delete them with `lockstep delete`")
 	}
 	if len(datasets) > 0 {
-		remedies = append(remedies, "add datasets again with `lockstep data add NAME PATH`, or give them up with `lockstep data remove`")
+		remedies = append(remedies, "add the datasets again with `lockstep data add NAME PATH`, or remove them with `lockstep data remove`")
 	}
 	if len(remedies) == 0 {
 		return nil

@@ -76,7 +76,7 @@ func TestRoomIsCheckedBeforeAnUpload(t *testing.T) {
 		for kib, want := range map[int]string{
 			0:  "",
 			10: "",
-			20: "1 of 2 coordinators have enough room",
+			20: "1 of 2 coordinators have enough disk space",
 			30: "the job needs 60.0 KiB (30.0 KiB for its files, and about 30.0 KiB for their shards), and coordinator c1 has 49.",
 		} {
 			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "old", File: g.describe(kept)}, {Path: "new", File: g.describe(strings.Repeat("n", kib<<10))}})

@@ -273,7 +273,7 @@ func (o *outputs) collect() {
 
 	if o.beforeCollect != nil {
 		if err := o.beforeCollect(); err != nil {
-			o.log.Warn("old checkpoints and models are kept for now", zap.Error(err))
+			o.log.Warn("cannot delete old checkpoints and models yet, so they are kept for now", zap.Error(err))
 			return
 		}
 	}

@@ -72,7 +72,7 @@ func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
 		_, err = io.Copy(io.Discard, model)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: these are not the parts of the model: %v", cluster.ErrInvalid, err)
+		return fmt.Errorf("%w: the uploaded parts do not add up to the job's model: %v", cluster.ErrInvalid, err)
 	}
 	return nil
 }
@@ -227,9 +227,9 @@ func (s *Store) findQuorum(ctx context.Context, group raftnode.Peers, r *pb.Repl
 	}
 	what := "stored the files"
 	if r.RoomBytes > 0 {
-		what = "enough room"
+		what = "enough disk space"
 	}
-	return nil, status.Errorf(code, "%d of %d coordinators have %s, which is not a quorum: %s", len(quorum), len(group), what, strings.Join(problems, "; "))
+	return nil, status.Errorf(code, "only %d of %d coordinators have %s, which is not a quorum: %s", len(quorum), len(group), what, strings.Join(problems, "; "))
 }
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {

@@ -53,7 +53,7 @@ func (s *Store) DataWarning(j *cluster.Job) string {
 	case j.Data != "":
 		return fmt.Sprintf("the files of its dataset %s are missing: add them again with `lockstep data add`", j.Data)
 	}
-	return "its uploaded files are missing: submit a job with the same files"
+	return "the job's uploaded files are missing from the cluster: submit a job with the same files to upload them again"
 }
 
 // wasInterrupted reports whether a job was unfinished when the cluster fell back to an older state, for example through

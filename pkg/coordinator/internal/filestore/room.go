@@ -84,7 +84,7 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	if s.handOverForSpace(own+promised, op.DataRoot) {
 		return ErrHandedOver
 	}
-	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which jobs that have not ended need %s. %s",
+	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which unfinished jobs need %s. %s",
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
@@ -220,7 +220,7 @@ func (s *Store) commitCheckpoint(ctx context.Context, j *cluster.Job, op *cluste
 	// Space is short. Accept the checkpoint only if it fits in place of the job's older checkpoints.
 	if op.Blob.Size > j.StoredBytes() {
 		if err := s.ensureQuorumRoom(ctx, need-j.StoredBytes()); err != nil {
-			return status.Errorf(status.Code(err), "the checkpoint would take the room of another job's model: %s", status.Convert(err).Message())
+			return status.Errorf(status.Code(err), "the checkpoint was not stored, because its disk space is reserved for another job's model: %s", status.Convert(err).Message())
 		}
 	}
 	if err := s.commitBlob(ctx, op); err != nil {
@@ -307,7 +307,7 @@ func (s *Store) whatToDelete() string {
 			datasets = append(datasets, item{cluster.DataRef(d.Name, v.Number), cmp.Or(v.By, "dataset"), v.Bytes, 0})
 		}
 	}
-	advice := s.otherUploads() + "No model is deleted unasked: "
+	advice := s.otherUploads() + "The cluster does not delete models by itself. To make space: "
 	for i, items := range [][]item{jobs, datasets} {
 		slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.bytes+b.base, a.bytes+a.base) })
 		var names []string

@@ -46,17 +46,17 @@ func (s *Store) sender(ctx context.Context) blobstore.Sender {
 
 // errNotSent is returned if a user refers to stored files that only other users have uploaded. It makes the client
 // upload the files, as if the cluster did not have them.
-var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
+var errNotSent = intake.Missing(errors.New("the job refers to files that you have not uploaded; upload them, or use a named dataset"))
 
 // ErrDamaged is returned if the store has dropped damaged files of an upload. It makes the client upload the files
 // again.
-var ErrDamaged = intake.Missing(errors.New("files of the upload were damaged on the coordinator's disk; send them again"))
+var ErrDamaged = intake.Missing(errors.New("some uploaded files were damaged on the coordinator's disk; upload them again"))
 
 // Evicted converts a "file does not exist" error, which means that a full store has evicted part of an upload, into an
 // error that makes the client upload the files again. It returns other errors unchanged.
 func Evicted(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return intake.Missing(errors.New("the cluster has dropped files of the upload to make room for others; send them again, or raise --sent-data"))
+		return intake.Missing(errors.New("the cluster has deleted some of the uploaded files to free disk space; upload them again, or raise the coordinators' --sent-data"))
 	}
 	return err
 }

@@ -250,7 +250,7 @@ func TestEvictedUploadIsAskedForAgain(t *testing.T) {
 			small := g.add("c2", 1010, true)
 			small.conf.User = func(context.Context) User { return user }
 			_, err := small.AddData(t.Context(), &pb.AddDataRequest{Name: "patients", DataRoot: root})
-			if _, missing := errors.AsType[*intake.MissingData](err); !missing || !strings.Contains(err.Error(), "to make room") {
+			if _, missing := errors.AsType[*intake.MissingData](err); !missing || !strings.Contains(err.Error(), "--sent-data") {
 				t.Errorf("%v: %v; want a request to send the files again", user.Role, err)
 			}
 		})

@@ -117,7 +117,7 @@ func (s *Store) keepMovingTexts(ctx context.Context) {
 			continue
 		}
 		if err := s.moveTexts(ctx, s.state(), s.conf.Propose); err != nil && ctx.Err() == nil {
-			s.log.Warn("large job files stay in memory for now", zap.Error(err))
+			s.log.Warn("could not move large job files to disk, so they stay in memory for now", zap.Error(err))
 			wait = leaseTime
 		}
 	}

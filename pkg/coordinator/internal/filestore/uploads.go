@@ -109,7 +109,7 @@ func (d *data) run(ctx context.Context) {
 		for _, n := range d.needs() {
 			if n.job == "" {
 				if err := d.markers.add(n.ref, n.root); err != nil {
-					d.log.Warn("cannot note a dataset", zap.String("data", n.ref), zap.Error(err))
+					d.log.Warn("cannot record a named dataset on this coordinator's disk", zap.String("data", n.ref), zap.Error(err))
 				}
 			}
 			if _, twice := tried[n.root]; twice {
@@ -206,7 +206,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		return attempt{of: n, done: true}
 	}
 	if ctx.Err() == nil && last.pause == 0 {
-		d.log.Warn("cannot copy data", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
+		d.log.Warn("cannot copy uploaded files from another machine", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
 	}
 	last.pause = min(max(2*last.pause, d.CopyEvery), maxCopyBackoff)
 	// Retry without backoff, because a job needs these files and they may appear at any moment.

@@ -65,7 +65,7 @@ func (r *Labeler) Update(recording func(job string) bool) {
 					trial.Importance = r.importance(h, job)
 				}
 				if err := r.Runs.SetTrial(job, trial, label.settings); err != nil {
-					r.Log.Warn("could not keep the result of a trial", zap.String("job", job), zap.Error(err))
+					r.Log.Warn("could not save the result of a search trial", zap.String("job", job), zap.Error(err))
 				}
 			} else if _, err := r.Job(job); err == nil {
 				continue // The job exists but has no recorded run yet. A later call will label it.

@@ -50,7 +50,7 @@ func reportOf(h *cluster.Search) (report search.Report, err error) {
 	for i, recorded := range h.Trials {
 		var t search.Trial
 		if err := json.Unmarshal(recorded.Record, &t); err != nil {
-			return report, fmt.Errorf("search %s: trial %d: %w", h.ID, i, err)
+			return report, fmt.Errorf("search %s: the stored record of trial %d is damaged: %w", h.ID, i, err)
 		}
 		t.Job = cmp.Or(t.Job, recorded.Job)
 		report.Add(t)
@@ -67,7 +67,7 @@ func checkSearchEpochs(trials, epochs int) error {
 	if epochs <= maxSearchEpochs/trials {
 		return nil
 	}
-	return fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
+	return fmt.Errorf("the search has %d trials of %d epochs each, but a search on a cluster may have at most %d epochs in total: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
 }
 
 // Start validates a search, and returns the Raft command that starts it. baseline is the already validated job that the
@@ -79,7 +79,7 @@ func Start(ctx context.Context, in *intake.Intake, r *pb.SubmitSearchRequest, ba
 	case err != nil:
 		return nil, nil, err
 	case plan.Trials > cluster.MaxTrials:
-		return nil, nil, fmt.Errorf("search.trials is %d; a cluster runs at most %d per search", plan.Trials, cluster.MaxTrials)
+		return nil, nil, fmt.Errorf("search.trials is %d, but a cluster runs at most %d trials per search", plan.Trials, cluster.MaxTrials)
 	}
 	if err := checkSearchEpochs(plan.Trials, baseline.Epochs); err != nil {
 		return nil, nil, err
@@ -120,10 +120,10 @@ func (s State) ModelJob(id string) (*cluster.Job, error) {
 		return s.Job(id)
 	}
 	if !h.Phase.Ended() {
-		return nil, fmt.Errorf("%w: search %s has no winner before it ends; `lockstep searches %[2]s` names the jobs of its trials", cluster.ErrPhase, id)
+		return nil, fmt.Errorf("%w: search %s is still running, so it has no winner yet; `lockstep searches %[2]s` lists the jobs of its trials", cluster.ErrPhase, id)
 	}
 	if h.Best == "" {
-		return nil, fmt.Errorf("%w: no trial of search %s has delivered a model", cluster.ErrPhase, id)
+		return nil, fmt.Errorf("%w: no trial of search %s has produced a model", cluster.ErrPhase, id)
 	}
 	j, err := s.Job(h.Best)
 	if err != nil {

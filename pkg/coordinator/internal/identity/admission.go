@@ -82,7 +82,7 @@ func (s *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 	parsed, _ := x509.ParsePKIXPublicKey(r.PublicKey)
 	key, ok := parsed.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P256() {
-		return nil, status.Error(codes.InvalidArgument, "give a public key of ECDSA on P-256")
+		return nil, status.Error(codes.InvalidArgument, "the public key in the join request must be an ECDSA key on the curve P-256")
 	}
 	authority, err := s.authority()
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *admission) authenticate(r *pb.JoinRequest, now time.Time) (cluster.Toke
 		return t, nil
 	}
 	s.failures.add(source, now)
-	s.log.Warn("refused a wrong token", zap.String("from", r.From))
+	s.log.Warn("refused a request to join, because its token is wrong", zap.String("from", r.From))
 	return t, status.Error(codes.PermissionDenied, "the cluster does not know this token: copy it again, or ask an administrator for a new one (`lockstep token create`)")
 }
 
@@ -159,7 +159,7 @@ func (s *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest)
 		return t.User, err
 	}
 	if !join.ValidName(r.Name) {
-		return "", status.Errorf(codes.InvalidArgument, "the name of a worker has up to %d letters, digits and . _ @ -: give another --id", join.MaxName)
+		return "", status.Errorf(codes.InvalidArgument, "the worker's name is not valid: choose an --id of at most %d characters, with only letters, digits and . _ @ -", join.MaxName)
 	}
 	select {
 	case s.naming <- struct{}{}:

@@ -65,14 +65,14 @@ func (c Settings) Certify() (secure.Config, error) {
 		// is valid.
 		c.Security = join.Files(join.NodeDir(c.DataDir), c.Security)
 		if err := c.issueOwn(); err != nil && !c.Security.Ends().After(time.Now()) {
-			return c.Security, fmt.Errorf("issue the certificate of %s: %w", c.ID, err)
+			return c.Security, fmt.Errorf("cannot issue a certificate for coordinator %s: %w", c.ID, err)
 		}
 	}
 	if !c.Security.Trusts(authority.Fingerprint()) {
-		return c.Security, fmt.Errorf("--authority %s is not the authority in %s: give the directory in which `lockstep certs` created that", c.Authority, c.Security.CA)
+		return c.Security, fmt.Errorf("--authority %s holds a different certificate authority than %s: give the directory in which `lockstep certs` created that file", c.Authority, c.Security.CA)
 	}
 	if token, err := join.ParseToken(c.Token); err == nil && !c.Security.Trusts(token.Authority) {
-		return c.Security, fmt.Errorf("--token: %v names another authority: create one with `lockstep token create --authority %s`", token, c.Authority)
+		return c.Security, fmt.Errorf("--token: %v was created for another certificate authority: create a new token with `lockstep token create --authority %s`", token, c.Authority)
 	}
 	return c.Security, nil
 }
@@ -85,7 +85,7 @@ func (c Settings) Validate() error {
 	case err != nil:
 		return fmt.Errorf("--token: %w", err)
 	case !token.Worker:
-		return fmt.Errorf("--token: %v is for a user; give one for workers", token)
+		return fmt.Errorf("--token: %v is for a user, but this flag needs a token for workers", token)
 	case c.Authority == "":
 		return errors.New("--token needs --authority, whose key signs the certificates of workers")
 	}
@@ -97,12 +97,12 @@ func (c Settings) Validate() error {
 func (s *Service) authority() (*secure.Authority, error) {
 	if s.conf.Authority == "" {
 		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s cannot sign certificates: start the cluster with `lockstep up --listen`, "+
-			"or every coordinator with --authority DIR, which has ca.pem and ca-key.pem", s.conf.ID)
+			"or every coordinator with --authority DIR, where DIR contains ca.pem and ca-key.pem", s.conf.ID)
 	}
 	authority, err := secure.OpenAuthority(s.conf.Authority)
 	if err != nil {
-		s.log.Error("cannot read the authority", zap.Error(err))
-		return nil, status.Errorf(codes.Internal, "coordinator %s cannot read its --authority; its log says why", s.conf.ID)
+		s.log.Error("cannot read the certificate authority in --authority", zap.Error(err))
+		return nil, status.Errorf(codes.Internal, "coordinator %s cannot read the certificate authority in its --authority directory; see its log for the cause", s.conf.ID)
 	}
 	return authority, nil
 }
@@ -136,7 +136,7 @@ func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credential
 	_, old := s.conf.Caller(ctx)
 	now := s.conf.Now()
 	if old == nil || !secure.Renews(old) || secure.CertifiedRole(old) == secure.Machine {
-		return nil, status.Error(codes.FailedPrecondition, "only certificates from `lockstep join` renew themselves: create a new one with `lockstep certs`")
+		return nil, status.Error(codes.FailedPrecondition, "this certificate cannot be renewed, because it does not come from `lockstep join`: create a new one with `lockstep certs`")
 	}
 	if why := s.conf.Group.NotMember(); why != "" {
 		return nil, status.Error(codes.Unavailable, why)

@@ -32,11 +32,11 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
 	}
 	if r.Name == "" || len(r.Name)+len(r.KeepSerial) > raftnode.MaxName {
-		return nil, status.Error(codes.InvalidArgument, "give the name that the certificate was issued to")
+		return nil, status.Error(codes.InvalidArgument, "the name of the certificate to revoke is missing or too long: give the name that it was issued to")
 	}
 	for id, address := range s.conf.Group.Members() {
 		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.conf.Now(), KeepSerial: r.KeepSerial}, id, address) {
-			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s: install a new one there and name it with --keep-cert, "+
+			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s, so revoking it would disconnect that coordinator: install a new certificate there and exempt it with --keep-cert, "+
 				"or run `lockstep cluster remove %s` first", id, r.Name, id)
 		}
 	}

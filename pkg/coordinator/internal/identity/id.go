@@ -71,7 +71,7 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			refusal := status.Newf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
+			refusal := status.Newf(codes.Unavailable, "the cluster has had no leader for %s: check that a quorum of the coordinators are running, with the same release", idTimeout)
 			// Ignore the error: detailed is then nil, and the plain status is returned.
 			detailed, _ := refusal.WithDetails(&pb.NotLeader{None: true})
 			return cmp.Or(detailed, refusal).Err()
@@ -97,8 +97,8 @@ func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) er
 	case len(secure.ClusterOf(cert)) < idLength && read(s, (*cluster.State).Empty):
 		return s.checkRevoked(cert)
 	}
-	return status.Errorf(codes.PermissionDenied, "%s has joined another cluster, which may have revoked that certificate: restore on the machine of the new coordinator, "+
-		"or with a certificate of `lockstep certs --role admin`", cert.Subject.CommonName)
+	return status.Errorf(codes.PermissionDenied, "the certificate of %s cannot restore a backup here, because it belongs to another cluster, which may have revoked it: run the restore on the machine of the new coordinator, "+
+		"or use a certificate from `lockstep certs --role admin`", cert.Subject.CommonName)
 }
 
 func (s *Service) checkRevoked(cert *x509.Certificate) error {
@@ -130,7 +130,7 @@ func (s *Service) Claimed(by string) {
 }
 
 func (s *Service) reinstalled(by string) error {
-	return fmt.Errorf("the cluster at %s has a coordinator at %s, whose data are not in %s: remove that one there with `lockstep cluster remove`, "+
-		"and start this one with --join %[1]s (a daemon: --join, --peers and an empty --data-dir). To start a new cluster instead, stop the coordinators of that one",
+	return fmt.Errorf("the cluster at %s already has a coordinator at this address, %s, but that coordinator's data are not in %s. Remove it from that cluster with `lockstep cluster remove`, "+
+		"and start this one with --join %[1]s (as a daemon, with --join, --peers and an empty --data-dir). To start a new cluster instead, stop the old cluster's coordinators",
 		by, s.conf.Advertise, s.conf.DataDir)
 }

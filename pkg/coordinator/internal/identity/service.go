@@ -95,7 +95,7 @@ type Service struct {
 func Open(conf Config) (*Service, error) {
 	text, err := conf.Saved.Get([]byte(idsKey))
 	if err != nil {
-		return nil, fmt.Errorf("read the id of the cluster from %s: %w", conf.DataDir, err)
+		return nil, fmt.Errorf("cannot read the id of the cluster from %s: %w", conf.DataDir, err)
 	}
 	s := &Service{conf: conf, log: conf.Log, saved: strings.Fields(string(text)), claimed: make(chan string, 1)}
 	s.admission = &admission{Service: s, naming: make(chan struct{}, 1)}

@@ -53,15 +53,15 @@ func (s *tokens) check(r *pb.CreateTokenRequest) error {
 	case !join.ValidID(r.Id) || err != nil || len(hash) != sha256.Size:
 		return status.Error(codes.InvalidArgument, "a token needs an id of 8 characters in lower-case base32, and the SHA-256 of its secret in hex")
 	case r.ValidSeconds < 1 || r.ValidSeconds > int64(maxTokenLifetime/time.Second):
-		return status.Error(codes.InvalidArgument, "a token must be valid for between a second and ten years")
+		return status.Error(codes.InvalidArgument, "a token's lifetime must be between one second and ten years")
 	case worker && r.User != "":
-		return status.Errorf(codes.InvalidArgument, "the role worker is not for users: give one of %s", strings.Join(secure.Roles(), ", "))
+		return status.Errorf(codes.InvalidArgument, "a token for a user cannot have the role worker: choose one of %s", strings.Join(secure.Roles(), ", "))
 	case worker:
 		return nil
 	case noRole != nil:
 		return status.Error(codes.InvalidArgument, noRole.Error())
 	case !join.ValidName(r.User):
-		return status.Errorf(codes.InvalidArgument, "a token of the role %s needs the name of its user: up to %d letters, digits and . _ @ -", r.Role, join.MaxName)
+		return status.Errorf(codes.InvalidArgument, "a token with the role %s needs a user name of at most %d characters, with only letters, digits and . _ @ -", r.Role, join.MaxName)
 	}
 	owner := s.machineNames()[strings.ToLower(r.User)]
 	if strings.EqualFold(r.User, PageUser) {
@@ -86,7 +86,7 @@ func (s *tokens) List(context.Context, *pb.ListTokensRequest) (*pb.ListTokensRes
 func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
 	t, ok := s.token(r.Id)
 	if !ok {
-		return nil, status.Error(codes.NotFound, "no token has this id: `lockstep token list` lists them")
+		return nil, status.Error(codes.NotFound, "no token has this id: `lockstep token list` shows the tokens")
 	}
 	t.Revoked = true
 	if err := s.putToken(t); err != nil {

@@ -128,7 +128,7 @@ func (c *Checker) Check(ctx context.Context, r *pb.SubmitRequest) (*intake.Check
 	case err == nil:
 		return op, c.Status(c.CanQueue(ctx, &op.Submit))
 	case errors.Is(cause, progress.ErrStalled):
-		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s reads the job's data: %v; check the disk or network that the data is on", c.ID, cause)
+		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s stalled while reading the job's data: %v; check the disk or network that the data is on", c.ID, cause)
 	case cause != nil:
 		return nil, c.Status(ctx.Err())
 	}
@@ -147,13 +147,13 @@ func (c *Checker) IdleWarning(op *cluster.Submit) []string {
 	if free <= op.Lanes {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, use %s "+
-		"and a global_batch of at least that, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
+	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, because each worker needs its own lane (slice of the batch); to use all of them, use %s "+
+		"and a global_batch of at least that number, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
 }
 
 // errSelfTest means that the coordinator's build failed its self-test. The job is not at fault, and the operator must
 // replace that build.
-var errSelfTest = errors.New("prepares no records for other machines")
+var errSelfTest = errors.New("refuses to prepare data for other machines, because its self-test failed")
 
 // MayPrepare returns errSelfTest if this build fails its self-test for encoding data. A coordinator that only listens
 // on loopback is exempt, because it serves no other machines.

@@ -37,7 +37,7 @@ func (c *Checker) Remake(ctx context.Context, r *pb.RemakeRequest) (*pb.RemakeRe
 
 	c.Log.Info("decoding lost shards again", zap.String("job", j.ID), zap.Int("shards", len(lost)))
 	if err := c.remake(ctx, j, lost); err != nil {
-		c.Log.Warn("cannot decode lost shards again", zap.String("job", j.ID), zap.Error(err))
+		c.Log.Warn("cannot rebuild the lost shards of a job's dataset", zap.String("job", j.ID), zap.Error(err))
 		return nil, c.Status(err)
 	}
 	return &pb.RemakeResponse{}, nil

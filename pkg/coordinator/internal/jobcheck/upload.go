@@ -15,7 +15,7 @@ import (
 // to the form that package client sends, in which the file list is stored as a blob and the list's id is the data root.
 func (c *Checker) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if r.DataRoot != "" {
-		return nil, errors.New("data_root and upload are both set; give data_root for files of the cluster, or upload for files that were sent")
+		return nil, errors.New("data_root and upload are both set; give data_root for files that are already on the cluster's machines, or upload for uploaded files")
 	}
 	upload, err := c.Files.Expand(ctx, r.Upload)
 	if err != nil {

@@ -115,7 +115,7 @@ func (m *Mux) Serve() error {
 		case m.isClosed():
 			return nil
 		case errors.Is(err, net.ErrClosed):
-			return fmt.Errorf("accept at %s: %w", m.listener.Addr(), err)
+			return fmt.Errorf("cannot accept connections at %s: %w", m.listener.Addr(), err)
 		// The error may be temporary, such as too many open files. Keep serving the open connections, and try again.
 		default:
 			m.log.Warn("could not accept a connection", zap.Error(err))
@@ -194,7 +194,7 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 		var peer string
 		peer, err = m.admit(conn)
 		if err != nil && peer != "" {
-			m.warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", peer), zap.Error(err))
+			m.warn("refused a connection from another coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", peer), zap.Error(err))
 		}
 	}
 	if err != nil {
@@ -215,7 +215,7 @@ func (m *Mux) handshake(raw net.Conn) (*tls.Conn, error) {
 		m.revoked.Watch(conn)
 		return conn, nil
 	case errors.Is(err, secure.ErrRevoked):
-		m.warn("refused a certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
+		m.warn("refused a connection with a revoked certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
 	case plain.Conn != nil && string(plain.RecordHeader[:]) == "GET /":
 		fmt.Fprintf(plain.Conn, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(needsTLS), needsTLS)
 	default:
@@ -239,8 +239,8 @@ If the coordinator has --page-token, use https:// and that token instead.
 const grpcMagic = "PR"
 
 var (
-	errNoCertificate = errors.New("without a certificate there is only the web UI")
-	errUser          = errors.New("users cannot be coordinators")
+	errNoCertificate = errors.New("the client has no certificate, so it may only use the web UI")
+	errUser          = errors.New("the client tried to connect as a coordinator, but its certificate is not a coordinator's")
 )
 
 // Certified reports whether the peer has presented a valid certificate of the cluster. It also returns true for a

@@ -166,5 +166,5 @@ func (b *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if address, ok := b.all()[string(id)]; ok {
 		return raft.ServerAddress(address + calleeMark + string(id)), nil
 	}
-	return "", fmt.Errorf("coordinator %s is not in the configuration", id)
+	return "", fmt.Errorf("coordinator %s is not a member of this cluster", id)
 }

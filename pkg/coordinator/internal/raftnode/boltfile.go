@@ -68,7 +68,7 @@ func checkFile(path string) (err error) {
 					return nil
 				}
 				if len(k) != 8 {
-					return damaged(fmt.Sprintf("a key of %d bytes", len(k)))
+					return damaged(fmt.Sprintf("a log entry has a key of %d bytes instead of 8", len(k)))
 				}
 				if err := decodeLog(binary.BigEndian.Uint64(k), v, new(raft.Log)); err != nil {
 					return damaged(err)

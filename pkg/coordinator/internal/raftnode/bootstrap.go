@@ -28,7 +28,7 @@ func (n *Node) bootstrap(s *logStore) error {
 		group.Servers = append(group.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(n.conf.Peers[id])})
 	}
 	if err := raft.BootstrapCluster(n.raftConfig(), s, s, n.snapshots, nil, group); err != nil {
-		return fmt.Errorf("create the group of coordinators: %w", err)
+		return fmt.Errorf("cannot bootstrap the group of coordinators: %w", err)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // committed. The timeout parameters limit how long Raft may take to accept a change.
 
 // ErrConflict means that another membership change happened first. The caller should report it to the user.
-var ErrConflict = errors.New("the coordinators have changed meanwhile")
+var ErrConflict = errors.New("another request has changed the list of coordinators in the meantime")
 
 // beginChange blocks until no other change of the members or their addresses is in progress. Call end when the change
 // is done. It uses a channel rather than a mutex, because a goroutine that waits for a mutex stops the fake clock of

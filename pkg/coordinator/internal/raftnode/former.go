@@ -31,8 +31,8 @@ const (
 )
 
 var (
-	errForgotten = errors.New("it has continued without the others, after --forget-others")
-	errRemoved   = errors.New("the caller was removed from the group")
+	errForgotten = errors.New("it was recovered with --forget-others, and has continued without the other coordinators")
+	errRemoved   = errors.New("the connecting coordinator was removed from the group")
 )
 
 // dismissal records that another node has reported that this node is no longer a member. The field by is the reporting
@@ -51,7 +51,7 @@ type LeftOut struct {
 }
 
 func (e *LeftOut) Error() string {
-	return fmt.Sprintf("the coordinator at %s has continued without %s, after --forget-others", e.By, e.ID)
+	return fmt.Sprintf("the coordinator at %s was recovered with --forget-others, and has continued without %s", e.By, e.ID)
 }
 
 // noteFormer records that this node is continuing without the other members of the group, so that it can turn them away
@@ -166,7 +166,7 @@ func (n *Node) checkDismissed() error {
 
 func (n *Node) dismissed(d dismissal) error {
 	if d.removed {
-		return fmt.Errorf("%s was removed from its group, says the coordinator at %s: %s", n.conf.ID, d.by, n.rejoin(d.by))
+		return fmt.Errorf("coordinator %s was removed from its group, according to the coordinator at %s: %s", n.conf.ID, d.by, n.rejoin(d.by))
 	}
 	return &LeftOut{n.conf.ID, d.by, n.rejoin(d.by)}
 }
@@ -174,5 +174,5 @@ func (n *Node) dismissed(d dismissal) error {
 // rejoin returns instructions for the operator on how to make a former member join the group at the given address
 // again.
 func (n *Node) rejoin(at string) string {
-	return fmt.Sprintf("to join again, move %s away, and start with --join %s (a daemon: --join, --peers and a new --id)", n.conf.DataDir, at)
+	return fmt.Sprintf("to join again, move %s away, and start with --join %s (as a daemon, with --join, --peers and a new --id)", n.conf.DataDir, at)
 }

@@ -56,11 +56,11 @@ func refusal(answer byte) error {
 		// A leader accepts only workers with its own protocol version, so electing a node with another protocol would
 		// disconnect all workers. A follower with an older log version would stop at the first entry that it cannot
 		// read.
-		return errors.New("its own protocol or log version differs: install the same build on all machines of the cluster")
+		return errors.New("the two coordinators have different protocol or log versions: install the same build on all machines of the cluster")
 	case raftCluster:
-		return errors.New("the two belong to different clusters: stop the one that was installed anew, and let it --join with an empty data directory")
+		return errors.New("the two coordinators belong to different clusters: stop the one that was reinstalled, and start it with --join and an empty data directory")
 	case raftCallee:
-		return errors.New("the coordinator that is called no longer has this address: start it at its new one")
+		return errors.New("the expected coordinator no longer has this address: start it at its new address")
 	case raftCopy:
 		return errors.New("a coordinator of that name still runs at another address: stop the one with the older copy of the data")
 	case raftForgotten:
@@ -68,7 +68,7 @@ func refusal(answer byte) error {
 	case raftRemoved:
 		return errRemoved
 	}
-	return errors.New("not among --peers or the members of the group: `lockstep nodes` lists them")
+	return errors.New("the connecting coordinator is not among --peers or the members of the group: `lockstep nodes` lists the members")
 }
 
 // Peers maps the ids of the group's nodes to their addresses.
@@ -300,7 +300,7 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 		return fmt.Errorf("no answer to the handshake: %w", err)
 	}
 	if err := refusal(answer[0]); err != nil {
-		return fmt.Errorf("it refuses %s: %w", name, err)
+		return fmt.Errorf("it refuses the connection from %s: %w", name, err)
 	}
 	return nil
 }

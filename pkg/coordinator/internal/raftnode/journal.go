@@ -85,7 +85,7 @@ func newJournal(path string, noSync bool) *journal {
 func (j *journal) load(text []byte) error {
 	rest, ok := bytes.CutPrefix(text, []byte(journalMagic))
 	if !ok {
-		return damaged("it is not a journal")
+		return damaged("it does not start with the header of a Raft journal")
 	}
 	for body := recordAt(rest); body != nil; body = recordAt(rest) {
 		rest = rest[recordHeader+len(body):]
@@ -159,7 +159,7 @@ func (j *journal) setLocked(bucket []byte, p pair) error {
 		}
 		j.entries[index], j.first, j.last = p.value, min(j.first, index), max(j.last, index)
 	default:
-		return fmt.Errorf("a key of %d bytes in the bucket %.20q", len(p.key), bucket)
+		return fmt.Errorf("the Raft journal cannot store a key of %d bytes in the bucket %.20q", len(p.key), bucket)
 	}
 	return nil
 }

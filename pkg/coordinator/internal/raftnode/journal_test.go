@@ -152,7 +152,7 @@ func TestFormerHolderCannotWrite(t *testing.T) {
 func TestBoltFileNeedsLocks(t *testing.T) {
 	dir := t.TempDir()
 	mustOpen(t, dir)
-	if _, err := openLeased(t, dir); err == nil || !strings.Contains(err.Error(), "move "+dir+" to a local disk and name it with --data-dir") {
+	if _, err := openLeased(t, dir); err == nil || !strings.Contains(err.Error(), "move "+dir+" to a local disk") {
 		t.Error(err)
 	}
 }

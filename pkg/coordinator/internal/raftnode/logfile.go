@@ -79,7 +79,7 @@ func lockDir(dir string) (lock io.Closer, err error) {
 			filelock.SetHolder(path, "a coordinator")
 			return lock, nil
 		case !errors.Is(err, filelock.ErrLocked):
-			return nil, fmt.Errorf("--data-dir %s: %w", dir, err)
+			return nil, fmt.Errorf("cannot lock --data-dir %s: %w", dir, err)
 		case time.Since(began) >= openTimeout:
 			return nil, inUse(dir, filelock.Holder(path, "its machine is not known"))
 		}
@@ -96,8 +96,8 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 	lease, _ := lock.(*filelock.Lease)
 	if lease != nil {
 		if _, err := os.Stat(path); err == nil && !isJournal(path) {
-			return nil, fmt.Errorf("%s needs file locks, because it was created with them, and its file system has none on this machine: "+
-				"enable them, or move %s to a local disk and name it with --data-dir (--dir of `lockstep up`)", path, dir)
+			return nil, fmt.Errorf("%s was created with file locks and needs them, but its file system does not support them on this machine: "+
+				"enable them, or move %s to a local disk and pass that as --data-dir (--dir of `lockstep up`)", path, dir)
 		}
 		open = openJournal
 	}
@@ -107,7 +107,7 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 		db, err = open(path, noSync)
 	}
 	if errors.Is(err, bbolterrors.ErrTimeout) {
-		return nil, inUse(dir, "it is of an earlier release")
+		return nil, inUse(dir, "it runs an earlier release of lockstep")
 	} else if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
@@ -155,7 +155,7 @@ func (n *Node) WatchLock(ctx context.Context) error {
 	}
 	select {
 	case <-n.store.lease.Lost():
-		return fmt.Errorf("--data-dir %s: %w; start this coordinator again if no other runs there", n.conf.DataDir, filelock.ErrLost)
+		return fmt.Errorf("--data-dir %s: %w; start this coordinator again if no other coordinator uses that directory", n.conf.DataDir, filelock.ErrLost)
 	case <-ctx.Done():
 		return nil
 	}

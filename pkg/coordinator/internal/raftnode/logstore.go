@@ -220,7 +220,7 @@ func (s *logStore) GetUint64(name []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("variable %q is %d bytes, not 8: the data directory is damaged", name, len(value))
+		return 0, fmt.Errorf("the data directory is damaged: the Raft variable %q is %d bytes, not 8", name, len(value))
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -26,9 +26,9 @@ func (n *Node) NotMember() string {
 	group := n.GetConfiguration().Configuration().Servers
 	switch {
 	case len(group) == 0:
-		return fmt.Sprintf("coordinator %s waits to join a group: run `lockstep cluster add %s=%s` there", self, self, address)
+		return fmt.Sprintf("coordinator %s is waiting to join a cluster: run `lockstep cluster add %s=%s` against that cluster", self, self, address)
 	case !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == self }):
-		return fmt.Sprintf("coordinator %s was removed from its group: call the others, and stop it", self)
+		return fmt.Sprintf("coordinator %s was removed from its group: connect to the other coordinators instead, and stop this one", self)
 	}
 	return ""
 }
@@ -38,7 +38,7 @@ func (n *Node) NotMember() string {
 func (n *Node) openGroup() error {
 	group := n.GetConfiguration()
 	if err := group.Error(); err != nil {
-		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
+		return fmt.Errorf("cannot read the list of coordinators from %s: %w", n.conf.DataDir, err)
 	}
 	var ids []string
 	for _, s := range group.Configuration().Servers {
@@ -50,14 +50,14 @@ func (n *Node) openGroup() error {
 		changed, err = n.members.open(n.Raft, n.store, changed)
 	}
 	if err != nil {
-		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
+		return fmt.Errorf("cannot read the list of coordinators from %s: %w", n.conf.DataDir, err)
 	}
 	given := slices.Sorted(maps.Keys(n.conf.Peers))
 	if len(ids) == 0 && n.conf.Join || slices.Equal(ids, given) || changed && slices.Contains(ids, n.conf.ID) {
 		return nil
 	}
 	if changed && len(ids) > 0 && n.members.Owner == n.conf.ID {
-		return fmt.Errorf("%s was removed from its group, which then had %s: %s", n.conf.ID, strings.Join(ids, ", "), n.rejoin(n.Members()[ids[0]]))
+		return fmt.Errorf("coordinator %s was removed from its group, whose remaining members were %s: %s", n.conf.ID, strings.Join(ids, ", "), n.rejoin(n.Members()[ids[0]]))
 	}
 	return fmt.Errorf("--data-dir %s belongs to the coordinators %s, but --peers and --id name %s: correct them, or use a new directory for a new cluster",
 		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))

@@ -115,7 +115,7 @@ func Open(conf Config) (n *Node, err error) {
 		return nil, err
 	}
 	if err := errors.Join(n.store.checkCommands(conf.CheckCommand), n.snapshots.repair(n.store)); err != nil {
-		return nil, errors.Join(fmt.Errorf("read %s: %w", conf.DataDir, err), n.store.close())
+		return nil, errors.Join(fmt.Errorf("cannot read the data directory %s: %w", conf.DataDir, err), n.store.close())
 	}
 	n.checkOrigin()
 	n.store.faults = conf.Faults
@@ -144,7 +144,7 @@ func (n *Node) Start(network Network) (err error) {
 	n.fsm = &replayFSM{FSM: n.conf.FSM}
 	n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport)
 	if err != nil {
-		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
+		return fmt.Errorf("cannot start Raft from the data directory %s: %w", n.conf.DataDir, err)
 	}
 	// The only voter may apply its existing log without waiting for an election.
 	if n.Alone() {

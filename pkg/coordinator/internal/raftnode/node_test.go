@@ -115,7 +115,7 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		theirs.Read(make([]byte, 1+1+MaxName))
 		theirs.Write([]byte{raftEdition})
 	}()
-	if err := (&streamLayer{id: "c1", advertise: "a:1", cluster: ours, logVersion: newestLog}).handshake(near, "c2"); err == nil || !strings.Contains(err.Error(), "its own protocol or log version differs") {
+	if err := (&streamLayer{id: "c1", advertise: "a:1", cluster: ours, logVersion: newestLog}).handshake(near, "c2"); err == nil || !strings.Contains(err.Error(), "protocol or log versions") {
 		t.Errorf("the caller reports %v", err)
 	}
 }

@@ -25,10 +25,10 @@ const recoveredKey = "forgotten"
 func ForgetOthers(conf Config, dialer secure.Dialer) (lastEntry time.Time, err error) {
 	file, err := os.Stat(filepath.Join(conf.DataDir, logFile))
 	if err != nil {
-		return lastEntry, fmt.Errorf("--data-dir %s has no data of a coordinator: %w", conf.DataDir, err)
+		return lastEntry, fmt.Errorf("--data-dir %s does not contain a coordinator's data: %w", conf.DataDir, err)
 	}
 	if ownedByOther(file) {
-		return lastEntry, fmt.Errorf("%s belongs to another user, who could not use the new files: run this as that user, for example with sudo -u lockstep", conf.DataDir)
+		return lastEntry, fmt.Errorf("%s belongs to another user, who could not use the new files: run this command as that user, for example with sudo -u lockstep", conf.DataDir)
 	}
 	n, err := Open(conf)
 	if err != nil {
@@ -99,7 +99,7 @@ func (n *Node) load() error {
 // unreachable.
 func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
-		return fmt.Errorf("%s is not in the group of these data: correct --id", id)
+		return fmt.Errorf("%s is not one of the coordinators that this data directory lists: correct --id", id)
 	}
 	for _, other := range group {
 		if string(other.ID) == id {
@@ -110,7 +110,7 @@ func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 		cancel()
 		if err == nil {
 			conn.Close()
-			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` if a quorum works", other.ID, other.Address)
+			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` instead if the cluster still has a quorum", other.ID, other.Address)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ type snapshotStore struct {
 func openSnapshots(dir string, log *zap.Logger) (*snapshotStore, error) {
 	s, err := raft.NewFileSnapshotStoreWithLogger(filepath.Clean(dir), snapshotsKept, raftLogger(log))
 	if err != nil {
-		return nil, fmt.Errorf("snapshots in %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot open the Raft snapshots in %s: %w", dir, err)
 	}
 	return &snapshotStore{SnapshotStore: s, dir: dir, log: log}, nil
 }

@@ -135,6 +135,6 @@ func (n *Node) adaptTimeout() {
 }
 
 func (n *Node) warnOfDisk(timeout time.Duration) {
-	n.log.Warn("the disk of --data-dir is slow, so a lost leader is replaced later; move the directory to a faster disk",
+	n.log.Warn("the disk of --data-dir is slow, so it takes longer to replace a failed leader; move the directory to a faster disk",
 		zap.Duration("write", n.store.latency.mean()), zap.Duration("election_timeout", timeout))
 }

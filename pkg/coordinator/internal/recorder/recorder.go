@@ -142,7 +142,7 @@ func (r *Recorder) prune() {
 		j, err := r.State.Job(id)
 		return err == nil && !j.Archived
 	}); err != nil {
-		r.Log.Warn("could not delete the measurements of old jobs", zap.Error(err))
+		r.Log.Warn("could not delete the metrics of old jobs", zap.Error(err))
 	}
 }
 
@@ -166,7 +166,7 @@ func (r *Recorder) follow(ctx context.Context, id string) {
 		err = errors.Join(err, r.describe(ctx, run), run.Close(r.events(id), ""))
 	}
 	if err != nil && ctx.Err() == nil {
-		r.Log.Warn("could not keep the measurements of a job", zap.String("job", id), zap.Error(err))
+		r.Log.Warn("could not save the metrics of a job", zap.String("job", id), zap.Error(err))
 		_ = ctxtime.Sleep(ctx, recordEvery*10)
 	}
 }

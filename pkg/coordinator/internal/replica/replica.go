@@ -22,7 +22,7 @@ import (
 
 // ErrNotLeading means that this node is not the leader, or lost the leadership during the call. The caller should retry
 // at the leader. A proposed command may have been committed despite this error.
-var ErrNotLeading = errors.New("this coordinator does not lead")
+var ErrNotLeading = errors.New("this coordinator is not the leader")
 
 // FSM wraps a cluster.State as a Raft state machine, and makes it safe for concurrent reads. The rules for changing the
 // state are all in internal/cluster.
@@ -225,7 +225,7 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	}
 	if err != nil {
 		_ = sink.Cancel() // Ignore Cancel's error, and report the original error.
-		return fmt.Errorf("snapshot: %w", err)
+		return fmt.Errorf("cannot write a snapshot of the cluster's state: %w", err)
 	}
 	return sink.Close()
 }

@@ -22,7 +22,7 @@ func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 		return
 	}
 
-	srv.Log.Warn("mismatch in a ring of several releases", zap.String("job", j.ID), zap.String("report", op.Error))
+	srv.Log.Warn("workers that run different releases computed different results", zap.String("job", j.ID), zap.String("report", op.Error))
 	op.Outvoted = false
 	op.Error = convert.Truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
 		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))

@@ -47,7 +47,7 @@ func (all *refusals) recent(now time.Time) refusals {
 }
 
 func (r refusedWorker) worker(drained bool) *pb.Worker {
-	why := fmt.Sprintf("it has protocol %d, the leader has %d", r.protocol, buildinfo.Protocol)
+	why := fmt.Sprintf("it has protocol %d, but the leader has %d", r.protocol, buildinfo.Protocol)
 	if r.protocol == buildinfo.Protocol {
 		why = "its release is older than " + buildinfo.Previous
 	}

@@ -20,7 +20,7 @@ import (
 // ends the session.
 func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 	if srv.ctx.Err() != nil {
-		return srv.NotLeader(codes.FailedPrecondition, "the leader changed")
+		return srv.NotLeader(codes.FailedPrecondition, "the cluster's leader changed, so the worker must reconnect")
 	}
 	key := jobKey(m)
 	if key == "" {

@@ -63,7 +63,7 @@ func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
 	}
 	session, err := srv.Enter(stream.Context(), hello)
 	if err != nil {
-		srv.Log.Warn("worker refused", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address), zap.Error(err))
+		srv.Log.Warn("refused a worker's connection", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address), zap.Error(err))
 		return err
 	}
 	entered <- session
@@ -80,15 +80,15 @@ func (srv *Server) awaitHello(hellos <-chan *pb.Hello, recvErr <-chan error) (*p
 	select {
 	case hello := <-hellos:
 		if hello.WorkerId == "" || hello.Address == "" || hello.Incarnation == "" {
-			return nil, status.Error(codes.InvalidArgument, "Hello needs worker_id, address and incarnation")
+			return nil, status.Error(codes.InvalidArgument, "the worker's Hello message must contain worker_id, address and incarnation")
 		}
 		return hello, nil
 	case err := <-recvErr:
 		return nil, err
 	case <-late.C:
-		return nil, status.Errorf(codes.DeadlineExceeded, "no Hello within %s", helloTimeout)
+		return nil, status.Errorf(codes.DeadlineExceeded, "the worker did not send its Hello message within %s", helloTimeout)
 	case <-srv.ctx.Done():
-		return nil, srv.NotLeader(codes.FailedPrecondition, "the leader changed")
+		return nil, srv.NotLeader(codes.FailedPrecondition, "the cluster's leader changed, so the worker must reconnect")
 	}
 }
 
@@ -119,7 +119,7 @@ func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, recv
 		case <-session.ctx.Done():
 			return status.Error(codes.Aborted, context.Cause(session.ctx).Error())
 		case <-srv.ctx.Done():
-			return srv.NotLeader(codes.FailedPrecondition, "the leader changed")
+			return srv.NotLeader(codes.FailedPrecondition, "the cluster's leader changed, so the worker must reconnect")
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.H
 		return err
 	}
 	if first.GetHello() == nil {
-		return status.Error(codes.InvalidArgument, "the first message must be Hello")
+		return status.Error(codes.InvalidArgument, "a worker's first message must be Hello")
 	}
 	hellos <- first.GetHello()
 	var s *session

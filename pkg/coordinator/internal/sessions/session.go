@@ -154,6 +154,6 @@ func (s *session) sendLocked(m *pb.ConnectResponse) {
 	select {
 	case s.out <- m:
 	default:
-		s.leaveLocked(time.Now(), errors.New("too slow: its queue of orders is full"))
+		s.leaveLocked(time.Now(), errors.New("the worker reads the leader's messages too slowly, so its queue is full"))
 	}
 }

@@ -163,9 +163,9 @@ func (t *Table) Expire(now time.Time) {
 	for id, s := range t.sessions {
 		switch {
 		case s.connected && !s.busy && now.Sub(s.seen) >= max(t.WorkerTTL, s.minTTL):
-			t.Log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
+			t.Log.Warn("worker is silent: its heartbeats have stopped, so it is considered lost", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
 			s.timedOut = true
-			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", max(t.WorkerTTL, s.minTTL)))
+			s.leaveLocked(s.seen, fmt.Errorf("the worker sent no heartbeat for %s", max(t.WorkerTTL, s.minTTL)))
 		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
 			delete(t.sessions, id)
 		}

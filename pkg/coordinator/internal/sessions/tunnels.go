@@ -26,13 +26,13 @@ func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn
 	caller := t.sessions[r.Caller]
 	if caller == nil || !caller.connected || caller.hello.Incarnation != r.Incarnation {
 		t.mu.Unlock()
-		return status.Errorf(codes.PermissionDenied, "worker %q has no session", r.Caller)
+		return status.Errorf(codes.PermissionDenied, "the leader cannot relay for worker %q, because that worker is not connected to it", r.Caller)
 	}
 	from := &pb.Member{WorkerId: r.Caller, Address: caller.hello.Address, Origin: caller.reach.origin()}
 	t.mu.Unlock()
 	defer caller.tunnels.Add(-1)
 	if caller.tunnels.Add(1) > maxRelays {
-		return status.Errorf(codes.ResourceExhausted, "worker %s has %d tunnels already", r.Caller, maxRelays)
+		return status.Errorf(codes.ResourceExhausted, "worker %s already has %d connections relayed by the leader, which is the limit", r.Caller, maxRelays)
 	}
 	conn, callee, err := t.callBack(ctx, r.Callee, &pb.Callback{Ticket: r.Ticket, Caller: from})
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn
 	}
 	defer conn.Close()
 	if !t.mayRelay(caller, callee) {
-		return status.Errorf(codes.FailedPrecondition, "the leader reaches both %s and %s on one network, so it does not relay between them", r.Caller, r.Callee)
+		return status.Errorf(codes.FailedPrecondition, "the leader reaches both %s and %s on one network, so it does not relay between them; they must be able to connect to each other directly", r.Caller, r.Callee)
 	}
 	return serve(conn)
 }
@@ -79,15 +79,15 @@ func (t *Table) callBack(ctx context.Context, worker string, c *pb.Callback) (ne
 	}
 	t.mu.Unlock()
 	if !listens {
-		return nil, nil, status.Errorf(codes.Unavailable, "worker %q has no session, or does not read it", worker)
+		return nil, nil, status.Errorf(codes.Unavailable, "worker %q is not connected to the leader, or is not reading its messages", worker)
 	}
 	select {
 	case conn := <-answer:
 		return conn, s, nil
 	case <-s.ctx.Done():
-		return nil, nil, status.Errorf(codes.Unavailable, "the session of worker %s has ended", worker)
+		return nil, nil, status.Errorf(codes.Unavailable, "worker %s has disconnected from the leader", worker)
 	case <-time.After(tunnel.AnswerTimeout):
-		return nil, nil, status.Errorf(codes.Unavailable, "worker %s did not call back within %s", worker, tunnel.AnswerTimeout)
+		return nil, nil, status.Errorf(codes.Unavailable, "worker %s did not open the requested tunnel within %s", worker, tunnel.AnswerTimeout)
 	case <-ctx.Done():
 		return nil, nil, status.FromContextError(ctx.Err()).Err()
 	}

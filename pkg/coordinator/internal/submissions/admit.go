@@ -116,7 +116,7 @@ func (m *Manager) submitDetached(ctx context.Context, r *pb.SubmitRequest, u *cl
 		return m.queue(ctx, r, "", nil)
 	case p == nil:
 		// Unavailable makes the client retry, and the retry sees the submission's new state.
-		return nil, status.Errorf(codes.Unavailable, "%s has changed meanwhile", id)
+		return nil, status.Errorf(codes.Unavailable, "job %s changed while it was being submitted; try again", id)
 	}
 
 	select {

@@ -55,7 +55,7 @@ func (s *pendingServer) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb
 func VisibleError(ctx context.Context, u *cluster.Submission) string {
 	// The error message may quote training records.
 	if u.Phase == cluster.Failed && !auth.UserOf(ctx).SeesRecordsOf(u.Owner) {
-		return "refused; its owner and administrators see why"
+		return "the job was refused; only its owner and administrators can see why"
 	}
 	return u.Error
 }
@@ -68,7 +68,7 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 		return nil, err
 	}
 	if r.Job == nil {
-		return nil, status.Error(codes.InvalidArgument, "an announcement needs a job")
+		return nil, status.Error(codes.InvalidArgument, "the request that announces an upload must contain a job")
 	}
 	defer func() { m.noteRefusal(ctx, r.Job, err) }()
 	if r.Job.RequestId == "" {
@@ -186,7 +186,7 @@ func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluste
 		case to == cluster.Cancelled && u.Phase == cluster.Failed:
 			return nil, status.Errorf(codes.FailedPrecondition, "job %s has already failed", id)
 		case to == "" && !u.Phase.Ended():
-			return nil, status.Errorf(codes.FailedPrecondition, "%s is %s; cancel it first", id, u.Phase)
+			return nil, status.Errorf(codes.FailedPrecondition, "cannot delete %s while it is %s; cancel it first", id, u.Phase)
 		}
 
 		ended, err := m.endSubmission(u, to, auth.CancelledBy(ctx))

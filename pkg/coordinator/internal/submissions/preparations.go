@@ -136,7 +136,7 @@ func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (
 		}
 
 		if waited == 0 {
-			m.Log.Warn("cannot prepare a job for now", zap.String("job", u.ID), zap.String("reason", firstLineOf(err)))
+			m.Log.Warn("cannot prepare a job yet; will try again", zap.String("job", u.ID), zap.String("reason", firstLineOf(err)))
 		}
 		progress.Report(ctx, "waiting to try again: "+firstLineOf(err), 0, 0)
 		if ctxtime.Sleep(ctx, pause) != nil {
@@ -190,7 +190,7 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 	// The preparation was canceled because the submission was withdrawn. A retried Submit RPC may have just begun to
 	// wait for this preparation. The code Unavailable makes its client start over.
 	case p.err != nil && ctx.Err() != nil:
-		p.err = status.Error(codes.Unavailable, "the submission was withdrawn")
+		p.err = status.Error(codes.Unavailable, "the submission was withdrawn before the job was queued")
 	case now == nil: // The job was queued, which removed its submission.
 	case p.err != nil && !hasClient:
 		m.Invalid.Add(1)

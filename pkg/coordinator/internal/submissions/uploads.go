@@ -89,7 +89,7 @@ func (s *Service) AdmitOnFollower(ctx context.Context, req any, info *grpc.Unary
 // Describe inspects the calling user's uploaded files, and returns the dataset splits that it finds in them.
 func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
 	if r.Upload.GetRoot() != "" {
-		return nil, jobcheck.Refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
+		return nil, jobcheck.Refusal(errors.New("upload.root must be empty: give each file's path as it should appear in the job file"))
 	}
 	id, err := s.Files.PutList(ctx, "/", r.Upload)
 	if err == nil {

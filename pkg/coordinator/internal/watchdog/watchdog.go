@@ -78,7 +78,7 @@ func (w *Watchdog) Check(now time.Time, change <-chan struct{}) error {
 	if !w.stalled {
 		return nil
 	}
-	return fmt.Errorf("%w (for %s): restart that coordinator; its log has the stack traces", ErrStalled, idle.Round(time.Second))
+	return fmt.Errorf("%w (for %s): restart that coordinator; its log contains stack traces for a bug report", ErrStalled, idle.Round(time.Second))
 }
 
 // Loop records the progress of one monitored loop. The zero value represents a loop that is not running.

@@ -83,7 +83,7 @@ func (b Backend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRes
 		case r.Upload != nil:
 			return nil, &web.MissingFiles{Message: withoutStatus(err).Error(), Paths: missing.Paths}
 		case blobstore.IsID(r.DataRoot):
-			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " + ChooseData)
+			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user uploaded them: " + ChooseData)
 		default:
 			return nil, fmt.Errorf("%w\n%s", withoutStatus(err), ChooseData)
 		}

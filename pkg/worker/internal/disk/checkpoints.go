@@ -29,7 +29,7 @@ func (d *outputs) Newest(job string, decode checkpoint.Decoder) (*checkpoint.Sta
 
 func (d *outputs) warn(job string, skipped []checkpoint.Skipped) {
 	for _, s := range skipped {
-		d.conf.Log.Warn("checkpoint skipped", zap.String("job", job), zap.String("path", s.Path), zap.Error(s.Reason))
+		d.conf.Log.Warn("skipped a checkpoint that cannot be used", zap.String("job", job), zap.String("path", s.Path), zap.Error(s.Reason))
 	}
 }
 

@@ -93,7 +93,7 @@ func Open(c Config) (_ *Disk, err error) {
 	d.Journal = offload.NewJournal(datacache.Dir(d.path("cache")), d.budget)
 	for _, dir := range []string{d.checkpoints(), d.path("models"), d.path("cache")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
+			return nil, fmt.Errorf("cannot use --data-dir %s: %w", c.DataDir, err)
 		}
 	}
 	if d.lock, err = lockDir(d.conf.DataDir, c.ID); err != nil {
@@ -107,7 +107,7 @@ func Open(c Config) (_ *Disk, err error) {
 	d.removeLeftovers()
 	d.Memos = openMemos(d.path("memos"), c.Log, d.TrimSoon)
 	if err := d.findJobs(); err != nil {
-		return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
+		return nil, fmt.Errorf("cannot use --data-dir %s: %w", c.DataDir, err)
 	}
 	return d, d.openStores()
 }
@@ -212,7 +212,7 @@ func lockDir(root, id string) (io.Closer, error) {
 	case errors.Is(err, filelock.ErrLocked):
 		return nil, fmt.Errorf("--data-dir %s is in use by %s: stop that worker, or give this one its own directory", root, filelock.Holder(path, "another worker"))
 	case err != nil:
-		return nil, fmt.Errorf("--data-dir %s: %w", root, err)
+		return nil, fmt.Errorf("cannot use --data-dir %s: %w", root, err)
 	}
 	filelock.SetHolder(path, "worker "+id)
 	return lock, nil

@@ -87,7 +87,7 @@ func TestDamagedCheckpointAtStart(t *testing.T) {
 	if len(held) != 1 || held[0].JobId != "toy-1" || held[0].Cursor.Step != 1 {
 		t.Errorf("held %v, want toy-1 at step 1", held)
 	}
-	if logged.FilterMessage("checkpoint skipped").Len() != 1 {
+	if logged.FilterMessageSnippet("skipped a checkpoint").Len() != 1 {
 		t.Errorf("logged %v, want that one checkpoint was skipped", logged.All())
 	}
 }

@@ -38,7 +38,7 @@ func (f *Feed) leader() (pb.FeedClient, error) {
 			return pb.NewFeedClient(found[0].Conn), nil
 		}
 	}
-	return nil, errors.New("no coordinator has a valid address")
+	return nil, errors.New("this worker knows no valid address of a coordinator; check --coordinators")
 }
 
 // Uploading reports whether a checkpoint of the job is queued for upload to the coordinators or is being uploaded.

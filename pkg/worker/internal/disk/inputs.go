@@ -100,7 +100,7 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 	var explained sync.Once
 	remake := func(ctx context.Context, name string) error {
 		explained.Do(func() {
-			d.conf.Outbox.Note(session.Note(a.JobId, "waits for a coordinator to decode images again, because no worker could send their shards"))
+			d.conf.Outbox.Note(session.Note(a.JobId, "this worker waits for a coordinator to decode images again, because no worker could send their shards"))
 		})
 		return d.coordinators.remake(ctx, a.JobId, name)
 	}
@@ -113,7 +113,7 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 		Remake: remake,
 		Local:  []datacache.Dir{datacache.Dir(d.conf.DataCache), datacache.Dir(d.path("cache"))},
 		Warn: func(advice string) {
-			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
+			d.conf.Log.Warn("the shard cache is too small for the data that the next steps read, so a later step may fail; "+advice, zap.String("job", a.JobId))
 		},
 	}), m, d.shards.Limit()}
 }

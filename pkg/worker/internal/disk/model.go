@@ -173,7 +173,7 @@ func (d *Disk) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path str
 		return path, release, nil
 	}
 	if d.bucket == nil {
-		return "", release, status.Error(codes.NotFound, "this worker has no --copy-checkpoints")
+		return "", release, status.Error(codes.NotFound, "this worker cannot read the model's copy in S3, because it was started without --copy-checkpoints")
 	}
 	dir := filepath.Join(d.path("copied"), rand.Text())
 	path, err = d.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir)

@@ -201,9 +201,9 @@ func (r *Replicator) report(job string, u Upload, err error) {
 	case err == nil:
 		r.warning.Withdraw(job)
 	case u.Keep == 0:
-		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
+		log.Warn("could not delete the copies of a deleted job; check that the S3 credentials for --copy-checkpoints allow deleting")
 	default:
-		log.Warn("could not copy a file")
+		log.Warn("could not upload a checkpoint or model")
 		r.warning.Raise(job, fmt.Sprintf("could not copy the job's state to %s; the upload is retried: %v", r.destination, err))
 	}
 }
@@ -228,7 +228,7 @@ func (r *Replicator) drain() {
 	}
 	r.change(func() {
 		if r.busy != "" || len(r.left) > 0 {
-			r.log.Error("stopping before everything was handed over; keep --data-dir and start this worker again, or steps will be repeated", zap.String("to", r.destination))
+			r.log.Error("stopping before all checkpoints and models were uploaded; keep --data-dir and start this worker again, or some training steps will be repeated", zap.String("to", r.destination))
 		}
 	})
 }

@@ -56,7 +56,7 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 	// Warn if a model file is missing. A missing checkpoint is harmless because a newer one will follow, but there is
 	// only one model.
 	if u.modelOf != "" && errors.Is(err, os.ErrNotExist) {
-		text := fmt.Sprintf("warning: the model has no copy in %s, because the worker's file was deleted or could not be written; `lockstep download` gives it", b.address)
+		text := fmt.Sprintf("warning: the model has no copy in %s, because the worker's file was deleted or could not be written; you can still get the model with `lockstep download`", b.address)
 		b.log.Warn(text, zap.String("job", u.modelOf))
 		b.outbox.Note(session.Note(u.modelOf, text))
 	}
@@ -79,7 +79,7 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 // done, unless S3 has no checkpoint of the job.
 func (b *bucket) fetch(ctx context.Context, job, dir string) (path string, err error) {
 	if b == nil {
-		return "", errors.New("this worker has no --copy-checkpoints, from which the job must continue")
+		return "", errors.New("the job must continue from a checkpoint in S3, but this worker was started without --copy-checkpoints")
 	}
 	for pause, reported := retryMin, false; ; pause = min(2*pause, retryMax) {
 		path, err = b.to.Newest(ctx, job, dir)

@@ -90,7 +90,7 @@ func (s *Saver) write(at fmt.Stringer, state *checkpoint.State, written func()) 
 	s.failed.Store(err != nil)
 	if err != nil {
 		s.log.Error("could not save a checkpoint", zap.Stringer("at", at), zap.Error(err))
-		s.warning.Raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check that disk. The job goes on; on a cluster, its state goes to the coordinators if there is memory for a copy", at, err))
+		s.warning.Raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check that disk. Training continues. On a cluster, the worker sends the state to the coordinators instead, if it has enough memory for a copy", at, err))
 		return
 	}
 	s.warning.Withdraw(s.job)
