@@ -208,7 +208,7 @@ def test_warnings(client: lockstep.Client) -> None:
         (job_for(houses(20).drop(columns="price")), "price"),
         (job_for(houses(0)), "train"),
         (job_for({1, 2}), "data.train: a job cannot hold a set"),
-        ({"name": "x", "data": houses(20)}, "a DataFrame can be data.train"),
+        ({"name": "x", "data": houses(20)}, "DataFrame is allowed only as data.train"),
     ],
 )
 def test_invalid_jobs(client: lockstep.Client, job: dict[str, Any], message: str) -> None:
@@ -223,7 +223,7 @@ def test_roles_and_certificates(cluster: Cluster, monkeypatch: pytest.MonkeyPatc
         plain.jobs()
     with pytest.raises(ValueError, match="needs tls_ca, tls_cert and tls_key"):
         lockstep.Client(tls_ca="ca.pem")
-    with pytest.raises(ValueError, match="a certificate and its key"):
+    with pytest.raises(ValueError, match="certificate and its key"):
         lockstep.Client(**{**cluster.certificates("anna"), "tls_key": cluster.certificates("vera")["tls_key"]})
     monkeypatch.setenv("LOCKSTEP_COORDINATORS", ",".join(cluster.addresses.values()))
     for option, file in cluster.certificates("vera").items():

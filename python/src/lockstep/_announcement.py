@@ -70,4 +70,4 @@ def withdraw(connection: Connection, request: jobs_pb2.SubmitRequest, *, only_up
             side.call("Pending/Withdraw", message, jobs_pb2.WithdrawResponse, Deadline(_TIMEOUT))
         except (DeadlineExceeded, Unreachable):
             if not only_upload:
-                say("lockstep: could not withdraw the job; if `lockstep jobs` lists it later, `lockstep cancel` ends it")
+                say("lockstep: could not withdraw the job; if `lockstep jobs` lists it later, end it with `lockstep cancel`")

@@ -52,7 +52,7 @@ class Deadline:
         """Return the seconds that are left, or raise DeadlineExceeded."""
         left = self._at - time.monotonic()
         if left <= 0:
-            raise DeadlineExceeded(f"the timeout of {self._timeout:g} s has passed") from None
+            raise DeadlineExceeded(f"the call did not finish within its timeout of {self._timeout:g} s") from None
         return None if left == math.inf else left
 
 
@@ -93,7 +93,7 @@ def credentials(ca: StrPath | None, cert: StrPath | None, key: StrPath | None) -
     try:  # gRPC would only fail to connect
         ssl.create_default_context(cafile=ca).load_cert_chain(cert, key)
     except ssl.SSLError as error:
-        raise ValueError(f"{ca}, {cert} and {key} are not a CA certificate, a certificate and its key: {error}") from None
+        raise ValueError(f"{ca}, {cert} and {key} must be a CA certificate, a client certificate and its key, but they cannot be loaded: {error}") from None
     return grpc.ssl_channel_credentials(*pem)
 
 

@@ -33,7 +33,7 @@ def stored_durations(frame: Any, metadata: Mapping[str, str], overrides: Mapping
             frame = frame.with_columns(column.to_physical())
         warn(
             f"column {name!r}: its durations are read in {column.dt.unit if pandas else column.dtype.time_unit}, as release 0.3 did; "
-            "that must be the unit of the training data. A model that is trained anew converts them to seconds"
+            "that must be the unit of the training data. If you train the model again, it converts durations to seconds itself"
         )
     return frame
 

@@ -47,11 +47,11 @@ def _named(name: str, root: Path) -> Iterator[tuple[str, Path]]:
         yield from _hub_model(name)
         return
     if "://" in name:
-        raise InvalidJob(f"{name}: this client reads no URLs; download the file, or use `lockstep submit`")
+        raise InvalidJob(f"{name}: the Python client cannot read data from a URL; download the file, or use `lockstep submit`")
     name = name.replace("\\", "/")
     matches = [name] if (root / name).exists() else sorted(glob.glob(name, root_dir=root, recursive=True))
     if not matches:
-        raise InvalidJob(f"the job names {name}, but there is no {root / name}; for files on the cluster, give upload=False")
+        raise InvalidJob(f"the job names {name}, but there is no {root / name}; if the files are on the cluster's machines, pass upload=False")
     for match in matches:
         yield from _below(match, root / match)
 
@@ -77,7 +77,7 @@ def _hub_model(name: str) -> Iterator[tuple[str, Path]]:
     try:
         from huggingface_hub import snapshot_download
     except ImportError:
-        raise InvalidJob(f"{name} must be downloaded on this machine: `pip install huggingface_hub`") from None
+        raise InvalidJob(f"{name} must be downloaded on this machine, which needs the package huggingface_hub: run `pip install huggingface_hub`") from None
     repo, _, revision = name.removeprefix("hf://").partition("@")
     try:
         folder = Path(snapshot_download(repo, revision=revision or None, allow_patterns=_HUB_FILES))
@@ -104,6 +104,6 @@ def _check_complete(repo: str, folder: Path) -> None:
     try:
         hf_hub_download(repo, "modules.json", revision=commit)
     except errors.LocalEntryNotFoundError:
-        raise OSError(f"the cache lacks modules.json, which the model may have; connect to the hub, or name the folder {folder}") from None
+        raise OSError(f"the cache lacks modules.json, which the model may have; connect to the hub, or give the folder {folder} as the model") from None
     except errors.EntryNotFoundError:
         pass

@@ -100,7 +100,7 @@ def _write_pandas(frame: Any, path: Path) -> list[str]:
     if frame.columns.nlevels > 1 or not frame.columns.is_unique:
         raise InvalidJob("each column of a DataFrame needs one name of its own; flatten or rename the columns")
     if frame.columns.dtype.kind in "iuf":  # the header would pass for a row
-        raise InvalidJob("the columns of a DataFrame need names, not numbers; `frame.add_prefix('c')` gives them some")
+        raise InvalidJob("the columns of a DataFrame need names, not numbers; `frame.add_prefix('c')` turns the numbers into names")
     named = [name for name in frame.index.names if name is not None and name not in frame.columns]
     if named:
         frame = frame.reset_index(named)
@@ -163,7 +163,7 @@ def _is_category(values: list[object]) -> bool:
 
 
 def _unsupported(name: object, dtype: object) -> InvalidJob:
-    return InvalidJob(f"the column {name!r} of a DataFrame holds {dtype}, which a table cannot; convert it to numbers or text, or drop it")
+    return InvalidJob(f"the column {name!r} of a DataFrame holds {dtype}, which lockstep does not support; convert it to numbers or text, or drop it")
 
 
 def _is_nested(value: object) -> bool:

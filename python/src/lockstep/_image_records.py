@@ -77,7 +77,7 @@ def _empty_frame() -> Any:
     for library in ("pandas", "polars"):
         if importlib.util.find_spec(library):
             return importlib.import_module(library).DataFrame()
-    raise ImportError("predictions are a DataFrame; install pandas or polars")
+    raise ImportError("predictions are returned as a DataFrame, which needs pandas or polars; install one of them")
 
 
 def _is_pil(value: object) -> bool:
@@ -90,7 +90,7 @@ def _listed(records: Any) -> list[Any]:
     if _is_pil(records) or len(shape) == 2 or (len(shape) == 3 and shape[2] in _PNG_COLORS):
         return [records]
     if len(shape) == 3 and shape[0] == 3:
-        raise ValueError(f"records: the shape {tuple(shape)} is ambiguous; give one image as (height, width, channels), or three gray ones as a list")
+        raise ValueError(f"records: the shape {tuple(shape)} is ambiguous; give one image as (height, width, channels), or three grayscale images as a list")
     if not isinstance(records, Iterable) or isinstance(records, bytes):
         raise TypeError(f"records: expected paths, PIL images or arrays, got {type(records).__name__}")
     return list(records)

@@ -78,7 +78,7 @@ class Model:
         """Complete a pickle that may hold only a path, as those of release 0.5 do."""
         vars(self).update(results)
         if self._snapshot and self.weights_sha256 and self._snapshot.sha256() != self.weights_sha256:
-            raise Error(f"the pickle holds only the path {self._path}, which now has another model; restore the file with the hash {self.weights_sha256}")
+            raise Error(f"the pickled model holds only the path {self._path}, and that file now contains another model; restore the file with the hash {self.weights_sha256}")
 
     @overload
     def predict[F: DataFrame](self, records: F, **options: Any) -> F: ...

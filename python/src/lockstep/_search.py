@@ -60,7 +60,7 @@ class Search:
         """Return the job of the best trial so far: once the search has ended, that of the winner."""
         best = self.status().best
         if best is None:
-            raise FailedPrecondition(f"no trial of {self.id} has delivered a model; wait() waits for the end of the search")
+            raise FailedPrecondition(f"no trial of {self.id} has produced a model; call wait() to wait for the end of the search")
         job = Job(self._connection, best["job"])
         job.status()  # learns its reference
         return job
@@ -91,7 +91,7 @@ class Search:
                 shown.n, shown.total = status.done, status.done if status.state == "succeeded" else status.planned
                 set_status(shown, status.reason or (f"best {status.metric} {status.best[status.metric]:.4g}" if status.best else ""), refresh=True)
         if status.state == "cancelled":
-            raise JobCancelled(f"{self.id} was cancelled; best() gives its best complete trial")
+            raise JobCancelled(f"{self.id} was cancelled; best() returns its best completed trial")
         if status.state != "succeeded":
             raise JobFailed(f"{self.id} failed: {status.reason}")
         return status

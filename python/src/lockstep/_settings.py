@@ -58,7 +58,7 @@ def _coordinators_in(file: Path) -> list[str]:
     try:
         if addresses := list(json.loads(file.read_bytes())["coordinators"]):
             return addresses
-        raise ValueError("it names no coordinators")
+        raise ValueError("it lists no coordinators")
     except FileNotFoundError:
         return []
     except (OSError, ValueError, KeyError, TypeError) as error:

@@ -53,7 +53,7 @@ class Encoder:
         if is_frame(value):
             split = path.removeprefix("data.").removesuffix(".path")
             if split not in _SPLITS or not path.startswith("data."):
-                raise InvalidJob(f"{path}: a DataFrame can be data.train, data.validation or data.test")
+                raise InvalidJob(f"{path}: a DataFrame is allowed only as data.train, data.validation or data.test")
             self.frames[f"{split}.csv"] = value
             return f"{split}.csv"
         if hasattr(value, "tolist"):  # of NumPy or pandas

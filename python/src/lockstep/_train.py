@@ -106,7 +106,7 @@ def check_machines(cluster: Client | str | None, overrides: Mapping[str, Any], f
         return
     for name in ("adjust", "network", "network_latency"):
         if flags.get(name):
-            raise InvalidJob(f'{name}= is for a plan, which needs machines=; add machines=8, or machines="all" with cluster=')
+            raise InvalidJob(f'{name}= applies only when the job is planned for several machines, which needs machines=; add machines=8, or machines="all" with cluster=')
 
 
 def train_with(
@@ -182,7 +182,7 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
     encoder, categorical, images = Encoder(), [], []
     if is_frame(data):
         if flags.get("data_root") is not None:
-            raise TypeError("data_root: with a DataFrame, relative paths start at the working directory; make them absolute instead")
+            raise TypeError("data_root: cannot be used with a DataFrame, because relative paths then start at the working directory; use absolute paths instead")
         # The job names its files relative to scratch, so it is the same job in the next call, which finds its checkpoint.
         overrides, flags = _absolute(overrides), {**_absolute(flags), "data_root": scratch}
         images = _image_columns(data := collected(data), overrides, flags)
@@ -191,7 +191,7 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
     if is_frame(flags.get("test")):
         encoder.frames["test.csv"], flags = flags["test"], {**flags, "test": "test.csv"}
     if encoder.frames and flags.get("data_root") != scratch:
-        raise TypeError("the test and validation data can be DataFrames only if data is one")
+        raise TypeError("the test and validation data can be DataFrames only if data is a DataFrame too")
     for name, frame in encoder.frames.items():
         frame = collected(frame)
         write_table(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)

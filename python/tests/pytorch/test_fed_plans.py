@@ -17,7 +17,7 @@ from torch.utils import data as D
 
 import lockstep
 
-pytestmark = pytest.mark.filterwarnings("ignore:scale. plans for", "ignore:scale keeps your optimizer")
+pytestmark = pytest.mark.filterwarnings("ignore:scale. the plan uses", "ignore:the scaling plan keeps your optimizer")
 
 
 def test_joined_steps_end_with_their_epoch_also_after_a_restart() -> None:
@@ -119,7 +119,7 @@ def test_a_plan_joins_batches_until_another_job_follows(capsys: pytest.CaptureFi
         got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
     per_epoch = seen[0][1]
     assert seen == [(1, per_epoch), (2, 2 * per_epoch), (3, 375)]
-    assert any(f"adjust ends with the first job, whose {2 * per_epoch} steps count as the script's first 250" in str(w.message) for w in said)
+    assert any(f"its {2 * per_epoch} steps count as the script's first 250" in str(w.message) for w in said)
     assert f"continues the training after step {2 * per_epoch}\n" in capsys.readouterr().err
 
     def expected(sizes: list[int]) -> Tensor:
@@ -148,7 +148,7 @@ def test_a_plan_speaks_to_a_script() -> None:
         _, model = fit(D.DataLoader(Growing(), 8), wide, loss=lambda scores, y: F.cross_entropy(scores[:, 0], y), epochs=2000, **options, **LOCAL)
     texts = [str(w.message) for w in said]
     assert any(text.endswith("add `adjust=True` to the call") for text in texts), texts
-    assert not re.search("scale keeps your|--attached|--machines", "".join([*texts, model.notes]))
+    assert not re.search("the scaling plan keeps your|--attached|--machines", "".join([*texts, model.notes]))
 
 
 def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
@@ -161,7 +161,7 @@ def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster
             recwarn.clear()
             with pytest.raises(KeyboardInterrupt):
                 fit(D.DataLoader(Noisy(), 4), lambda: nn.Sequential(nn.Linear(3, 2)), **options, **more)
-        return any("written ahead, to continue" in str(w.message) for w in recwarn)
+        return any("written ahead to disk" in str(w.message) for w in recwarn)
 
     assert not writes_ahead(draws=2)
     assert writes_ahead(overrides={"version": "0.8"})

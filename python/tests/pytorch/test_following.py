@@ -183,7 +183,7 @@ def test_what_only_serves_an_evaluation_keeps_the_hash() -> None:
         script.on_epoch = lambda _: evaluates and (script.module.eval(), script.body.eval(), loaders.update(present=[(X, 1 - Y)]))
         return script.fit().weights_sha256
 
-    with pytest.warns(UserWarning, match="another variable still has the data"), pytest.warns(UserWarning, match="the part trains as before"):
+    with pytest.warns(UserWarning, match="another variable still refers to the data"), pytest.warns(UserWarning, match="submodule trains as before"):
         assert train(True) == train(False)
 
 
@@ -211,7 +211,7 @@ def test_a_trial_that_needs_a_file_or_a_random_flag_is_named() -> None:
 
     script, state, flags, generator = Script(RECIPES["validation"]), {"calls": 0}, SimpleNamespace(double=False), random.Random(0)
     plain, options = script.step, {"optimizer": script.optimizer, "epochs": 9}
-    with pytest.warns(UserWarning, match="could not try whether the loss follows a counter.*without files"):
+    with pytest.warns(UserWarning, match="could not check whether the loss depends on a counter.*without files"):
         lockstep.torch.save("job", script.module, script.loader, step=step, **options)
     with pytest.raises(lockstep.InvalidJob, match="draws from random"):
         lockstep.torch.save("other", script.module, script.loader, step=rarely, **options)
@@ -320,7 +320,7 @@ def test_a_step_that_differs_without_its_file_is_not_refused() -> None:
 
     script, losses = Script(RECIPES["validation"]), list[float]()
     Path("factor").write_text("2")
-    with pytest.warns(UserWarning, match="could not try .*another loss in a process without files"):
+    with pytest.warns(UserWarning, match="could not check .*another loss in a process without files"):
         lockstep.torch.save("job", script.module, script.loader, step=step, optimizer=script.optimizer, epochs=2)
 
 

@@ -16,7 +16,7 @@ from torch import Tensor
 
 from lockstep.torch._compare import _isolation
 
-pytestmark = pytest.mark.filterwarnings("ignore:each call changes", "error:fit could not try")
+pytestmark = pytest.mark.filterwarnings("ignore:each call changes", "error:fit could not check")
 
 
 class Counting(Script):
@@ -67,7 +67,7 @@ def test_a_failing_fork_gives_a_warning(monkeypatch: pytest.MonkeyPatch) -> None
         raise OSError(errno.ENOMEM, "Cannot allocate memory")
 
     monkeypatch.setattr(os, "fork", fork)
-    with pytest.warns(UserWarning, match="could not try.*cannot start a process.*Cannot allocate memory"):
+    with pytest.warns(UserWarning, match="could not check.*cannot start a process.*Cannot allocate memory"):
         assert Counting(1.0).fit().metrics["train_loss"] < 1
 
 
@@ -87,7 +87,7 @@ def test_a_trial_that_always_crashes_is_refused(monkeypatch: pytest.MonkeyPatch)
 
 def test_a_system_on_which_every_fork_crashes_gives_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
     crash_forks(monkeypatch, range(1000))
-    with pytest.warns(UserWarning, match="could not try.*has crashed"):
+    with pytest.warns(UserWarning, match="could not check.*has crashed"):
         Counting(1.0).save()
 
 

@@ -121,7 +121,7 @@ def test_an_interrupted_call_keeps_its_evaluations() -> None:
         lockstep.torch.fit(impatient(), on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
 
     ours, epochs = impatient(), list[lockstep.torch.Epoch]()
-    with pytest.warns(UserWarning, match="out has the weights of the last step"):
+    with pytest.warns(UserWarning, match="out= has the weights of the last step"):
         lockstep.torch.fit(ours, on_epoch=epochs.append, workers=1, checkpoint_dir="checkpoints", out="last.safetensors")
     assert [epoch.number for epoch in epochs] == [2, 3]
     assert_same(ours, theirs)

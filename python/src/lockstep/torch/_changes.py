@@ -30,7 +30,7 @@ from lockstep.torch._remedies import in_stages
 from lockstep.torch._weights import named_tensors
 
 _LARGE, _STRIDE = 1 << 18, 251  # elements
-_EVALUATION = "if an evaluation has left that so, undo it in the callback"
+_EVALUATION = "if an evaluation made that change by accident, undo it in the callback"
 
 
 @dataclass
@@ -74,7 +74,7 @@ class Monitor:
         except ChangesOptimizer as error:  # as a difference, it ends the job in a way that keeps the weights
             return f"\n  {error}"
         except Exception as error:  # noqa: BLE001 - as on another device; the training must not be lost
-            warn(f"the loss now fails in PyTorch, so it cannot be checked for changes, and the job keeps the first: {error!r}")
+            warn(f"the loss now fails in PyTorch, so it cannot be checked for changes, and the job keeps the original loss: {error!r}")
             return None
 
     def has_other_data(self) -> bool:
@@ -184,7 +184,7 @@ class Monitor:
                 if value is None or variable.old is not value or variable.new is ABSENT or (variable.new is None and name != "scheduler"):
                     continue
                 if name in ("data", "loss") and snapshot.holds(value):  # it may be the present one of several, and switched for an evaluation
-                    warn(f"a callback has set {variable.name}, but another variable still has the {name} of fit, so the training keeps that; {in_stages()}")
+                    warn(f"a callback has set {variable.name}, but another variable still refers to the {name} that was passed to fit, so the training keeps using the original; {in_stages()}")
                 else:
                     change.replaced[name] = variable.new
 

@@ -139,11 +139,11 @@ class Course:
         if job.schedule.plan:
             job.schedule.end_plan()
             warn(
-                f"adjust ends with the first job, whose {updates} steps count as the script's first {steps} from now on; "
-                "batch, rate and optimizer are the script's again" + ("" if change.what else ". draws= trains in one job")
+                f"adjust applies only to the first job, which ends here; its {updates} steps count as the script's first {steps} from now on; "
+                "the script's own batch size, learning rate and optimizer apply again" + ("" if change.what else ". Pass draws= to train in one job")
             )
         if key := self.training.stateful_override():
-            warn(f"the override {key} begins anew in the job after step {place.steps + steps}" + ("" if change.what else "; draws= trains in one job"))
+            warn(f"the override {key} restarts with an empty state in the job after step {place.steps + steps}" + ("" if change.what else "; pass draws= to train in one job"))
 
         job.schedule.advance(steps)
         self._follow(change)
@@ -169,7 +169,7 @@ class Course:
         optimized = {id(x) for group in plain_optimizer(arguments["optimizer"]).param_groups for x in group["params"]}
         idle = [name for name, x in own.module.named_parameters() if x.requires_grad and id(x) not in optimized]
         if idle and change.of_network:
-            warn(f"{idle[0]} requires a gradient, but the optimizer lacks it, so it is not trained; optimizer.add_param_group adds it")
+            warn(f"{idle[0]} requires a gradient, but the optimizer lacks it, so it is not trained; add it with optimizer.add_param_group")
 
     def _take(self, arguments: Mapping[str, Any], modes: Mapping[nn.Module, bool], peaks: Sequence[float]) -> None:
         own = self.training

@@ -198,7 +198,7 @@ class Epochs:
             epoch._rates = lambda step: self._schedule.rates(step - self._start)
             self._run(callbacks, epoch, file, position, thorough=thorough)
         elif callbacks and fed and self._start + step < self._relay.seen and self._relay.script.decides_data():
-            warn("the job has gone back behind a change of its loader, so these steps get the later data, and another hash; fresh=True starts over")
+            warn("the job has gone back to a step before its loader was changed, so the repeated steps get the changed data, and the model gets another hash; pass fresh=True to start over")
         return self.stopped or self.handed_over
 
     def _run(self, callbacks: Mapping[str, Callback], epoch: Epoch, file: File, position: int, *, thorough: bool) -> None:
@@ -240,7 +240,7 @@ class Epochs:
         if is_last or self.stopped:
             self._keeps_tensors = bool(change.tensors)
             if change.tensors:
-                warn(f"a callback has changed {change.tensors[0]} {place}, where the training ends; the module has that, but not the returned model")
+                warn(f"a callback has changed {change.tensors[0]} {place}, where the training ends; the module has that change, but the returned model does not")
         else:
             assigned = {(id(variable.owner), variable.key) for variable in change.variables}
             for variable in records:
@@ -265,7 +265,7 @@ class Epochs:
 
         message = f"a callback has changed {' and '.join(change.what)} {place}"
         if obstacle := change.obstacle or self._obstacle(change, step, position):
-            self._stop(f"{message}, which no job can follow; {obstacle}", step, file)
+            self._stop(f"{message}, but no job can follow that change; {obstacle}", step, file)
 
         for name, value, _ in File(course.folder / "start.safetensors").joined(self._tensors) if change.tensors else ():
             if name in change.tensors:  # no job has overwritten a frozen one
@@ -275,9 +275,9 @@ class Epochs:
         relay.hand_over(change)
         self.handed_over = True
         if change.doubt:
-            warn(f"{message}, and the training goes on with that, as in PyTorch; {change.doubt}")
+            warn(f"{message}, and the training goes on with that change, as in PyTorch; {change.doubt}")
         else:
-            say(f"lockstep: {message}; the training goes on with that")
+            say(f"lockstep: {message}; the training goes on with that change")
 
     def _check_schedulers(self, change: Change, *, is_due: bool) -> None:
         """Warn once if the script may have forgotten to pass its scheduler."""
@@ -307,7 +307,7 @@ class Epochs:
         if line is not None or (is_last and not self._preview and self._monitor.has_other_data()):
             switched = [f"requires_grad of {name}" for name, x in self._tensors.items() if x.requires_grad != self._trained[name]]
             what = "the training data" if line is None else next(iter(switched), "a value that the loss reads")
-            cause = f"the script has changed {what} before step {self._start + step}, and the job has trained on without that"
+            cause = f"the script has changed {what} before step {self._start + step}, but the job has continued without that change"
             self._stop(f"{cause}; keep that constant, or set it in {in_callback()}{line or ''}", step, file)
         return records
 
@@ -340,7 +340,7 @@ class Epochs:
 def _call_all(callbacks: Mapping[str, Callback], epoch: Epoch) -> None:
     for name, callback in callbacks.items():
         if not epoch._stopped and isinstance(callback(epoch), bool) and not epoch._stopped:
-            warn(f"{name} has returned True or False, which has no effect; epoch.stop() ends the job")
+            warn(f"{name} has returned True or False, which has no effect; call epoch.stop() to end the job")
 
 
 def callbacks_of(on_epoch: Callback | None, on_step: Callback | None, every: int | None) -> Callbacks:
@@ -349,7 +349,7 @@ def callbacks_of(on_epoch: Callback | None, on_step: Callback | None, every: int
         if callback is not None:
             _check_callback(name, callback)
     if (on_step is None) != (every is None):
-        raise TypeError("on_step and on_step_every belong together, as in on_step=validate, on_step_every=500")
+        raise TypeError("on_step and on_step_every must be given together, as in on_step=validate, on_step_every=500")
     if every is not None and (not isinstance(every, int | np.integer) or every < 1):
         raise TypeError(f"on_step_every: expected an integer of at least 1, got {every!r}")
     return Callbacks(on_epoch, on_step, [int(every)] if every else [], {name: f for name, f in (("on_epoch", on_epoch), ("on_step", on_step)) if f})

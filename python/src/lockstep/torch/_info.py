@@ -52,7 +52,7 @@ class Info:
 
         last = self._last(self._earlier, self._expected_seed(tensors)) if self._earlier else {}
         if "draws" in last:
-            warn(f"the epochs are written ahead, to continue {last.get('job') or last['dir']}; fresh=True starts a job that the loader feeds")
+            warn(f"the epochs are written ahead to disk, in order to continue {last.get('job') or last['dir']}; pass fresh=True to start a new job that reads from the loader while it trains")
         return "draws" in last
 
     def mention_draws(self, seed: int) -> None:

@@ -195,7 +195,7 @@ class Relay:
         if note and not self._roots:  # the job goes on without callbacks
             self._note.unlink()
         if note and note.start == course.steps and note.checksum != self._checksum:
-            raise self._cannot_continue("this call does not arrive at the same job")
+            raise self._cannot_continue("this call does not produce the same job")
 
         if note and note.start == course.steps and self._roots:
             self.answered = note.step

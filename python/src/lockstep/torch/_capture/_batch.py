@@ -24,7 +24,7 @@ from lockstep.torch._private import (
 
 MEAN, SUM = 1, 2  # the argument reduction
 
-_MIXES = "mixes the records of a batch, which workers divide among them; only batch norm and the loss may do that"
+_MIXES = "mixes the records of a batch, but the batch is split across workers; only batch norm and the loss may do that"
 
 # These operators name an axis, but do not combine its elements.
 _KEEP_APART = {"permute", "transpose", "movedim", "swapaxes", "squeeze", "unsqueeze", "flatten", "unflatten", "sym_size", "stack"}
@@ -158,7 +158,7 @@ class Records:
         if not axes and name.startswith(("new_", "getitem")):  # the latter picks the running statistics of a batch norm
             return
         if not read and not axes:
-            raise refusal(node, "draws the same random numbers for all records of a batch; give them the axis of the batch")
+            raise refusal(node, "draws the same random numbers for all records of a batch; draw them with a batch axis, so that each record gets its own")
         if not axes:
             self.sums.update([node] if reduction(node) else ())
             raise Mixing(node)
@@ -177,7 +177,7 @@ class Records:
             self._positions.add(node)
         elif not self._positions.isdisjoint(sources(node)) and name not in ("index", "index_select", "index_put"):
             if name not in _RESHAPES | _KEEP_APART | {"add", "mul", "expand", "repeat", "clone", "to", "_to_copy", "slice"}:
-                raise Mixing(node, "depends on the place of a record in its batch, which workers divide among them")
+                raise Mixing(node, "depends on the place of a record in its batch, but the batch is split across workers")
             self._positions.add(node)
 
     def _combined(self, node: Node) -> Iterator[tuple[Tensor, int]]:

@@ -17,9 +17,9 @@ def check_tensors(tensors: Mapping[str, Tensor]) -> None:
     spans = []
     for name, tensor in tensors.items():
         if nn.parameter.is_lazy(tensor):
-            raise InvalidJob(f"{name} has no shape yet; call the module once before")
+            raise InvalidJob(f"{name} has no shape yet, because it is lazy; call the module once before fit")
         if tensor.device.type != "cpu" or (isinstance(tensor, nn.Parameter) and tensor.dtype != torch.float32):
-            raise InvalidJob(f"{name} is {tensor.dtype} on {tensor.device}; call module.cpu().float() first")
+            raise InvalidJob(f"{name} is {tensor.dtype} on {tensor.device}, but fit needs float32 on the CPU; call module.cpu().float() first")
         if has_hooks(tensor):
             raise InvalidJob(f"{name} has {HOOK}")
         if isinstance(tensor, nn.Parameter) and tensor.numel():
@@ -38,7 +38,7 @@ def check_modules(step: Step) -> None:
         if has_hooks(m):
             raise InvalidJob(f"{path} has {HOOK}")
         if isinstance(m, InstanceNorm) and m.track_running_stats:
-            raise InvalidJob(f"{path} is an instance norm with running statistics; remove track_running_stats")
+            raise InvalidJob(f"{path} is an instance norm with running statistics, which is not supported; remove track_running_stats")
         if isinstance(m, BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
             raise InvalidJob(f"{path} has momentum=None, but jobs keep a moving average; give it a momentum, such as 0.1")
 

@@ -124,7 +124,7 @@ class Metrics:
             lines[_MAX_LISTED:] = [f"\n  and {len(lines) - _MAX_LISTED} more"]
         if lines and not samples_metrics():
             advice = remedy("use on_epoch or validation=", trainer="use compute_metrics or a callback")
-            warn(f"workers run no Python, so these metrics and assertions run only in the trial calls of fit; {advice}{''.join(lines)}")
+            warn(f"workers run no Python, so these metrics and assertions run only in the trial calls of fit, and not during the training; {advice}{''.join(lines)}")
 
 
 def _times(value: Any, factor: float) -> Any:

@@ -58,8 +58,8 @@ def following_modes(module: nn.Module, modes: Mapping[nn.Module, bool]) -> Itera
     if not any(wanted.get(m, True) for m in layers):
         wanted |= modes
     elif has_evaluated and not module.training and wanted != modes:
-        keep = remedy("end the callback with module.train(), and then switch the part", trainer="override the model's train()")
-        warn(f"a callback has switched a part, but left the whole module in eval mode, so the part trains as before; to keep its mode, {keep}")
+        keep = remedy("end the callback with module.train(), and then switch the submodule", trainer="override the model's train()")
+        warn(f"a callback has switched the mode of a submodule, but left the whole module in eval mode, so the submodule trains as before; to keep its new mode, {keep}")
         wanted |= modes
     wanted |= {m: True for m in module.modules() if m not in wanted}
 
@@ -81,7 +81,7 @@ def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
         elif drops and len(idle) > 1:
             found.setdefault("is frozen, so it stays without dropout", name)
         elif trained and not norms and len(idle) > 1:
-            found.setdefault("stays so, although it is trained", name)
+            found.setdefault("stays in eval mode, although it is trained", name)
         if trained and norms and len(idle) > 1:
             found.setdefault("keeps the statistics of its batch norms", name)
     for outcome, name in found.items():

@@ -56,7 +56,7 @@ def check_mixing(nodes: Sequence[Node], records: Records) -> None:
             weights = any(x in records.weighted and records.is_shared(x) and len(_shape(x)) > 1 for x in sources(node))
             if weights or _has_kernel(node) or (predicts and node in records.varying and _is_returned(node)):
                 of_data = cause.node not in records.weighted and not in_module(cause.node) and not origin(cause.node).pinned
-                raise refusal(cause.node, f"{cause}. Move mixup and the like to the collate_fn") if of_data else cause.refusal()
+                raise refusal(cause.node, f"{cause}. Move mixup and similar augmentations to the collate_fn") if of_data else cause.refusal()
 
 
 def _shape(node: Node) -> list[int]:

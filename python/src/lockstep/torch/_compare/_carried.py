@@ -36,7 +36,7 @@ def explaining_state(step: Step, batches: Callable[[], Iterable[Sequence[Tensor]
                 name, line = found
                 raise InvalidJob(
                     f"the step carries {name} from one batch to the next, but a job cannot keep a state between steps; start each batch "
-                    f"from zeros, which trains, but differently: a recurrent model then sees no context from earlier batches{line}"
+                    f"from zeros. That changes the training: a recurrent model then sees no context from earlier batches{line}"
                 ) from None
         raise
 

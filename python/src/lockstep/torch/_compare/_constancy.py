@@ -102,7 +102,7 @@ class Trials:
 
             self._patience = 0
             warn(
-                f"fit could not try whether the loss follows a counter, the scheduler, a metric or a random number, because {cause}; "
+                f"fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, because {cause}; "
                 f"the job repeats the first computation, so change such a value only in {in_callback()}"
             )
             return None
@@ -134,7 +134,7 @@ class Trials:
 
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if self._is_read(variable)]:
-            raise InvalidJob(f"each call changes {read[0]}, but workers run no Python, so it would keep one value; remove that{line or ''}")
+            raise InvalidJob(f"each call changes {read[0]}, but workers run no Python, so the loss would always see the same value; remove that change{line or ''}")
         if state != drawn():
             self._check_draws(drawn)
         if line is not None:
@@ -145,11 +145,11 @@ class Trials:
 
         names = sorted({variable.name for variable in changed if _is_figure(variable)})
         if names and samples_metrics():
-            warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so that covers only a few sample batches of each epoch")
+            warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so the value covers only a few sample batches of each epoch")
         elif names:
             true = remedy('epoch.metrics["train_loss"] in on_epoch, and in the metrics of the result', trainer="the Trainer's log")
             warn(
-                f"each call changes {', '.join(names[:5])}, but workers run no Python, so that covers only fit's sample of "
+                f"each call changes {', '.join(names[:5])}, but workers run no Python, so the value covers only fit's sample of "
                 f"{len(self._batch[0])} records, and no step of the training; the true loss is in {true}, "
                 f"and a learning rate that follows such a counter belongs in {remedy('scheduler=', trainer='optimizers=')}"
             )
@@ -173,7 +173,7 @@ class Trials:
         if stacks and not harmful and self._tried(repeats=_DRAWS) is not None:  # as through a flag that a function sets
             harmful = stacks
         if stacks and not harmful:
-            warn(f"workers run no Python, so what this random number decides happens only in the trial calls of fit{quote(stacks[0][0])}")
+            warn(f"workers run no Python, so the code that depends on this random number runs only in the trial calls of fit, and not during the training{quote(stacks[0][0])}")
             return
 
         raise InvalidJob(

@@ -36,7 +36,7 @@ class Refusal(Exception):
 def isolated(trial: Callable[[], str | None], seconds: float) -> str | None:
     """Return the result of a trial, or raise Unknown."""
     if not hasattr(os, "fork"):
-        raise Unknown("this system lacks fork")
+        raise Unknown("this operating system does not support fork")
 
     for _ in range(_ATTEMPTS):
         try:
@@ -70,7 +70,7 @@ def _attempt(trial: Callable[[], str | None], seconds: float) -> bytes:
         selector = cleanup.enter_context(selectors.DefaultSelector())  # select.select fails for descriptors from 1,024 on
         selector.register(reader, selectors.EVENT_READ)
         if not selector.select(seconds):
-            raise Unknown("the forked process waits, probably for another thread")
+            raise Unknown("the forked process hangs, probably waiting for another thread")
         return os.read(reader, 1 << 16)
 
 

@@ -84,7 +84,7 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
                 f"{data.arrays[split].what}: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
                 "mask the padding in the module and the loss, or let the collate_fn pad all batches to one length"
                 + (f". If the records grow with the epochs, as in progressive resizing, change their size in {in_callback()}" if data.preview else "")
-                + (held and f". All splits get one shape; on_epoch can evaluate {held} data of another")
+                + (held and f". All splits get one shape; on_epoch can evaluate {held} data of another shape")
             )
             error.by_noise = level != 0.5
             raise error
@@ -143,8 +143,8 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     for name, mask in lost.items():
         if (fraction := (mask & torch.isclose(other[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
-                f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights may not learn; "
-                f'{advice}. With overrides={{"arithmetic": "fast"}} there is no such limit, but the hash depends on the workers'
+                f"{fraction:.0%} of the gradient of {name} is too small, relative to the rest, for exact summation, so those weights may not learn; "
+                f'{advice}. With overrides={{"arithmetic": "fast"}} there is no such limit, but the weights then depend on the number of workers'
             )
             return
 

@@ -64,7 +64,7 @@ class Arrays:
     def append(self, batch: Sequence[Tensor], *, ragged: bool = False) -> None:
         """Write a batch. With ragged, its axes may have other lengths than those of earlier batches."""
         if any(x.layout != torch.strided or x.is_complex() for x in batch):
-            raise InvalidJob(f"{self.what}: has sparse or complex tensors; convert them with to_dense or view_as_real")
+            raise InvalidJob(f"{self.what}: has sparse or complex tensors, which are not supported; convert them with to_dense or view_as_real")
         if not self.first:
             self.first, self.shapes = [x[:_FIRST].detach().cpu().clone() for x in batch], [x.shape[1:] for x in batch]
         for i, ((name, path), x, like) in enumerate(zip(self.files.items(), batch, self.first, strict=True)):

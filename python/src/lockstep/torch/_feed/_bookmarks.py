@@ -69,8 +69,8 @@ class Bookmarks:
         if self._expected and self._expected.checksums != mark.checksums:
             self.remove()
             raise Error(
-                f"data: gives another batch for step {step + 1} than before, so it has changed, or depends on its earlier epochs; "
-                "run the script again, which then reads those too"
+                f"data: gives another batch for step {step + 1} than before, so the data have changed, or the loader depends on its earlier epochs; "
+                "run the script again, which then reads the earlier epochs too"
             )
         self._expected = None
 

@@ -159,7 +159,7 @@ class Feeder:
 
         try:
             if doubts and self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
-                raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
+                raise Misfit(f"data: a pass over the loader does not take the expected {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])
         except Misfit as misfit:
             if self._next < self._needed:  # it did fit in the earlier call

@@ -49,7 +49,7 @@ class Fitting:
         train, narrowest = self._data.train, self._data.narrowest["train"]
         for place, x, shape, dtype in zip(self._places, piece, train.shapes, self._dtypes, strict=True):
             if (x.dtype, x.ndim) != (dtype, 1 + len(shape)):
-                raise InvalidJob(f"data: {place} has other axes or another type than in the first batch; make all alike")
+                raise InvalidJob(f"data: {place} has other axes or another type than in the first batch; give all batches the same structure")
             if any(have > room for have, room in zip(x.shape[1:], shape, strict=True)):
                 raise Misfit(f"data: {place} has records of shape {list(x.shape[1:])}, but the first batches had at most {list(shape)}")
 

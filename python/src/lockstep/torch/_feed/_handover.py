@@ -69,7 +69,7 @@ def _write(path: Path, dump: Callable[[IO[bytes]], None], effect: str) -> bool:
             os.fsync(file.fileno())
         part.replace(path)
     except (OSError, RuntimeError) as error:
-        warn(f"an interrupted training will {effect}: {error}; name another folder with checkpoint_dir=")
+        warn(f"cannot save a checkpoint, so an interrupted training will {effect}: {error}; name another folder with checkpoint_dir=")
         return False
     finally:
         with suppress(OSError):

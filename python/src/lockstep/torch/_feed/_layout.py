@@ -148,9 +148,9 @@ class Layout:
         found = fields(batch)
         for at, axis in self.axes.items():
             if not isinstance(found.get(at), Tensor) or found[at].dim() <= axis:
-                raise InvalidJob(f"{what}: a batch lacks the tensor {describe(at)}, which the first of data has; make all alike")
+                raise InvalidJob(f"{what}: a batch lacks the tensor {describe(at)}, which the first training batch has; give all batches the same structure")
         if what == "data" and (new := [at for at in found if at not in self.axes and at not in self._others]):
-            raise InvalidJob(f"{what}: a batch has {describe(new[0])}, which the first lacks; make all alike")
+            raise InvalidJob(f"{what}: a batch has {describe(new[0])}, which the first batch lacks; give all batches the same structure")
         self._others = {at: x if same(x, found.get(at)) else _Absent(at) for at, x in self._others.items()}
         tensors = [found[at].movedim(axis, 0) if axis else found[at] for at, axis in self.axes.items()]
         if len({len(x) for x in tensors}) != 1:

@@ -138,7 +138,7 @@ def _unwrapped(loader: Any, what: str) -> Any:
     if type(loader).__module__.startswith("accelerate."):
         shards = [loader.batch_sampler, loader.dataset, getattr(loader, "state", None)]
         if any(getattr(shard, "num_processes", 1) > 1 for shard in shards) or getattr(loader, "skip_batches", 0) > 0:
-            raise InvalidJob(f"{what}: Accelerate gives it only some of the batches; run one process, and skip no batches")
+            raise InvalidJob(f"{what}: Accelerate gives this process only some of the batches; run one process, and skip no batches")
         loader = getattr(loader, "base_dataloader", loader)
     batcher: Any = getattr(loader, "batch_sampler", None)
     sampler: Any = getattr(batcher, "sampler", None)

@@ -10,7 +10,7 @@ from torch.optim.lr_scheduler import LRScheduler
 from lockstep._errors import InvalidJob
 from lockstep.torch._recipe._settings import constant_settings
 
-_ONLY_RETURN = "let it only return the rate, or use a LambdaLR to give each parameter group its own"
+_ONLY_RETURN = "let it only return the rate, or use a LambdaLR to give each parameter group its own rate"
 
 
 class RateFunction(LRScheduler):

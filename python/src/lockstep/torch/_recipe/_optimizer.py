@@ -65,7 +65,7 @@ class Optimizer:
             raise InvalidJob("scheduler: the rate is 0 in every step; check scheduler_step, and create a new scheduler if this one has ended")
         self._clip = _clipping(clip_norm)
         if self._clip and (name := next((name for name, t in tensors.items() if t.requires_grad and not self.trains(t)), None)):
-            warn(f"clip_norm: the norm leaves out parameters that are not trained, such as {name}; in PyTorch, requires_grad=False does that")
+            warn(f"clip_norm: the norm leaves out parameters that are not trained, such as {name}; to get the same norm in PyTorch, set requires_grad=False on them")
 
     def trains(self, parameter: Tensor) -> bool:
         return parameter.requires_grad and id(parameter) in self._group_of and self._group_of[id(parameter)].lr > 0

@@ -57,7 +57,7 @@ class Schedule:
         self._first: list[tuple[dict[str, Any], dict[str, Any]]] = []  # what those change, each with a copy
         if scheduler is None:
             if interval is not None:
-                raise TypeError("scheduler_step: there is no scheduler; pass it as scheduler=")
+                raise TypeError("scheduler_step: there is no scheduler; pass one as scheduler=, or remove scheduler_step")
             return
         _check(self.scheduler, self.optimizer, overrides or {})
         if _interval(self.scheduler, interval, steps, steps_per_epoch) == "epoch":
@@ -202,7 +202,7 @@ def plain_optimizer(optimizer: Any) -> optim.Optimizer:
     """Return the optimizer without the wrapper of Accelerate."""
     optimizer = _unwrapped(optimizer, "optimizer")
     if isinstance(optimizer, list | tuple | Mapping):
-        raise InvalidJob(f"optimizer: a job has one optimizer; if all minimize one loss, make them parameter groups of one; {_GANS}")
+        raise InvalidJob(f"optimizer: a job has one optimizer, but several were given; if they all minimize the same loss, make them parameter groups of a single optimizer; {_GANS}")
     if isinstance(optimizer, optim.LBFGS):
         raise InvalidJob(f"optimizer: LBFGS is not supported, because a step computes its loss only once; use another, such as Adam; {_GANS}")
     if not isinstance(optimizer, optim.Optimizer):
@@ -224,7 +224,7 @@ def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, A
     if is_plateau(scheduler) or any(a.name.startswith(("metric", "loss")) for a in arguments):
         raise InvalidJob(f"scheduler: {name} reads metrics, so its rates cannot be recorded ahead; {remedy(_PLATEAU, trainer=_FIXED_SCHEDULE)}")
     if _unwrapped(scheduler.optimizer, "optimizer") is not optimizer:
-        raise InvalidJob("scheduler: it belongs to another optimizer; create it from the one that you pass")
+        raise InvalidJob("scheduler: it belongs to another optimizer; create it from the optimizer that you pass to fit")
     for key in overrides:
         if key.partition(".")[0] in ("schedule", "groups", "epochs", "steps", "global_batch"):
             raise InvalidJob(f"overrides: with {key}, the steps would not get the rates of the scheduler; remove one of the two")
@@ -301,8 +301,8 @@ def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
             except Exception as error:
                 raise InvalidJob(f"scheduler: call {call} of {calls} of its step() fails with {error!r}; check its length and scheduler_step") from error
             if fixed() != first:
-                raise InvalidJob("scheduler: it changes other settings than the rate and the momentum, which a job cannot; keep those constant")
+                raise InvalidJob("scheduler: it changes other settings than the rate and the momentum, which a job cannot do; keep those constant")
     values[(values < 0) & (values > -1e-12)] = 0  # by rounding
     if len(wrong := np.argwhere(~np.isfinite(values) | (values < 0))):
-        raise InvalidJob(f"scheduler: after {wrong[0, 0]} of {calls} calls it gives {values[tuple(wrong[0])]}; check its length and scheduler_step")
+        raise InvalidJob(f"scheduler: after {wrong[0, 0]} of {calls} calls it gives the invalid value {values[tuple(wrong[0])]}; check its length and scheduler_step")
     return values

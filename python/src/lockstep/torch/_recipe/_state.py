@@ -52,7 +52,7 @@ class State:
     def start_empty(self, reason: str) -> None:
         """Keep the present state from the job."""
         if self._carried and self._start:
-            warn(f"{reason}, so the job starts without the optimizer's state, such as momentum; that needs release 0.8")
+            warn(f"{reason}, so the job starts without the optimizer's state, such as momentum; passing that state to a job needs release 0.8 or newer")
         self._start = {}
 
     def parts(self, parameters: Iterable[Part]) -> dict[str, Part]:

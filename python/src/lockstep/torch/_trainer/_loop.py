@@ -83,7 +83,7 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
         warn(f"the checkpoint has all {trainer.state.max_steps} steps, so no job has run; raise num_train_epochs or max_steps to train further")
         return output
     if options.get("out") and trainer.args.load_best_model_at_end and trainer.state.best_global_step not in (None, output.global_step):
-        warn("out has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
+        warn("the file given as out= has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
 
     loop.model.metrics |= output.metrics
     vars(loop.model).update(global_step=output.global_step, training_loss=output.training_loss)

@@ -56,7 +56,7 @@ def check(trainer: Any) -> None:
     version = sys.modules["transformers"].__version__
     if minor(version) < OLDEST_TRANSFORMERS or not hasattr(trainer, "_run_epoch"):
         oldest = ".".join(map(str, OLDEST_TRANSFORMERS))
-        raise InvalidJob(f"fit does not know the Trainer of transformers {version}; run pip install 'transformers>={oldest},<6'")
+        raise InvalidJob(f"fit does not support the Trainer of transformers {version}; run pip install 'transformers>={oldest},<6'")
 
     if any(package_of(kind) == "trl" for kind in type(trainer).__mro__):
         _check_trl(trainer)
@@ -77,7 +77,7 @@ def _check_trl(trainer: Any) -> None:
     args = trainer.args
     if not ancestor(trainer, "trl", "SFTTrainer"):
         raise InvalidJob(
-            f"of TRL's trainers, fit takes SFTTrainer; {type(trainer).__name__} generates text or pairs the rows of a batch. "
+            f"of TRL's trainers, fit supports only SFTTrainer; {type(trainer).__name__} generates text or pairs the rows of a batch. "
             "For a loss on pairs, put both texts into one record, and call fit with the model and step="
         )
     if args.loss_type not in ("nll", "chunked_nll"):
@@ -97,7 +97,7 @@ def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[st
         yield f"setting {' or '.join(names)} has no effect on the job"
 
     if length(loader) is None:
-        yield "the dataset has no length, so unless a pass is short, all steps are one epoch"
+        yield "the dataset has no length, so all steps count as one epoch, unless a pass over it is short"
     if args.data_seed is not None:
         yield "data_seed has no effect on fixed records, which the job shuffles by seed"
     if args.gradient_accumulation_steps > 1:

@@ -106,7 +106,7 @@ def _convolution(x: Tensor, weight: Tensor, bias: Tensor | None, *settings: Any)
     out = torch.convolution(_meta(x), _meta(weight), None, *settings).shape
     if rank == 3 or (tensors := parts_for(x, weight=weight)) is None:
         if transposed:
-            raise Unsupported("is transposed, and has three axes or a weight that the module computes")
+            raise Unsupported("is transposed, and has three axes or a weight that the module computes, which is not supported")
         padded = functional.pad(x, [n for n in reversed(padding) for _ in range(2)])
         starts = product(*(range(0, k * d, d) for k, d in zip(weight.shape[2:], dilation, strict=True)))
         shifts = [
