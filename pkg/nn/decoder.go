@@ -25,7 +25,7 @@ type Decoder struct {
 	window int
 }
 
-var errNoRoom = errors.New("nn: a decoder needs a text, and room for a token")
+var errNoRoom = errors.New("nn: a decoder needs a prompt of at least one token, and must be allowed to generate at least one token")
 
 // NewDecoder returns a decoder that continues text by at most the given number of tokens. The text must have at least
 // one token. NewDecoder returns an error for a model that cannot continue a text.

@@ -103,7 +103,7 @@ func newBatchDecoder(eng *tensor.Engine, params *Parameters, prompts []Prompt) (
 			return nil, errNoRoom
 		}
 		if token, ok := graph.Outside(p.Tokens, params.of.g.Features[0].Tokens); ok {
-			return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, params.of.g.Features[0].Tokens)
+			return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d tokens", token, params.of.g.Features[0].Tokens)
 		}
 		length = max(length, len(p.Tokens)+p.Limit-1)
 	}

@@ -51,7 +51,7 @@ func (p *Plan) checkWindow(c Choice, text []int32) error {
 	case badChoice != nil:
 		return badChoice
 	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
-		return fmt.Errorf("nn: the text to continue needs at least one token, all from 0 to %d", in.Tokens-1)
+		return fmt.Errorf("nn: the text to continue needs at least one token, and all token ids must be from 0 to %d", in.Tokens-1)
 	}
 	return nil
 }

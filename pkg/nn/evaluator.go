@@ -66,7 +66,8 @@ func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	a.Combine(v.out, 2*l.Totals)
 	if a.Empty() {
 		if loss, ok := v.exec.run.Plan.Heads[0].Objective.(objective.OfBatch); ok && loss.Sizes() != nil {
-			return 0, nil, fmt.Errorf("the loss is defined only for batches of %v records, and the evaluation has no such batch; give it at least global_batch records", loss.Sizes())
+			return 0, nil, fmt.Errorf("the loss is defined only for batches of %v records, and the evaluation has no such batch; "+
+				"evaluate on at least global_batch records", loss.Sizes())
 		}
 		return 0, nil, ErrNoRecords
 	}

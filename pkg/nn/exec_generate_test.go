@@ -180,7 +180,7 @@ func TestDecoderRefuses(t *testing.T) {
 	class := checkedNetwork{classSpec(2, layers(l("embedding", "dim", 6), l("lstm", "units", 5, "output", "last"), l("dense", "units", 3))),
 		inputOf(Value{Shape: []int{5}, Tokens: 7}, Target{Kind: TargetClass, Classes: 3})}
 	good := writers()["lstm"]
-	bad := "invalid choice"
+	bad := "sampling settings are out of range"
 	for name, c := range map[string]struct {
 		network checkedNetwork
 		choice  Choice
@@ -194,8 +194,8 @@ func TestDecoderRefuses(t *testing.T) {
 		"a class of the text":        {class, Choice{}, []int32{1}, "its output is (3)"},
 		"numbers":                    {networks()["sequence"], Choice{}, []int32{1}, "does not read text"},
 		"no text":                    {good, Choice{}, nil, "at least one token"},
-		"an unknown token":           {good, Choice{}, []int32{7}, "at least one token, all from 0 to 6"},
-		"a negative token":           {good, Choice{}, []int32{-1}, "at least one token, all from 0 to 6"},
+		"an unknown token":           {good, Choice{}, []int32{7}, "at least one token, and all token ids must be from 0 to 6"},
+		"a negative token":           {good, Choice{}, []int32{-1}, "at least one token, and all token ids must be from 0 to 6"},
 		"a negative temperature":     {good, Choice{Temperature: -1}, []int32{1}, bad},
 		"no temperature":             {good, Choice{Temperature: math.NaN()}, []int32{1}, bad},
 		"an endless temperature":     {good, Choice{Temperature: math.Inf(1)}, []int32{1}, bad},

@@ -176,17 +176,17 @@ func TestMistakesWithAxesAndIds(t *testing.T) {
 		in    Input
 		layer []any
 	}{
-		"must list every axis once":                {numbers, l("permute", "order", []any{1, 1})},
-		"has 3 numbers, but the input has 2 axes":  {numbers, l("permute", "order", []any{2, 0, 1})},
-		"is (0, 0, 1); it must list":               {sequences, l("permute", "order", []any{0, 0, 1})},
-		"must begin with 0":                        {sequences, l("expand", "shape", []any{4, 2, 3})},
-		"would change an axis of length 3 to 6":    {numbers, l("expand", "shape", []any{2, 6})},
-		"more than 1073741824 numbers":             {classInput(5, 1, 1), l("expand", "shape", []any{1 << 30, 2})},
-		"or set the field tokens":                  {numbers, l("embedding", "dim", 2)},
-		"numbers are exact for at most 16777216":   {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
-		"to_numbers is exact for at most 16777216": {tokens, l("to_numbers")},
-		"the output is tokens":                     {tokens, l("flatten")},
-		"permute works on numbers":                 {tokens, l("permute", "order", 0)},
+		"must list every axis once":                 {numbers, l("permute", "order", []any{1, 1})},
+		"has 3 numbers, but the input has 2 axes":   {numbers, l("permute", "order", []any{2, 0, 1})},
+		"is (0, 0, 1); it must list":                {sequences, l("permute", "order", []any{0, 0, 1})},
+		"must begin with 0":                         {sequences, l("expand", "shape", []any{4, 2, 3})},
+		"would change an axis of length 3 to 6":     {numbers, l("expand", "shape", []any{2, 6})},
+		"limit of 1073741824 numbers":               {classInput(5, 1, 1), l("expand", "shape", []any{1 << 30, 2})},
+		"or set the field tokens":                   {numbers, l("embedding", "dim", 2)},
+		"numbers can represent at most 16777216":    {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
+		"to_numbers can represent at most 16777216": {tokens, l("to_numbers")},
+		"the model outputs token ids":               {tokens, l("flatten")},
+		"permute works on numbers":                  {tokens, l("permute", "order", 0)},
 	} {
 		if _, err := NewPlan(classSpec(1, layers(c.layer)), c.in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)

@@ -80,11 +80,11 @@ func TestMasksAndRawLossesDoNotAllocate(t *testing.T) {
 func TestMistakesInMasks(t *testing.T) {
 	short := l("slice", "end", 2, "name", "short")
 	for want, model := range map[string][][]any{
-		"needs from: [queries, keys, values, mask]":                           {l("dot_product_attention", "mask", true)},
-		"the mask is (4, 6); expected (1 or 2 heads, 1 or 4 queries, 4 keys)": {l("dot_product_attention", "mask", true, "heads", 2, "from", from("input", "input"))},
-		"the mask is (3, 2, 4)":                                               {l("reshape", "shape", []any{3, 2, 4}, "name", "m"), l("dot_product_attention", "mask", true, "from", from("input", "m"))},
-		"4 queries and 2 keys":                                                {short, l("dot_product_attention", "causal", true, "from", from("input", "short", "short"))},
-		"input 2 is (4, 6), but it must have 2 positions":                     {short, l("dot_product_attention", "from", from("input", "short", "input"))},
+		"needs from: [queries, keys, values, mask]":                                  {l("dot_product_attention", "mask", true)},
+		"the mask has shape (4, 6); expected (1 or 2 heads, 1 or 4 queries, 4 keys)": {l("dot_product_attention", "mask", true, "heads", 2, "from", from("input", "input"))},
+		"the mask has shape (3, 2, 4)":                                               {l("reshape", "shape", []any{3, 2, 4}, "name", "m"), l("dot_product_attention", "mask", true, "from", from("input", "m"))},
+		"4 queries and 2 keys":                                                       {short, l("dot_product_attention", "causal", true, "from", from("input", "short", "short"))},
+		"input 2 has shape (4, 6), but it must have 2 positions":                     {short, l("dot_product_attention", "from", from("input", "short", "input"))},
 	} {
 		_, err := NewPlan(classSpec(1, layers(append(model, l("sequence_pool"), l("dense", "units", 3))...)), classInput(3, 4, 6))
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -93,11 +93,11 @@ func TestMistakesInMasks(t *testing.T) {
 	}
 	several := Input{Features: []Feature{{Name: "ids", Value: Value{Shape: []int{4}, Tokens: 5}}, {Name: "x", Value: Value{Shape: []int{4, 2}}}}, Targets: classInput(3, 1).Targets}
 	padded := layers(l("embedding", "dim", 2, "from", from("ids"), "name", "e"), l("add", "from", from("e", "x")), l("gru", "units", 3, "padding", 0, "output", "last"))
-	if _, err := NewPlan(classSpec(1, padded), several); err == nil || !strings.Contains(err.Error(), "needs tokens as the only input") {
+	if _, err := NewPlan(classSpec(1, padded), several); err == nil || !strings.Contains(err.Error(), "works only if tokens are the network's only input") {
 		t.Errorf("padding with several inputs: %v", err)
 	}
 	text := layers(l("embedding", "dim", 3, "name", "x"), l("dot_product_attention", "mask", true, "from", from("x", "x")), l("sequence_pool"))
-	if _, err := NewPlan(classSpec(1, text), named(paddedInput(9), true)); err == nil || !strings.Contains(err.Error(), "needs sequences of fixed length") {
+	if _, err := NewPlan(classSpec(1, text), named(paddedInput(9), true)); err == nil || !strings.Contains(err.Error(), "mask cannot have a variable length") {
 		t.Errorf("variable length: %v", err)
 	}
 }

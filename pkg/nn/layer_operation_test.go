@@ -188,12 +188,12 @@ func TestMistakesInCompositions(t *testing.T) {
 		"mine needs two classes":                                         composed("binary_cross_entropy", l("abs")),
 		"its inputs are (3, 1) and (2, 1)":                               composed("cross_entropy", l("reshape", "shape", []any{3, 1}, "name", "x"), l("slice", "end", 2, "name", "i"), l("gather", "from", from("x", "i"))),
 		"they are (3) and (2)":                                           composed("cross_entropy", l("values", "of", []any{1, 2}, "name", "v"), l("divide", "from", from("output", "v"))),
-		"one input and a value":                                          composed("cross_entropy", l("subtract")),
+		"one input and the field value":                                  composed("cross_entropy", l("subtract")),
 		"matmul needs matrices":                                          composed("cross_entropy", l("matmul", "from", from("output", "output"))),
 		"has no axis 1":                                                  composed("cross_entropy", l("reduce", "axis", 1)),
-		"more than 1073741824 numbers":                                   composed("cross_entropy", l("parameter", "shape", []any{1 << 30, 1 << 30, 1 << 30})),
+		"limit of 1073741824 numbers":                                    composed("cross_entropy", l("parameter", "shape", []any{1 << 30, 1 << 30, 1 << 30})),
 		"has no layers":                                                  composed("cross_entropy"),
-		"that of a built-in loss":                                        {Kind: objective.CustomLoss, Fields: map[string]any{"name": "mse", "like": "mse", "layers": layers(l("abs"))}},
+		"belongs to a built-in loss":                                     {Kind: objective.CustomLoss, Fields: map[string]any{"name": "mse", "like": "mse", "layers": layers(l("abs"))}},
 	} {
 		spec := classSpec(1, layers(x))
 		spec.Loss = loss

@@ -152,10 +152,10 @@ func TestUnmarkedPaddingIsPooled(t *testing.T) {
 func TestPaddingThatCountsIsReported(t *testing.T) {
 	for want, body := range map[string][][]any{
 		"model[2].batch_norm: batch_norm includes the padding":                               {l("transpose"), l("batch_norm"), l("global_avg_pool")},
-		"model[1].conv1d: conv1d takes the positions of the text for channels":               {l("conv1d", "filters", 4, "same", true), l("sequence_pool")},
+		"model[1].conv1d: conv1d treats the positions of the text as channels":               {l("conv1d", "filters", 4, "same", true), l("sequence_pool")},
 		"model[1].reduce: reduce along the positions includes the padding":                   {l("reduce", "kind", "mean", "axis", 0), l("flatten")},
 		"model[2].reduce: reduce along the positions":                                        {l("transpose"), l("reduce", "kind", "max"), l("global_avg_pool")},
-		"model[2].gru: gru takes the positions of the text for features":                     {l("transpose"), l("gru", "units", 2), l("flatten")},
+		"model[2].gru: gru treats the positions of the text as features":                     {l("transpose"), l("gru", "units", 2), l("flatten")},
 		"model[2].dot: dot along the positions":                                              {l("transpose", "name", "x"), l("dot", "from", []string{"x", "x"}), l("flatten")},
 		"model[2].matmul: matmul along the positions":                                        {l("transpose", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true), l("flatten")},
 		"model[3].matmul: matmul along the positions":                                        {l("relu", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true, "name", "scores"), l("matmul", "from", []string{"scores", "x"}), l("sequence_pool")},

@@ -195,19 +195,19 @@ func TestExecutorsShareParameters(t *testing.T) {
 
 func TestMistakesInNamedNetworks(t *testing.T) {
 	for want, change := range map[string]func(s *Spec){
-		"choose one with from":          func(s *Spec) { s.Model[0].From = nil },
-		`did you mean "score"`:          func(s *Spec) { s.Outputs[1].From = "scor" },
-		"expected one of tags, score":   func(s *Spec) { s.Outputs[0].Target = "" },
-		"give each a loss in outputs":   func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
-		"pool it with sequence_pool":    func(s *Spec) { s.Model[1] = makeNode("flatten") },
-		"a conv1d changes the length":   func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
-		"chooses the padding itself":    func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4, "causal", true, "same", true) },
-		"transpose it back first":       func(s *Spec) { s.Model[1] = makeNode("transpose") },
-		"with a value of fixed size":    func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },
-		"but the target has not":        func(s *Spec) { s.Outputs[0].Target, s.Model[5].Fields["units"] = "score", 6 },
-		"table.weight has shape (6, 4)": func(s *Spec) { s.Model[3].Fields["units"] = 5 },
-		"only a layer that predicts":    func(s *Spec) { delete(s.Model[7].Fields, "units") },
-		"no layer reads the input":      func(s *Spec) { s.Model, s.Outputs = s.Model[:7], s.Outputs[:1] },
+		"set this layer's from":                    func(s *Spec) { s.Model[0].From = nil },
+		`did you mean "score"`:                     func(s *Spec) { s.Outputs[1].From = "scor" },
+		"expected one of tags, score":              func(s *Spec) { s.Outputs[0].Target = "" },
+		"give each target its own loss in outputs": func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
+		"pool it with sequence_pool":               func(s *Spec) { s.Model[1] = makeNode("flatten") },
+		"a conv1d changes the length":              func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
+		"chooses its own padding":                  func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4, "causal", true, "same", true) },
+		"transpose it back first":                  func(s *Spec) { s.Model[1] = makeNode("transpose") },
+		"with a value of fixed size":               func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },
+		"but the target has a fixed size":          func(s *Spec) { s.Outputs[0].Target, s.Model[5].Fields["units"] = "score", 6 },
+		"table.weight has shape (6, 4)":            func(s *Spec) { s.Model[3].Fields["units"] = 5 },
+		"only for a layer that predicts":           func(s *Spec) { delete(s.Model[7].Fields, "units") },
+		"no layer reads the input":                 func(s *Spec) { s.Model, s.Outputs = s.Model[:7], s.Outputs[:1] },
 	} {
 		spec := taggerSpec(1)
 		change(&spec)
@@ -246,7 +246,7 @@ func TestFrozenParametersAreFree(t *testing.T) {
 	spec.Seed++
 	other := newTrainer(t, mustPlan(t, spec, in), 4, 2)
 	for range 2 { // with its initial weights, then with a loaded state
-		if err := other.SetState(a.Checkpoint()); err == nil || !strings.Contains(err.Error(), "other frozen weights") {
+		if err := other.SetState(a.Checkpoint()); err == nil || !strings.Contains(err.Error(), "different frozen weights") {
 			t.Errorf("a checkpoint with other frozen weights: %v", err)
 		}
 		if other.frozen.initial {

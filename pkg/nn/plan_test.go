@@ -54,19 +54,19 @@ func TestPlanErrors(t *testing.T) {
 		{"unknown field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense", "units", 10, "unit", 3)) },
 			`model[1].dense: unknown field "unit"; did you mean "units"?`},
 		{"missing field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense"), l("dense")) },
-			`model[1].dense.units: is missing; only a layer that predicts a target takes its size from the target`},
+			`model[1].dense.units: is missing; set the number of outputs, which can be left out only for a layer that predicts a target`},
 		{"wrong type", image, func(s *Spec) { s.Model = dense("ten") },
 			`model[1].dense.units: expected an integer from 1 to 16777216, got "ten"`},
 		{"out of bounds", image, func(s *Spec) { s.Model = dense(0) },
 			`model[1].dense.units: expected an integer from 1 to 16777216, got 0`},
 		{"dense on an image", image, func(s *Spec) { s.Model = layers(l("dense", "units", 10)) },
-			`model[0].dense: dense works on vectors, but its input is (1, 8, 8); put flatten before it`},
+			`model[0].dense: dense works on vectors, but its input has shape (1, 8, 8); put flatten before it`},
 		{"conv on a vector", image, func(s *Spec) { s.Model = layers(l("flatten"), l("conv2d", "filters", 3)) },
-			`model[1].conv2d: conv2d works on images (channels, height, width), but its input is (64)`},
+			`model[1].conv2d: conv2d works on images (channels, height, width), but its input has shape (64)`},
 		{"filter too large", image, func(s *Spec) { s.Model = layers(l("conv2d", "filters", 3, "kernel", 9)) },
 			`model[0].conv2d.kernel: a filter of 9 x 9 does not fit into the image of 8 x 8`},
 		{"wrong classes", image, func(s *Spec) { s.Model = dense(9) },
-			`model[1].dense: the network's output is (9), but cross_entropy with 10 classes needs (10)`},
+			`model[1].dense: the network's output has shape (9), but cross_entropy with 10 classes needs (10)`},
 		{"wrong loss", image, func(s *Spec) { s.Loss = makeNode("mse") },
 			`mse: mse needs numbers as target, but the dataset has classes; use cross_entropy`},
 		{"unknown input", image, func(s *Spec) {
@@ -74,7 +74,7 @@ func TestPlanErrors(t *testing.T) {
 		}, `model[1].dense.from: there is no input or earlier layer named "fat"; did you mean "flat"?`},
 		{"unused layer", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "f"), l("relu"), l("dense", "units", 10, "from", []string{"f"}))
-		}, `model[1].relu: nothing reads the output of this layer; name it in the from of a later one, or remove it`},
+		}, `model[1].relu: nothing reads the output of this layer; list it in the from field of a later layer, or remove it`},
 		{"shapes to add", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "f"), l("dense", "units", 3, "name", "d"), l("add", "from", []string{"f", "d"}))
 		}, `model[2].add.from: add needs inputs of the same shape; they are (64) and (3); in a residual block, a shortcut can change the shape of its input`},
@@ -86,14 +86,14 @@ func TestPlanErrors(t *testing.T) {
 cosine.end: expected a number from 0 to 1, got 3
 mae: mae needs numbers as target, but the dataset has classes; use accuracy`},
 		{"one class", classInput(1, 1, 8, 8), func(s *Spec) { s.Model = dense(1) },
-			`cross_entropy: cross_entropy needs at least two classes, but the dataset has one; check its target, or under for a folder of images`},
+			`cross_entropy: cross_entropy needs at least two classes, but the dataset has one; check data.target or, for a folder of images, data.train.under`},
 		{"class_weights of nothing", classInput(2, 1, 8, 8), func(s *Spec) {
 			s.Model = dense(2)
 			s.Loss = makeNode("cross_entropy", "class_weights", []any{0.0, 0.0})
-		}, `cross_entropy: class_weights are all 0: nothing would be learned`},
+		}, `cross_entropy: class_weights are all 0, so nothing would be learned`},
 		{"top_k of one number", classInput(2, 1, 8, 8), func(s *Spec) {
 			s.Model, s.Loss, s.Metrics = dense(1), makeNode("binary_cross_entropy"), []Node{makeNode("top_k")}
-		}, `top_k: top_k needs an output for each class, but the network has one for both; use accuracy`},
+		}, `top_k: top_k needs an output for each class, but the network has a single output for two classes; use accuracy`},
 		{"no layers", image, func(s *Spec) { s.Model = nil }, "model: has no layers; give at least one, such as dense"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

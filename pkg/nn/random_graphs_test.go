@@ -87,7 +87,7 @@ func TestALayerHasOneLoss(t *testing.T) {
 	spec.Loss, spec.Metrics = Node{}, nil
 	spec.Outputs = []Output{{From: "p", Loss: makeNode("binary_cross_entropy")}, {From: "p", Loss: makeNode("mse")}}
 	_, err := NewPlan(spec, inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue}))
-	if err == nil || !strings.Contains(err.Error(), "already has a loss") {
+	if err == nil || !strings.Contains(err.Error(), "already uses the layer") {
 		t.Errorf("error %v", err)
 	}
 }

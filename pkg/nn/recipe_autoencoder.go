@@ -37,7 +37,7 @@ func denoisingKind() RecipeKind {
 		Fit: func(s *RecipeSite) FittedRecipe {
 			a := autoencoder{noise: float32(s.Float("noise")), mask: float32(s.Float("mask"))}
 			if a.noise == 0 && a.mask == 0 {
-				s.Fail("", "noise and mask are both 0, so there is nothing to repair; set one of them, or use autoencoder")
+				s.Fail("", "noise and mask are both 0, so there is nothing to denoise; set one of them, or use autoencoder")
 			}
 			return fitAutoencoder(s, a)
 		},

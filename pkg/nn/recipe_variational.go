@@ -29,7 +29,7 @@ func variationalKind() RecipeKind {
 				"bound (ELBO), summed over the elements of a record"},
 		Fit: func(s *RecipeSite) FittedRecipe {
 			if n := s.samples(); n != 1 {
-				s.Fail("", "needs exactly one gaussian_sample layer in the model, which draws the code; there are %d", n)
+				s.Fail("", "a variational autoencoder needs exactly one gaussian_sample layer, which samples the latent vector, but the model has %d", n)
 			}
 			f := s.ownTarget(variational{})
 			f.PerRecord, f.Numbers = true, []string{"reconstruction", "divergence"}

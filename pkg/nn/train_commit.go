@@ -106,7 +106,7 @@ func (t *Trainer) completeSums() (Outcome, error) {
 // must be filled first. Apply fails only if Settle has not accepted the last gradient.
 func (t *Trainer) Apply() (Outcome, error) {
 	if t.opt.Pending == nil {
-		return Outcome{}, errors.New("nn: Trainer.Apply has no settled gradient; call Gradient and Settle first")
+		return Outcome{}, errors.New("nn: Trainer.Apply has no gradient to apply; call Gradient and Settle first")
 	}
 	p, s := t.plan, t.stats
 	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()

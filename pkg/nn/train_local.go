@@ -151,7 +151,7 @@ func (r *Replicas) next(lane int) error {
 	case !r.open:
 		r.begin()
 	case len(r.lanes) == r.t.grad.MaxLanes:
-		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.MaxLanes)
+		return fmt.Errorf("nn: a round has more lanes than the %d that the trainer was created for", r.t.grad.MaxLanes)
 	default:
 		r.finish()
 		r.current.set(r.t.grad.Eng, &r.start)

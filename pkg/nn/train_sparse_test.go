@@ -271,7 +271,7 @@ func TestLazyLimits(t *testing.T) {
 	}
 	delete(spec.Model[2].Fields, "tie")
 	spec.GlobalBatch = 2
-	if err := newTrainer(t, mustPlan(t, spec, in), 3, 1).Gradient(makeBatch(in, 0, 3), nil); !strings.Contains(fmt.Sprint(err), "Spec.GlobalBatch allows 2") {
+	if err := newTrainer(t, mustPlan(t, spec, in), 3, 1).Gradient(makeBatch(in, 0, 3), nil); !strings.Contains(fmt.Sprint(err), "Spec.GlobalBatch allows at most 2") {
 		t.Errorf("too many records: %v", err)
 	}
 	spec.Optimizer.Fields["ema"] = 0.9

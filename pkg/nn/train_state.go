@@ -192,7 +192,7 @@ func (t *Trainer) setState(from []Tensor) error {
 		return err
 	}
 	if !slices.Equal(from[i].I32, t.initialHash()) && !slices.Equal(from[i].I32, t.legacyHash()) {
-		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
+		return errors.New("nn: the checkpoint was trained with different frozen weights than this job has; restore the weights that the job started from")
 	}
 	channels, err := t.plan.g.Precision().ReadChannels(rest)
 	if err != nil {

@@ -64,7 +64,7 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 	}
 	width, advice := 32, "use "+remedy.Set("arithmetic", "fast")
 	if p.g.QuantizedSteps() {
-		width, advice = p.g.Spec.GradientBits, "use gradients of more bits"
+		width, advice = p.g.Spec.GradientBits, "set gradients to a wider integer type"
 	}
 	return fmt.Sprintf("%.0f %% of the gradient of %s underflows in int%d, because other elements are far larger, so these weights hardly learn; "+
 		"normalize the inputs, or %s", 100*fraction, p.g.Params[worst].FullName, width, advice), nil

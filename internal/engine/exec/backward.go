@@ -114,7 +114,7 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 func (k *backprop) turn(b *record.Batch, from, to int) error {
 	k.lastTurn = to == len(b.Lanes) && k.plan.Prefix == nil // The backward pass of a shared prefix comes after all lanes.
 	if !k.lastTurn && len(k.shared) > 0 {
-		return fmt.Errorf("nn: batch_norm over the batch needs all %d rows at once, but the trainer was made for fewer", b.Len())
+		return fmt.Errorf("nn: batch_norm over the batch needs all %d rows at once, but the trainer was created for fewer rows", b.Len())
 	}
 	k.Grad.Direct(from, to)
 	return nil

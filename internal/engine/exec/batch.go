@@ -111,14 +111,14 @@ func after[T any](x []T, n int) []T {
 // targets.
 func (e *Executor) checkLanes(b *record.Batch) error {
 	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.Mem.maxLanes {
-		return fmt.Errorf("nn: a batch of %d lanes with %d bounds does not fit a trainer for %d lanes", len(b.Lanes), len(b.Rows), e.Mem.maxLanes)
+		return fmt.Errorf("nn: the batch has %d lanes and %d row offsets, but it needs one more offset than lanes, and the trainer holds at most %d lanes", len(b.Lanes), len(b.Rows), e.Mem.maxLanes)
 	}
 	for i, lane := range b.Lanes {
 		if b.Rows[i+1]-b.Rows[i] > e.Mem.maxRows {
-			return fmt.Errorf("nn: a batch of %d rows in lane %d does not fit a trainer for %d rows", b.Rows[i+1]-b.Rows[i], lane, e.Mem.maxRows)
+			return fmt.Errorf("nn: the batch has %d rows in lane %d, but the trainer was created for at most %d rows", b.Rows[i+1]-b.Rows[i], lane, e.Mem.maxRows)
 		}
 		if lane < 0 || lane >= e.Plan.Spec.Lanes || b.Rows[i+1] < b.Rows[i] || b.Rows[0] != 0 {
-			return fmt.Errorf("nn: a batch has lane %d of %d, with rows %v", lane, e.Plan.Spec.Lanes, b.Rows)
+			return fmt.Errorf("nn: the batch is invalid: lane %d must be one of the job's %d lanes, and the row offsets %v must ascend from 0", lane, e.Plan.Spec.Lanes, b.Rows)
 		}
 	}
 	return e.Plan.CheckInputs(b, b.Len())
@@ -134,7 +134,7 @@ func (e *Executor) Check(b *record.Batch) error {
 		return fmt.Errorf("nn: a batch has %d targets; the network needs %d", len(b.Targets), len(p.Targets))
 	}
 	if b.Shares != nil && (len(b.Shares) < rows || p.Targets[0].Kind == record.TargetClass && len(b.Others) < rows*p.Targets[0].Size()) {
-		return fmt.Errorf("nn: a batch of %d mixed rows has too few shares or targets", rows)
+		return fmt.Errorf("nn: a batch of %d rows with mixup has too few mixing fractions (Shares) or second targets (Others)", rows)
 	}
 	for i, t := range p.Targets {
 		c, units, width := b.Target(i), rows, t.Size()
@@ -146,11 +146,11 @@ func (e *Executor) Check(b *record.Batch) error {
 			return fmt.Errorf("nn: a batch of %d rows has too few targets or weights", rows)
 		}
 		if class, ok := graph.Outside(c.I32, t.Classes); ok {
-			return fmt.Errorf("nn: class %d is not one of %d", class, t.Classes)
+			return fmt.Errorf("nn: the target class %d is out of range for %d classes", class, t.Classes)
 		}
 	}
 	if class, ok := graph.Outside(b.Others, p.Targets[0].Classes); ok {
-		return fmt.Errorf("nn: class %d is not one of %d", class, p.Targets[0].Classes)
+		return fmt.Errorf("nn: the target class %d is out of range for %d classes", class, p.Targets[0].Classes)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ type Executor struct {
 func NewExecutor(eng *tensor.Engine, params *graph.Store, mem Workspace, maxRows, maxLanes int, recipe func()) (*Executor, error) {
 	plan := params.Plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.Spec.Lanes {
-		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.Spec.Lanes)
+		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes; there must be at least one row and one lane, and no more lanes than the job has", maxRows, maxLanes, plan.Spec.Lanes)
 	}
 	e := &Executor{Eng: eng, Plan: plan, Params: params, Mem: mem, noInt8: make([]*tensor.Int8Matrix, len(plan.Params))}
 	e.allocate(maxRows, maxLanes)
@@ -53,10 +53,10 @@ func (e *Executor) allocate(rows, lanes int) {
 // b, and returns the model's first output.
 func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	if e.Plan.Recipe.Drawn {
-		return nil, errors.New("nn: the model generates records and reads none; use Sample")
+		return nil, errors.New("nn: the model generates samples from random noise, so it takes no input records; use Sample")
 	}
 	if rows < 0 || rows > e.Mem.maxRows {
-		return nil, fmt.Errorf("nn: cannot predict %d rows; at most %d rows at once", rows, e.Mem.maxRows)
+		return nil, fmt.Errorf("nn: cannot predict %d rows; the limit is %d rows at once", rows, e.Mem.maxRows)
 	}
 	if err := e.Plan.CheckInputs(b, rows); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) err
 			to++
 		}
 		if to < len(b.Lanes) && e.Plan.Gathers() {
-			return fmt.Errorf("nn: %s needs all %d rows at once, but the executor was made for %d", e.Plan.WholeBatch(), b.Len(), e.Mem.maxRows)
+			return fmt.Errorf("nn: %s needs all %d rows at once, but the executor was created for at most %d", e.Plan.WholeBatch(), b.Len(), e.Mem.maxRows)
 		}
 		if train {
 			if err := e.Back.turn(b, from, to); err != nil {

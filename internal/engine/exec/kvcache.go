@@ -20,7 +20,7 @@ type KVCache struct {
 // NewKVCache returns an empty cache, or an error if the model cannot use one.
 func NewKVCache(p *graph.Plan) (*KVCache, error) {
 	if f := p.Features[0]; len(p.Features) > 1 || !f.Variable || f.Tokens == 0 || len(f.Shape) != 1 || !p.Values[p.Nets[0].Output].Variable {
-		return nil, errors.New("nn: the model does not map a text to an output for each of its tokens")
+		return nil, errors.New("nn: the model cannot generate text, because it does not map a text to an output for each of its tokens")
 	}
 	c := &KVCache{Plan: p, layers: make([][]float32, p.Nets[0].To)}
 	for i, n := range p.Nodes[:p.Nets[0].To] {
@@ -28,7 +28,7 @@ func NewKVCache(p *graph.Plan) (*KVCache, error) {
 		switch {
 		case n.Sequence == layer.PerPosition:
 		case !ok || !l.Continues():
-			return nil, fmt.Errorf("nn: layer %s (%s) cannot continue a text token by token", n.OwnName(), n.Kind)
+			return nil, fmt.Errorf("nn: layer %s (%s) does not support generating text token by token", n.OwnName(), n.Kind)
 		default:
 			c.layers[i] = make([]float32, l.CacheSize())
 		}
@@ -40,10 +40,10 @@ func NewKVCache(p *graph.Plan) (*KVCache, error) {
 // the last token.
 func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	if c.Plan != e.Plan || len(tokens) == 0 || c.Length+len(tokens) > c.Plan.Features[0].Shape[0] {
-		return nil, fmt.Errorf("nn: cannot append %d tokens to %d of at most %d in this model", len(tokens), c.Length, c.Plan.Features[0].Shape[0])
+		return nil, fmt.Errorf("nn: cannot append %d tokens to a text of %d tokens; the model reads at most %d, and the cache must belong to this model", len(tokens), c.Length, c.Plan.Features[0].Shape[0])
 	}
 	if token, ok := graph.Outside(tokens, e.Plan.Features[0].Tokens); ok {
-		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, e.Plan.Features[0].Tokens)
+		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d tokens", token, e.Plan.Features[0].Tokens)
 	}
 	var part [1]Part
 	for at := 0; at < len(tokens); at += PrefillChunk {

@@ -29,7 +29,7 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 		return nil, fmt.Errorf("nn: the model cannot generate records: it is neither a GAN nor a variational autoencoder")
 	}
 	if rows < 0 || rows > e.Mem.maxRows || len(z) != rows*e.Plan.Latent() {
-		return nil, fmt.Errorf("nn: cannot generate %d records from %d numbers; at most %d records, from %d numbers each", rows, len(z), e.Mem.maxRows, e.Plan.Latent())
+		return nil, fmt.Errorf("nn: cannot generate %d records from %d numbers; the limit is %d records, and each needs %d latent numbers", rows, len(z), e.Mem.maxRows, e.Plan.Latent())
 	}
 	e.Part.whole(rows)
 	if v == e.Plan.Nets[0].InputValue {
@@ -44,13 +44,13 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 // output.
 func (e *Executor) Reconstruct(b *record.Batch) (seen, made []float32, err error) {
 	if !e.Plan.Recipe.OwnTarget {
-		return nil, nil, fmt.Errorf("nn: the model is not an autoencoder, so its output is not a record")
+		return nil, nil, fmt.Errorf("nn: the model is not an autoencoder, so it cannot reconstruct records")
 	}
 	if err := e.checkLanes(b); err != nil {
 		return nil, nil, err
 	}
 	if b.Len() > e.Mem.maxRows {
-		return nil, nil, fmt.Errorf("nn: cannot reconstruct %d records at once; at most %d", b.Len(), e.Mem.maxRows)
+		return nil, nil, fmt.Errorf("nn: cannot reconstruct %d records at once; the limit is %d", b.Len(), e.Mem.maxRows)
 	}
 	e.Part.cut(e.Plan, b, 0, len(b.Lanes))
 	sums := graph.NewAccumulator(e.Plan)

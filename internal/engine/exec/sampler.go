@@ -39,7 +39,7 @@ type Choice struct {
 func CheckChoice(c Choice, tokens int) error {
 	if !(c.Temperature >= 0) || math.IsInf(c.Temperature, 0) || c.TopK < 0 || !(c.TopP >= 0 && c.TopP <= 1) ||
 		!(c.RepetitionPenalty >= 0) || math.IsInf(c.RepetitionPenalty, 0) || c.First < 0 || int(c.First) >= tokens {
-		return fmt.Errorf("nn: invalid choice %+v", c)
+		return fmt.Errorf("nn: the sampling settings are out of range: %+v", c)
 	}
 	return nil
 }

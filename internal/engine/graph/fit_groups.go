@@ -40,7 +40,8 @@ func (p trainingFitter) fitGroups() {
 			prm.rule, prm.schedule, path = p.groupRule(g, net), p.groupSchedule(g), cmp.Or(g.Schedule.Path, path)
 		}
 		if _, m := p.Scheduled(j, 0, 1, 1); m > 0 && (net.Muon != nil || !optim.TakesMomentum(p.Rule(j))) {
-			p.errs.Addf(path+".momentum", "needs adam, adamw, or sgd or rmsprop with a momentum above 0; change the optimizer or the schedule")
+			p.errs.Addf(path+".momentum", "a momentum schedule needs the optimizer adam, adamw, or sgd or rmsprop with a momentum above 0; "+
+				"change the optimizer or the schedule")
 			return
 		}
 	}
@@ -59,14 +60,15 @@ func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 	for _, name := range slices.Sorted(maps.Keys(g.Optimizer)) {
 		named := func(f schema.Field) bool { return f.Name == name }
 		if !slices.ContainsFunc(kind.Fields, named) || !slices.ContainsFunc(groupSettings(), named) || net.Muon != nil && name == "momentum" {
-			p.errs.Addf(g.Path+"."+name, "is not a setting of %s that a group can replace; change the group or the optimizer", kind.Name)
+			p.errs.Addf(g.Path+"."+name, "a group cannot override this setting with the optimizer %s; remove it from the group, or change the optimizer", kind.Name)
 			return nil
 		}
 		own.Optimizer.Fields[name] = g.Optimizer[name]
 	}
 	own.fitOptimizer(p.errs)
 	if own.Rule != nil && len(own.Rule.Slots()) > len(net.Rule.Slots()) {
-		p.errs.Addf(g.Path+".momentum", "needs an optimizer with momentum; set it there, and give the other parameters a group with momentum: 0")
+		p.errs.Addf(g.Path+".momentum", "a group can use momentum only if the optimizer does; set momentum on the optimizer, "+
+			"and put the other parameters in a group with momentum: 0")
 	}
 	return own.Rule
 }

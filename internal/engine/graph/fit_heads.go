@@ -22,7 +22,7 @@ func (p headFitter) findTargets() {
 	}
 	if !p.MultiOutput() {
 		if len(names) > 1 && p.Recipe.Supervised {
-			p.errs.Addf("loss", "compares one target, but the data has %s; give each a loss in outputs", strings.Join(names, ", "))
+			p.errs.Addf("loss", "a single loss needs a single target, but the data has the targets %s; give each target its own loss in outputs", strings.Join(names, ", "))
 		}
 		p.Heads = []Head{{Output: schema.Output{Loss: s.Loss, Metrics: s.Metrics}, Truth: p.Recipe.Target, Factor: 1}}
 		if p.TowerInputs != nil {
@@ -31,10 +31,10 @@ func (p headFitter) findTargets() {
 		return
 	}
 	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
-		p.errs.Addf("outputs", "have their own loss and metrics; move loss and metrics into them")
+		p.errs.Addf("outputs", "cannot be combined with a top-level loss or metrics; move loss and metrics into the entries of outputs")
 	}
 	if !p.Recipe.Supervised {
-		p.errs.Addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
+		p.errs.Addf("outputs", "works only with the supervised recipe; remove the recipe, or use loss instead of outputs")
 	}
 	// An output can refer to a layer or to a block. Map both kinds of names to the layer that computes the output.
 	layers := map[string]string{}
@@ -75,7 +75,7 @@ func (p headFitter) fitLosses() {
 		if slices.ContainsFunc(p.Heads[:i], func(o Head) bool {
 			return o.Value == h.Value || p.Values[o.Logits].Root == p.Values[h.Logits].Root
 		}) {
-			p.errs.Addf(h.Path+".from", "%q already has a loss; give this output a layer of its own", h.From)
+			p.errs.Addf(h.Path+".from", "another output already uses the layer %q; give this output a layer of its own", h.From)
 		}
 		if _, ok := h.Objective.(objective.CTC); ok && p.MultiOutput() {
 			p.errs.Addf(h.Loss.Path, "ctc must be the only loss of a job; use loss instead of outputs")
@@ -84,7 +84,7 @@ func (p headFitter) fitLosses() {
 	p.Judged().Logits = p.Heads[0].Logits
 	for _, n := range p.Nodes {
 		if n.Loss && p.MultiOutput() {
-			p.errs.Addf(n.path, "%s adds a loss of its own, which outputs do not support; use loss", n.Kind)
+			p.errs.Addf(n.path, "%s adds a loss of its own, which cannot be combined with outputs; use loss instead of outputs", n.Kind)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (p headFitter) fitLoss(h *Head) {
 	p.separateLosses(h)
 	h.Whole = h.Logits != h.Value && h.Truth.Kind == record.TargetValue && len(h.Metrics) > 0
 	if h.Truth.Mixed && h.Truth.Kind == record.TargetClass && !kind.Mixes {
-		p.errs.Addf(n.Path, "%s does not support records that mixup makes of two classes; use cross_entropy, or remove mixup", n.Kind)
+		p.errs.Addf(n.Path, "%s does not support the mixed class targets that mixup produces; use cross_entropy, or remove mixup", n.Kind)
 	}
 	before := len(*p.errs)
 	p.checkLengths(h, last.path)
@@ -120,8 +120,9 @@ func (p headFitter) fitLoss(h *Head) {
 		p.checkGlobalBatch("the loss reads the whole global batch, ")
 	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {
-		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
-			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or use %s", remedy.Set("data.normalise_target", "none"))
+		p.Warnings.Addf(n.Path, "this loss reads several outputs for a normalized target, "+
+			"so predictions will not be converted back to the units of the data; to convert them, declare what each output means, "+
+			"as in predicts: [estimate, log_scale], or use %s", remedy.Set("data.normalise_target", "none"))
 	}
 }
 
@@ -132,7 +133,7 @@ func (p headFitter) checkIgnored(h *Head) {
 	case t.Mixed:
 		p.errs.Addf(h.Loss.Path, "mixup would mix ignored targets with others; remove mixup or data.ignore")
 	case p.Values[h.Logits].MaxRows()*h.Objective.Rows() != t.Size():
-		p.errs.Addf(h.Loss.Path, "%s has no term for each class of the target, so it cannot leave out single ones; remove data.ignore", h.Loss.Kind)
+		p.errs.Addf(h.Loss.Path, "%s does not compute a separate term for each element of the target, so it cannot ignore individual elements; remove data.ignore", h.Loss.Kind)
 	}
 }
 
@@ -146,9 +147,9 @@ func (p headFitter) isRead(v int) bool {
 func (p headFitter) checkLengths(h *Head, path string) {
 	switch v := &p.Values[h.Value]; {
 	case v.Variable && h.Truth.Along == "":
-		p.errs.Addf(path, "the output has a variable length, but the target has not; pool the positions with sequence_pool")
+		p.errs.Addf(path, "the output has a variable length, but the target has a fixed size; pool the positions with sequence_pool")
 	case h.Truth.Along != "" && (!v.Variable || p.Features[v.Feature].Name != h.Truth.Along):
-		p.errs.Addf(path, "the target has a value for every position of %s, but the output has not", h.Truth.Along)
+		p.errs.Addf(path, "the target has a value for every position of %s, but the model's output does not", h.Truth.Along)
 	case v.Lengths != nil:
 		p.errs.Addf(path, "the target has a value for every position of %s, but a conv1d changes the length; give it stride 1, and same: true or causal: true", h.Truth.Along)
 	}
@@ -189,7 +190,7 @@ func (p headFitter) fitMetrics() {
 			before := len(*p.errs)
 			site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path)
 			if site.Target.Kind == record.TargetClass && h.Objective.Rows() != site.Target.Size() && !objective.MeasuresTopList(n.Kind) {
-				p.errs.Addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
+				p.errs.Addf(n.Path, "%s compares classes position by position, but %s does not predict one class per position; remove the metric", n.Kind, h.Loss.Kind)
 			}
 			if len(*p.errs) == before {
 				p.Metrics = append(p.Metrics, planMetric{kind.Fit(site, h.Objective), i})
@@ -211,7 +212,7 @@ func (p headFitter) separateLosses(h *Head) {
 		return
 	}
 	if slices.ContainsFunc(p.Nodes, func(o Node) bool { return !o.InLoss && slices.Contains(o.In, h.Logits) }) {
-		p.errs.Addf(n.path, "the loss reads this ensemble_head, so no layer can; give that layer an ensemble_head of its own")
+		p.errs.Addf(n.path, "the loss reads this ensemble_head, so no other layer can read it; give the other layer an ensemble_head of its own")
 	}
 	l.OwnLosses = true
 	n.Layer, h.Ensemble = l, n

@@ -24,7 +24,7 @@ func (p layerFitter) fitNetworks() {
 	p.fitNetwork(NetworkSpec{Model: model, Input: p.Recipe.Input, Optimizer: p.Spec.Optimizer})
 	if want := p.Recipe.Output; len(*p.errs) == before && want != nil {
 		if out := p.Values[p.Nets[0].Output]; out.Size != shapes.Size(want) {
-			p.errs.Addf(p.Nodes[out.Node].path, "the output is %s, but the records are %s", shapes.String(out.Shape), shapes.String(want))
+			p.errs.Addf(p.Nodes[out.Node].path, "the model's output has shape %s, but it must match the shape of the records, %s", shapes.String(out.Shape), shapes.String(want))
 		}
 	}
 	for _, net := range p.Recipe.Networks {
@@ -165,7 +165,7 @@ func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	p.checkName(n)
 	if len(n.From) == 0 {
 		if len(p.Nodes) == net.From && len(p.Values) > net.InputValue+1 {
-			p.errs.Addf(n.Path, "the records have the inputs %s; choose one with from", strings.Join(p.names(net), ", "))
+			p.errs.Addf(n.Path, "the records have the inputs %s; set this layer's from to the one that it should read", strings.Join(p.names(net), ", "))
 		}
 		return []int{len(p.Values) - 1}
 	}
@@ -211,7 +211,7 @@ func (p layerFitter) checkName(n schema.Node) {
 		p.errs.Addf(n.Path+".name", "is %q; a name must not be a number", n.Name)
 	}
 	if _, taken := p.valueNames[n.Name]; taken {
-		p.errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
+		p.errs.Addf(n.Path+".name", "the name %q is taken; choose another name", n.Name)
 	}
 }
 
@@ -263,7 +263,7 @@ func (p layerFitter) checkUsed(net *Network) {
 			p.errs.Addf(n.path, "the output is a transposed sequence of variable length; transpose it back, or pool it with global_max_pool")
 		}
 		if read[n.OutValue] && p.Values[n.OutValue].Tokens > 0 {
-			p.errs.Addf(n.path, "the output is tokens, which no loss can read; add an embedding")
+			p.errs.Addf(n.path, "the model outputs token ids, which no loss can read; add an embedding layer")
 		}
 		for _, v := range n.In {
 			read[v] = true
@@ -271,13 +271,13 @@ func (p layerFitter) checkUsed(net *Network) {
 	}
 	for _, n := range nodes {
 		if !read[n.OutValue] {
-			p.errs.Addf(n.path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+			p.errs.Addf(n.path, "nothing reads the output of this layer; list it in the from field of a later layer, or remove it")
 		}
 	}
 	for v := net.InputValue; p.Values[v].Node < 0; v++ {
 		ofLoss := slices.ContainsFunc(p.Heads, func(h Head) bool { return h.Loss.Fields[objective.ExcludeField] == p.Values[v].named })
 		if !read[v] && !ofLoss && p.Values[v].named != record.InputName {
-			p.errs.Addf("model", "no layer reads the input %s; name it in the from of a layer, or remove it from the data", p.Values[v].named)
+			p.errs.Addf("model", "no layer reads the input %s; list it in the from field of a layer, or remove it from the data", p.Values[v].named)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		switch name, field := given[key], layer.TensorsField+"."+key; {
 		case s.Int("lora_rank") > 0:
-			s.Fail(field, "cannot be combined with lora_rank, whose tensors have the name of their layer; use name instead")
+			s.Fail(field, "cannot be combined with lora_rank, because LoRA tensors are named after their layer; set the layer's name instead")
 		case !slices.Contains(own, key):
 			s.Fail(field, "the layer has no tensor %q%s", key, suggest.DidYouMeanThen(key, own, "it has "+cmp.Or(strings.Join(own, ", "), "none")))
 		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }):
@@ -47,7 +47,7 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 	for _, key := range own {
 		name := cmp.Or(given[key], layerName+"."+key)
 		if slices.Contains(names, name) {
-			s.Fail(layer.TensorsField, "two tensors of this layer have the name %q; only different layers can share one", name)
+			s.Fail(layer.TensorsField, "two tensors of this layer have the name %q; only tensors of different layers can share a name", name)
 		}
 		names = append(names, name)
 	}
@@ -67,13 +67,13 @@ func (p layerFitter) sharedParams(s *layer.Site, n schema.Node, f layer.Fitted, 
 		switch field := layer.TensorsField + "." + key; {
 		case i < len(shared) && shared[i] >= 0:
 			if given {
-				s.Fail(field, "names a parameter that tie takes from another layer; remove one of the two")
+				s.Fail(field, "this parameter already comes from another layer through tie, so it cannot be renamed; remove either this entry or tie")
 			}
 		case !taken:
 		case !given:
 			s.Fail("", "an earlier layer has a tensor named %q too; rename one of the layers, or name the tensor in tensors to share it", names[i])
 		case j == aBuffer || i >= len(shared):
-			s.Fail(field, "%q is taken, and running statistics cannot be shared; choose another name", names[i])
+			s.Fail(field, "the name %q is taken, and running statistics cannot be shared; choose another name", names[i])
 		case slices.Contains(shared, j):
 			s.Fail(field, "this layer already uses %q through tie", names[i])
 		default:
@@ -94,7 +94,7 @@ func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, 
 	case !slices.Equal(own.Shape, earlier.Shape):
 		s.Fail(field, "%q has shape %s in layer %s, but this layer needs %s", earlier.FullName, shapes.String(earlier.Shape), owner.OwnName(), shapes.String(own.Shape))
 	case ownFactor && s.Float(layer.LRFactor) != owner.Factor:
-		s.Fail(layer.LRFactor, "differs from that of layer %s, with which this layer shares %q; set it there, or use groups", owner.OwnName(), earlier.FullName)
+		s.Fail(layer.LRFactor, "differs from the lr_factor of layer %s, with which this layer shares %q; set it on that layer, or use groups", owner.OwnName(), earlier.FullName)
 	}
 }
 
@@ -156,7 +156,7 @@ func (p trainingFitter) checkStateNames() {
 	}
 	for _, t := range tensors {
 		if reserved[t.Name] {
-			p.errs.Addf("model", "checkpoints use the name %q for the state of training; give the tensor of the model another name", t.Name)
+			p.errs.Addf("model", "checkpoints use the name %q for the training state; give the model's tensor another name", t.Name)
 		}
 	}
 }

@@ -52,7 +52,8 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 func (p trainingFitter) warnOfAverage(net *Network) {
 	steps := p.Spec.Total()
 	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
-		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the model; lower it, or train longer",
+		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the averaged model; "+
+			"lower ema, or train longer",
 			net.Training.EMA, steps, 100*left)
 	}
 }
@@ -140,7 +141,7 @@ func (p trainingFitter) applyGroups() {
 	}
 	for j, g := range p.Spec.Groups {
 		if !used[j] {
-			p.errs.Addf(g.Path+".match", "matches no parameter, or only those of earlier groups; the names are %s", p.paramNames())
+			p.errs.Addf(g.Path+".match", "matches no parameter, or only parameters that belong to earlier groups; the parameter names are %s", p.paramNames())
 		}
 	}
 	for i := range p.Nodes {
@@ -194,9 +195,9 @@ func (p trainingFitter) checkQuantized() {
 	switch s := &p.Spec; {
 	case !s.Quantized():
 	case s.GradientBits != 4 && s.GradientBits != 8 && s.GradientBits != 16:
-		p.errs.Addf("gradients", "has %d bits; expected 32, 16, 8 or 4", s.GradientBits)
+		p.errs.Addf("gradients", "cannot be quantized to %d bits; expected 32, 16, 8 or 4", s.GradientBits)
 	case !s.Exact:
-		p.errs.Addf("gradients", "int%d needs exact arithmetic; remove arithmetic: fast, or gradients", s.GradientBits)
+		p.errs.Addf("gradients", "int%d needs exact arithmetic; remove either arithmetic: fast or the field gradients", s.GradientBits)
 	}
 }
 
@@ -206,16 +207,17 @@ func (p trainingFitter) checkInt8() {
 	switch {
 	case !p.Spec.Int8 || p.Precision().Int8Weights() > 0 || p.Precision().MixedWeights() > 0:
 	case p.Spec.Mixed:
-		p.Warnings.Addf("precision", "mixed has no effect: it applies to dense, attention and conv2d layers with at least %d inputs and outputs "+
-			"and %d rows in a step, except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
+		p.Warnings.Addf("precision", "mixed has no effect, because no layer of this model qualifies. It applies only to dense, "+
+			"attention and conv2d layers with at least %d inputs and outputs and %d rows in a step, "+
+			"except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
 	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
 		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
 	case p.Trained == p.Size:
-		p.errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use %s, use %s (or frozen) for a pretrained model, "+
-			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8",
-			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "lora"))
+		p.errs.Addf("precision", "int8 applies only to frozen weights, and this job trains all of its weights; use %s, "+
+			"use %s (or frozen) for a pretrained model, freeze layers with lr_factor: 0, or remove precision%s",
+			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "lora"), remedy.OnCommandLine("use --precision int8 to run a trained model in int8"))
 	default:
-		p.errs.Addf("precision", "int8 is for frozen dense and attention layers with at least %d inputs and outputs, and frozen conv2d layers "+
-			"with at least %d, unless they are grouped or 3 x 3 with stride 1; this job has none, so remove precision", tensor.Int8Block, tensor.Int8Channels)
+		p.errs.Addf("precision", "int8 applies only to frozen dense and attention layers with at least %d inputs and outputs, "+
+			"and frozen conv2d layers with at least %d, unless they are grouped or 3 x 3 with stride 1; this job has none, so remove precision", tensor.Int8Block, tensor.Int8Channels)
 	}
 }

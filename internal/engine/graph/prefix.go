@@ -40,7 +40,7 @@ func (p *Plan) prefixObstacle() string {
 	case !isText || !predictsTokens || !crossEntropy || !p.Recipe.Supervised || p.MultiOutput():
 		return "the job does not train a language model"
 	case p.Local.Steps > 0:
-		return "with local_steps, every lane has weights of its own"
+		return "with local_steps, every lane (slice of the batch) trains its own copy of the weights"
 	}
 
 	attends := false
@@ -53,7 +53,7 @@ func (p *Plan) prefixObstacle() string {
 		case n.Random && n.Factor > 0:
 			return fmt.Sprintf("layer %s (%s) draws random numbers for each record, as dropout does", n.OwnName(), n.Kind)
 		case n.Sequence != layer.PerPosition && !shares, n.custom, n.Loss, n.Words > 0, !out.Variable, out.Lengths != nil:
-			return fmt.Sprintf("layer %s (%s) cannot compute a record without its first tokens", n.OwnName(), n.Kind)
+			return fmt.Sprintf("layer %s (%s) does not support a shared prefix", n.OwnName(), n.Kind)
 		}
 	}
 	if !attends {

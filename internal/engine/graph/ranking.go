@@ -51,7 +51,7 @@ func (r *ranking) Exchange(count func(lane int) int, sum func(words []int32) err
 			return err
 		}
 	} else if local < total {
-		return errors.New("nn: a ranked metric such as roc_auc compares the records of all ranks, which exchange them as ShareWith says; call that first")
+		return errors.New("nn: a ranked metric such as roc_auc needs the records of all ranks; call ShareWith first, so that the ranks can exchange them")
 	}
 	r.All = r.All[:0]
 	r.All.Take(r.words)

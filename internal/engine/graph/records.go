@@ -27,14 +27,14 @@ func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 		case slices.ContainsFunc(f.Shape, func(d int) bool { return d < 1 }):
 			errs.Addf("data", "the records have shape %s; every axis must be at least 1", shapes.String(f.Shape))
 		case f.Name == "" || slices.ContainsFunc(p.Features[:i], func(o record.Feature) bool { return o.Name == f.Name }):
-			errs.Addf("data", "input %q needs a name of its own", f.Name)
+			errs.Addf("data", "input %q needs a unique, non-empty name", f.Name)
 		case f.Variable && (len(f.Shape) == 0 || len(f.Shape) == 1 && f.Tokens == 0):
 			errs.Addf("data", "input %s has a variable length, so it needs the shape (positions, features), or (positions) for tokens", f.Name)
 		}
 	}
 	for i, t := range p.Targets {
 		if f := p.LengthsOf(i); t.Along != "" && (f < 0 || len(t.Shape) == 0 || t.Shape[0] != p.Features[f].Shape[0]) {
-			errs.Addf("data", "target %s runs along %q, which must be an input of variable length with the same maximum", t.Name, t.Along)
+			errs.Addf("data", "target %s has a value for each position of %q, which must be an input of variable length with the same maximum length", t.Name, t.Along)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapes.String(f.Shape))
 		}
 		if token, ok := Outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok && f.Tokens > 0 {
-			return fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, f.Tokens)
+			return fmt.Errorf("nn: token %d is outside the vocabulary of %d tokens", token, f.Tokens)
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func tableKind() scheduleKind {
 func checkTable(a schema.Args, path string, errs *schema.Errors) {
 	at, parts := a.Ints("at"), len(a.Floats("factors"))
 	if !slices.ContainsFunc(a.Floats("factors"), func(f float64) bool { return f > 0 }) {
-		errs.Addf(path+".factors", "has no factor above 0, so nothing would be learned")
+		errs.Addf(path+".factors", "the schedule has no factor above 0, so nothing would be learned")
 	}
 	for i, n := range []int{len(at), len(a.Floats("momentum"))} {
 		if n > 0 && n != parts {
@@ -53,13 +53,13 @@ func checkTable(a schema.Args, path string, errs *schema.Errors) {
 	}
 	for i, part := range at {
 		if i == 0 && part != 0 || i > 0 && part <= at[i-1] {
-			errs.Addf(path+".at", "has %d in place %d; expected numbers that begin with 0 and rise", part, i+1)
+			errs.Addf(path+".at", "the list has %d at position %d, but its numbers must begin with 0 and increase", part, i+1)
 			return
 		}
 		parts = part + 1
 	}
 	if n := a.Int("length"); n > 0 && n < parts {
-		errs.Addf(path+".length", "is %d, but the table has %d parts; raise it or remove it", n, parts)
+		errs.Addf(path+".length", "is %d, but the schedule has %d intervals; raise length or remove it", n, parts)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrOutline is returned for an attempt to train or run a plan whose weights have not been loaded.
-var ErrOutline = errors.New("nn: the plan is an outline, whose weights are not loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
+var ErrOutline = errors.New("nn: the plan's starting weights have not been loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
 
 // Tensors lists the names and shapes of the tensors in a model file of this network, without their data.
 func (p *Plan) Tensors() []Tensor {

@@ -58,7 +58,7 @@ func (p headFitter) findTowers() {
 		name := args.Text(role)
 		f := slices.Index(names, name)
 		if f < 0 || slices.Contains(p.TowerInputs, f) {
-			p.errs.Addf(n.Path+"."+role, "is %q; expected an input of its own, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+			p.errs.Addf(n.Path+"."+role, "is %q; expected an input that no other role of the loss uses, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
 			return
 		}
 		p.TowerInputs = append(p.TowerInputs, f)
@@ -89,11 +89,11 @@ func (p headFitter) checkGlobalBatch(needs string) {
 	case !p.Recipe.Supervised:
 		p.errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
 	case p.Spec.LocalSteps != nil:
-		p.errs.Addf(path, "%sbut with local_steps every lane trains by itself; remove local_steps", needs)
+		p.errs.Addf(path, "%sbut with local_steps every lane (slice of the batch) trains by itself; remove local_steps", needs)
 	case p.Spec.InTurns:
-		p.errs.Addf(path, "%sbut workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short", needs)
+		p.errs.Addf(path, "%sbut workers.records splits the batch; remove workers.records, and lower global_batch or add workers if memory is short", needs)
 	case p.Spec.GlobalBatch == 1 && p.Spec.Loss.Kind != objective.CustomLoss:
-		p.errs.Addf(path, "%sbut that has one record; raise global_batch", needs)
+		p.errs.Addf(path, "%sbut the batch has only one record; raise global_batch", needs)
 	}
 }
 
@@ -121,7 +121,8 @@ func (p layerFitter) withTowers() []schema.Node {
 			for j, from := range n.From {
 				n.From[j] = rename(from)
 				if t == 0 && slices.Contains(inputs[1:], from) {
-					p.errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; remove from", from, inputs[0])
+					p.errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; "+
+						"remove the from field", from, inputs[0])
 				}
 			}
 			if i == 0 && len(n.From) == 0 {
@@ -152,9 +153,9 @@ func (p layerFitter) original() *Node {
 func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
 	switch {
 	case len(f.Buffers) > 0:
-		s.Fail("", "%s has running statistics, which the towers of contrastive cannot share; use layer_norm or group_norm", original.Kind)
+		s.Fail("", "%s has running statistics, which cannot be shared between the inputs of the contrastive loss; use layer_norm or group_norm", original.Kind)
 	case !slices.EqualFunc(f.Params, original.Params, func(a, b layer.Param) bool { return slices.Equal(a.Shape, b.Shape) }):
-		s.Fail("", "the parameters of %s depend on the maximum length; give all inputs the same", original.Kind)
+		s.Fail("", "the parameters of %s depend on the maximum length; give all inputs the same maximum length", original.Kind)
 	}
 	return original.ParamIndices
 }

@@ -42,7 +42,7 @@ func ActivationKinds() []LayerKind {
 		{Entry: schema.Entry{Name: "identity", Class: schema.ClassActivation, Shapes: schema.SameShape, Summary: "returns its input, for example to give it another name; it costs nothing"},
 			Fit: func(s *Site) Fitted {
 				if len(s.In) != 1 {
-					s.Fail("", "identity reads one input, but from lists %d", len(s.In))
+					s.Fail("", "identity reads one input, but its from field lists %d", len(s.In))
 				}
 				return Fitted{Alias: true, Out: s.In[0].Shape}
 			}},

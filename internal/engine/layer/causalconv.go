@@ -23,7 +23,7 @@ func causalConvKind() LayerKind {
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one("causal_conv")
 			if ok && len(in) != 2 {
-				s.Fail("", "causal_conv needs a sequence (positions, features)")
+				s.Fail("", "causal_conv needs an input of shape (positions, features)")
 			}
 			if !ok || len(in) != 2 {
 				return Fitted{}

@@ -146,7 +146,7 @@ func (s *Site) along(kind string) (x autodiff.Value, axis int, ok bool) {
 	in, ok := s.one(kind)
 	axis = s.axis(kind, len(in))
 	if ok && (axis < 0 || axis >= len(in)) {
-		s.Fail("axis", "the input %s has no axis %d", shapes.String(in), axis)
+		s.Fail("axis", "the input of shape %s has no axis %d", shapes.String(in), axis)
 		ok = false
 	}
 	return s.operand(), axis, ok

@@ -87,10 +87,10 @@ func fitConv1d(s *Site) Fitted {
 	case !ok:
 		return Fitted{}
 	case len(in) != 2:
-		s.Fail("", "conv1d works on (channels, length), but its input is %s", shapes.String(in))
+		s.Fail("", "conv1d works on (channels, length), but its input has shape %s", shapes.String(in))
 		return Fitted{}
 	case s.Bool("causal") && (s.Bool("same") || s.Int("padding") > 0):
-		s.Fail("causal", "chooses the padding itself; remove same and padding")
+		s.Fail("causal", "a causal convolution chooses its own padding; remove the fields same and padding")
 		return Fitted{}
 	}
 	w := s.window()
@@ -131,7 +131,7 @@ func (s *Site) windowFits(w window, n int) bool {
 		s.Fail("kernel", "a filter that spans %d positions does not fit into a sequence of %d; shorten it, or add padding", w.reach(), n)
 	default:
 		if s.Bool("causal") && !s.variable() && in.Padding == nil && text.Tokens > 0 && slices.Equal(text.Shape, in.Shape[:1]) && n != in.Shape[0] {
-			s.warn("conv1d takes the positions of the text for channels, so it reads later tokens although it is causal; put transpose before and after it")
+			s.warn("conv1d treats the positions of the text as channels, so it reads later tokens although it is causal; put transpose before and after it")
 		}
 		return true
 	}

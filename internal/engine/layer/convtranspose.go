@@ -57,7 +57,7 @@ func fitConvTranspose(s *Site) Fitted {
 		s.Fail("output_padding", "is %d x %d; it must be less than the stride of %d x %d", addH, addW, c.StrideH, c.StrideW)
 		return Fitted{}
 	case c.H < 1 || c.W < 1 || c.OutH() != in[1] || c.OutW() != in[2]:
-		s.Fail("padding", "leaves nothing of an image of %d x %d", in[1], in[2])
+		s.Fail("padding", "the padding crops away the whole output for an input image of %d x %d; reduce the padding", in[1], in[2])
 		return Fitted{}
 	}
 	taps := c.KH * c.KW

@@ -62,19 +62,19 @@ func fitDeltaRule(s *Site) Fitted {
 	}
 	first := s.In[0]
 	if len(s.In) != 3 || len(first.Shape) != 2 || l.heads%l.keyHeads != 0 {
-		s.Fail("", "gated_delta_rule needs three sequences (positions, features), and key_heads that divide heads")
+		s.Fail("", "gated_delta_rule needs three inputs of shape (positions, features), and heads must be a multiple of key_heads")
 		return Fitted{}
 	}
 	steps, features := first.Shape[0], first.Shape[1]
 	l.Steps, l.keyWidth = steps, cmp.Or(s.Int("key_width"), features/(2*l.keyHeads+l.heads))
 	l.valueWidth = (features - 2*l.keyHeads*l.keyWidth) / l.heads
 	if min(l.keyWidth, l.valueWidth) < 1 || max(l.keyWidth, l.valueWidth) > maxDeltaWidth || l.stride() != features {
-		s.Fail("heads", "the first input has %d features, which are not %d query, %[2]d key and %d value heads of 1 to %d each", features, l.keyHeads, l.heads, maxDeltaWidth)
+		s.Fail("heads", "the first input has %d features, which cannot be split into %d query, %[2]d key and %d value heads of 1 to %d features each", features, l.keyHeads, l.heads, maxDeltaWidth)
 		return Fitted{}
 	}
 	gate := []int{steps, l.heads}
 	if slices.ContainsFunc(s.In[1:], func(v record.Value) bool { return !slices.Equal(v.Shape, gate) || v.Variable != first.Variable }) {
-		s.Fail("from", "the second and the third input must be %s, with a number for each position and head", shapes.String(gate))
+		s.Fail("from", "the second and the third input must have shape %s, with a number for each position and head", shapes.String(gate))
 		return Fitted{}
 	}
 	// These initial values make the decay α about 0.95.

@@ -43,7 +43,7 @@ func fitDense(s *Site) Fitted {
 		in = []int{1}
 	}
 	if len(in) == 3 {
-		s.Fail("", "dense works on vectors, but its input is %s; put flatten before it", shapes.String(in))
+		s.Fail("", "dense works on vectors, but its input has shape %s; put flatten before it", shapes.String(in))
 		return Fitted{}
 	}
 	last := len(in) - 1
@@ -73,7 +73,7 @@ func (s *Site) inferUnits(rows int) int {
 		n /= rows
 	}
 	if n == 0 {
-		s.Fail("units", "is missing; only a layer that predicts a target takes its size from the target")
+		s.Fail("units", "is missing; set the number of outputs, which can be left out only for a layer that predicts a target")
 	}
 	s.Args["units"] = n
 	return n

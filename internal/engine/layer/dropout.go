@@ -43,7 +43,7 @@ func spatialDropoutKind() LayerKind {
 				return Fitted{}
 			}
 			if len(in) < 2 {
-				s.Fail("", "spatial_dropout drops channels, but its input is %s; use dropout", shapes.String(in))
+				s.Fail("", "spatial_dropout drops channels, but its input of shape %s has none; use dropout", shapes.String(in))
 				return Fitted{}
 			}
 			d := dropout{keep: float32(1 - s.Float("rate")), size: shapes.Size(in), each: shapes.Size(in[1:])}

@@ -47,20 +47,20 @@ func fitEmbedding(s *Site) Fitted {
 	}
 	in := s.In[0]
 	if n := s.Int("tokens"); n > 0 && n < in.Tokens {
-		s.Fail("tokens", "is %d, but the vocabulary has %d tokens", n, in.Tokens)
+		s.Fail("tokens", "is %d, but the vocabulary has %d tokens; raise tokens or remove it", n, in.Tokens)
 	}
 	in.Tokens = max(in.Tokens, s.Int("tokens"))
 	l := Embedding{dim: s.Int("dim"), Each: shapes.Size(in.Shape), Column: s.Int("column"), Columns: shapes.Size(in.Shape)}
 	l.size = in.Tokens * l.dim
 	f := Fitted{Out: append(slices.Clone(in.Shape), l.dim)}
 	if l.Column >= l.Columns {
-		s.Fail("column", "is %d, but a record has tokens 0 to %d", l.Column, l.Columns-1)
+		s.Fail("column", "is %d, but the input has only the columns 0 to %d", l.Column, l.Columns-1)
 	}
 	if l.Column >= 0 {
 		l.Each, f.Out = 1, []int{l.dim}
 	}
 	if l.Column >= 0 && l.Columns > 1 && l.size >= LargeTable && s.positions == 0 && s.Int("tokens") == 0 {
-		s.warn(fmt.Sprintf("reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
+		s.warn(fmt.Sprintf("this embedding reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
 			"a new model is smaller if each column has its own input in data.inputs (see docs/reference/job/example-jobs.md#rating-prediction for the limits)", l.Columns, in.Tokens))
 	}
 	deviation := s.Float("deviation")
@@ -122,7 +122,7 @@ func tokenTypesKind() LayerKind {
 			}
 			l.Columns, l.size = shapes.Size(position), l.types*l.dim
 			if len(s.In) != 1 || in.Tokens == 0 || l.Columns > 2 {
-				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name them with from")
+				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name that input in its from field")
 			}
 			return Fitted{Layer: l, Out: out, KeepInts: []int{l.Each},
 				Params: []Param{{Name: "weight", Shape: []int{l.types, l.dim}, Init: Init{Kind: "normal"}}}}

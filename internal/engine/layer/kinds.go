@@ -107,7 +107,7 @@ func (s *Site) fits(kind string, shape []int, limit float64) bool {
 		n *= float64(d)
 	}
 	if n > limit {
-		s.Fail("", "%s would make %s of each record, more than %.0f numbers; check the shapes", kind, shapes.String(shape), limit)
+		s.Fail("", "%s would output the shape %s for each record, which exceeds the limit of %.0f numbers; check the shapes", kind, shapes.String(shape), limit)
 	}
 	return n <= limit
 }

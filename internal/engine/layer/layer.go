@@ -189,7 +189,7 @@ func (s *Site) one(kind string) ([]int, bool) {
 // single checks that the layer has exactly one input, which may hold numbers or tokens, and returns its shape.
 func (s *Site) single(kind string) ([]int, bool) {
 	if len(s.In) != 1 {
-		s.Fail("", "%s reads one input, but from lists %d", kind, len(s.In))
+		s.Fail("", "%s reads one input, but its from field lists %d", kind, len(s.In))
 		return nil, false
 	}
 	return s.In[0].Shape, true
@@ -213,7 +213,7 @@ func (s *Site) image(kind string) ([]int, bool) {
 		return nil, false
 	}
 	if len(in) != 3 {
-		s.Fail("", "%s works on images (channels, height, width), but its input is %s%s", kind, shapes.String(in), imageHint(in))
+		s.Fail("", "%s works on images (channels, height, width), but its input has shape %s%s", kind, shapes.String(in), imageHint(in))
 		return nil, false
 	}
 	return in, true

@@ -31,7 +31,7 @@ func addKind() LayerKind {
 				}
 			}
 			if len(s.In) < 2 {
-				s.Fail("from", "add needs at least two inputs: from: [a, b]")
+				s.Fail("from", "add needs at least two inputs, as in from: [a, b]")
 			}
 			return Fitted{Layer: Add{}, Out: s.In[0].Shape}
 		},
@@ -97,7 +97,7 @@ func fitConcat(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(s.In) < 2 || axis < 0 || axis >= len(first) {
-		s.Fail("", "concat needs at least two inputs that have axis %d: from: [a, b]", axis)
+		s.Fail("", "concat needs at least two inputs that have axis %d, as in from: [a, b]", axis)
 		return Fitted{}
 	}
 	for _, v := range s.In {

@@ -76,7 +76,7 @@ func sampleKind() LayerKind {
 				return Fitted{}
 			}
 			if len(in) != 1 || in[0]%2 != 0 {
-				s.Fail("", "gaussian_sample needs an even number of inputs, means and deviations, but its input is %s", shapes.String(in))
+				s.Fail("", "gaussian_sample needs an even number of inputs (half for the means and half for the deviations), but its input has shape %s", shapes.String(in))
 				return Fitted{}
 			}
 			n := in[0] / 2

@@ -31,7 +31,7 @@ func fitLayerNorm(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(in) == 0 {
-		s.Fail("", "layer_norm needs an axis, but its input is one number")
+		s.Fail("", "layer_norm needs an axis to normalize, but its input is a single number")
 		return Fitted{}
 	}
 	cols := in[len(in)-1]
@@ -154,7 +154,7 @@ func fitGroupNorm(s *Site) Fitted {
 	}
 	groups := s.Int("groups")
 	if len(in) == 0 || in[0]%groups != 0 {
-		s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapes.String(in))
+		s.Fail("groups", "is %d; it must divide the number of channels of the input, which has shape %s", groups, shapes.String(in))
 		return Fitted{}
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}

@@ -72,7 +72,7 @@ func (s *Site) fitBinary(kind string, f func(a, b autodiff.Value) autodiff.Value
 		x = append(x, x[0].Const(s.Float("value")))
 	}
 	if len(x) != 2 {
-		s.Fail("from", "%s needs two inputs: from: [a, b], or one input and a value", kind)
+		s.Fail("from", "%s needs two inputs, as in from: [a, b], or one input and the field value", kind)
 		return Fitted{}
 	}
 	if !s.floats(kind) || !s.broadcasts(kind, x...) {
@@ -97,7 +97,7 @@ func whereKind() LayerKind {
 			Summary: "takes `from: [condition, a, b]`, and returns `a` where the condition is not 0 and `b` elsewhere. The inputs are broadcast"},
 		Fit: func(s *Site) Fitted {
 			x := s.operands()
-			if !s.several("where", 3, "three inputs: from: [condition, a, b]") || !s.broadcasts("where", x...) {
+			if !s.several("where", 3, "three inputs, as in from: [condition, a, b]") || !s.broadcasts("where", x...) {
 				return Fitted{}
 			}
 			return s.compose(x[0].Where(x[1], x[2]))
@@ -135,7 +135,7 @@ func gatherKind() LayerKind {
 }
 
 func fitGather(s *Site) Fitted {
-	if !s.several("gather", 2, "two inputs: from: [x, index]") {
+	if !s.several("gather", 2, "two inputs, as in from: [x, index]") {
 		return Fitted{}
 	}
 	x := s.operands()
@@ -158,10 +158,10 @@ func dotKind() LayerKind {
 		Fit: func(s *Site) Fitted {
 			switch x := s.operands(); {
 			case len(x) != 2 || !slices.Equal(x[0].Shape, x[1].Shape):
-				s.Fail("from", "dot needs two inputs of the same shape: from: [a, b]")
+				s.Fail("from", "dot needs two inputs of the same shape, as in from: [a, b]")
 			case !s.floats("dot"):
 			case len(x[0].Shape) == 0:
-				s.Fail("from", "dot needs vectors, but its inputs are numbers")
+				s.Fail("from", "dot needs vectors, but its inputs are single numbers")
 			default:
 				return s.compose(x[0].Mul(x[1]).Sum(len(x[0].Shape) - 1))
 			}
@@ -180,7 +180,7 @@ func matMulKind() LayerKind {
 }
 
 func fitMatMul(s *Site) Fitted {
-	if !s.several("matmul", 2, "two inputs: from: [a, b]") {
+	if !s.several("matmul", 2, "two inputs, as in from: [a, b]") {
 		return Fitted{}
 	}
 	x := s.operands()
@@ -237,7 +237,7 @@ func (s *Site) expandRuns(starts []float64) (values []float64) {
 	}
 	for i, n := range runs {
 		if n > maxIndices-len(values) {
-			s.Fail("runs", "add up to more than %d elements; use a smaller constant", maxIndices)
+			s.Fail("runs", "the run lengths add up to more than %d elements; use a smaller constant", maxIndices)
 			return starts
 		}
 		for k := range n {
@@ -271,7 +271,7 @@ func fitParameter(s *Site) Fitted {
 	if w.Init.Deviation > 0 {
 		w.Init.Kind = "normal"
 		if w.Init.Value != 0 {
-			s.Fail("initial", "cannot be combined with deviation; choose one, and add a constant with the layer add")
+			s.Fail("initial", "cannot be combined with deviation; choose one of them, and use an add layer if you need an offset")
 		}
 	}
 	if !s.fits("parameter", w.Shape, maxBroadcast) {

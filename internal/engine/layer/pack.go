@@ -45,7 +45,7 @@ func packKind() LayerKind {
 			Summary: "removes the padding from a sequence, so that later layers skip it. It takes `from: [length, x]`, where `length` is an input that `data.lengths` lists"},
 		Fit: func(s *Site) Fitted {
 			if len(s.In) != 2 || !s.In[0].Variable || s.In[0].Tokens != 1 {
-				s.Fail("from", "pack needs from: [length, x], where data.lengths names the input length")
+				s.Fail("from", "pack needs from: [length, x], where length is an input that data.lengths names")
 				return Fitted{}
 			}
 			x, steps := s.In[1], s.In[0].Shape[0]

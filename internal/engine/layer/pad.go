@@ -21,7 +21,7 @@ func fitPad(s *Site) Fitted {
 		return Fitted{}
 	}
 	if s.Int("before")+s.Int("after") == 0 {
-		s.Fail("", "pad adds no zeros; give before or after")
+		s.Fail("", "pad adds no zeros; set before or after to a number above 0")
 		return Fitted{}
 	}
 	return s.compose(x.Pad(axis, s.Int("before"), s.Int("after")))

@@ -71,11 +71,13 @@ func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 func (s *Site) checkToken(m mask) {
 	switch in := s.at.Input; {
 	case in.Shape == nil && !s.variable():
-		s.Fail("padding", "needs tokens as the only input of the network; with several inputs, hide the padding by the mask of dot_product_attention, or multiply by a mask")
+		s.Fail("padding", "works only if tokens are the network's only input; with several inputs, "+
+			"hide the padding with the mask of dot_product_attention, or multiply by a mask")
 	case in.Shape == nil:
-		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
+		s.Fail("padding", "is not needed, because named inputs are not padded; remove the field")
 	case in.Tokens <= m.token || shapes.Size(in.Shape) != m.steps:
-		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, m.steps, shapes.String(in.Shape), in.Tokens)
+		s.Fail("padding", "the padding token %d must be in the vocabulary, and the input must have one token for each of the %d positions, "+
+			"but the records have shape %s and a vocabulary of %d tokens", m.token, m.steps, shapes.String(in.Shape), in.Tokens)
 	}
 }
 

@@ -27,7 +27,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		return in.Padding
 	}
 	if kind == "conv1d" && axis == 0 {
-		s.warn("conv1d takes the positions of the text for channels, and runs along the features of each word, so results depend on data.length; " +
+		s.warn("conv1d treats the positions of the text as channels, and runs along the features of each word, so results depend on data.length; " +
 			"to convolve along the words, put transpose before conv1d, and after it unless global pooling follows")
 		return &record.Padding{Axis: -1}
 	}
@@ -53,7 +53,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		}
 	case "attention", "rnn", "lstm", "gru":
 		if axis == 1 {
-			s.warn(kind + " takes the positions of the text for features, so results depend on data.length; put transpose before it")
+			s.warn(kind + " treats the positions of the text as features, so results depend on data.length; put transpose before it")
 			return &record.Padding{Axis: -1}
 		}
 	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax", "gather":
@@ -78,7 +78,7 @@ func (s *Site) warnOfPadding(kind string, shortened bool) {
 		}
 	case "dot_product_attention":
 		if !s.Bool("causal") && !s.Bool("mask") {
-			s.warn("dot_product_attention attends to the padding of texts; name the text in data.inputs, which has no padding")
+			s.warn("dot_product_attention attends to the padding of texts; list the text column in data.inputs, because named inputs are not padded")
 		}
 	}
 }

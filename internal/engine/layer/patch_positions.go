@@ -21,7 +21,7 @@ func patchPositionsKind() LayerKind {
 func fitPatchPositions(s *Site) Fitted {
 	in, ok := s.one("patch_positions")
 	if ok && len(in) != 3 {
-		s.Fail("", "patch_positions needs a feature map (channels, height, width), but its input is %s", shapes.String(in))
+		s.Fail("", "patch_positions needs a feature map (channels, height, width), but its input has shape %s", shapes.String(in))
 	}
 	grid := s.Int("grid")
 	if !ok || len(in) != 3 || !s.fits("patch_positions", []int{in[0], max(in[1], grid), max(in[2], grid)}, maxBroadcast) {

@@ -43,7 +43,7 @@ func expandKind() LayerKind {
 			for i, d := range s.In[0].Shape {
 				shape[i] = cmp.Or(shape[i], d)
 				if d != 1 && d != shape[i] {
-					s.Fail("shape", "would change an axis of length %d to %d; only axes of length 1 are repeated", d, shape[i])
+					s.Fail("shape", "would change an axis of length %d to %d; only axes of length 1 can be broadcast", d, shape[i])
 					return Fitted{}
 				}
 			}

@@ -68,7 +68,7 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 		return Fitted{}
 	}
 	if len(in) < 2 {
-		s.Fail("", "%s works on channels of more than one number, but its input is %s", kind, shapes.String(in))
+		s.Fail("", "%s needs an input with channels and at least one more axis, but its input has shape %s", kind, shapes.String(in))
 		return Fitted{}
 	}
 	if s.at.Transposed > 0 {
@@ -103,7 +103,7 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 		c.StrideW = c.KW
 	}
 	if c.PadH > c.KH/2 || c.PadW > c.KW/2 {
-		s.Fail("padding", "is %d x %d; at most half the window of %d x %d", c.PadH, c.PadW, c.KH, c.KW)
+		s.Fail("padding", "is %d x %d, but it can be at most half the window of %d x %d", c.PadH, c.PadW, c.KH, c.KW)
 		return Fitted{}
 	}
 	c.Ceil = s.Bool("ceil_mode")

@@ -48,7 +48,7 @@ func fitCountedPositions(s *Site) Fitted {
 	l := positions{steps: in[0], dim: in[1], offset: s.Int("offset")}
 	l.size = cmp.Or(s.Int("size"), l.offset+l.steps)
 	if l.size < l.offset+l.steps {
-		s.Fail("size", "has room for %d positions, but the input may have %d; lower the maximum length", l.size-l.offset, l.steps)
+		s.Fail("size", "the layer has vectors for %d positions, but the input may have %d; lower the input's maximum length", l.size-l.offset, l.steps)
 		return Fitted{}
 	}
 	f := Fitted{Out: in, Sequence: KeepsLength}
@@ -69,7 +69,7 @@ func (s *Site) sequence(kind string) ([]int, bool) {
 		return nil, false
 	}
 	if len(in) != 2 {
-		s.Fail("", "%s works on sequences (positions, features), but its input is %s", kind, shapes.String(in))
+		s.Fail("", "%s works on sequences (positions, features), but its input has shape %s", kind, shapes.String(in))
 		return nil, false
 	}
 	return in, true

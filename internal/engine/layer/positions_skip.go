@@ -19,10 +19,10 @@ type skippingPositions struct {
 func fitSkippingPositions(s *Site) Fitted {
 	switch {
 	case len(s.In) != 2 || s.In[1].Tokens == 0 || !s.In[0].Variable || !s.In[1].Variable:
-		s.Fail("from", "skip_token needs a sequence of variable length and its tokens: from: [x, tokens]")
+		s.Fail("from", "skip_token needs a sequence of variable length and its tokens, as in from: [x, tokens]")
 		return Fitted{}
 	case s.Int("offset") == 0 || s.Text("kind") != "learned":
-		s.Fail("skip_token", "gets the learned vector before the offset; set kind to learned, and offset to at least 1")
+		s.Fail("skip_token", "the skipped token uses the learned position vector just before the offset, so set kind to learned, and offset to at least 1")
 		return Fitted{}
 	}
 	first := *s

@@ -27,7 +27,7 @@ func fitRope(s *Site, width int) rope {
 	case rotated > width || s.Int("rope_width")%2 != 0:
 		s.Fail("rope_width", "is %d; expected an even number up to the width of a head, %d", rotated, width)
 	case theta < 1 || rotated%2 != 0:
-		s.Fail("rope_theta", "needs a base of at least 1 and heads of even width; they are %v and %d", theta, width)
+		s.Fail("rope_theta", "rotary embeddings need a base of at least 1 and heads of even width, but the base is %v and the width is %d", theta, width)
 	case divisors != nil && len(divisors) != rotated/2:
 		s.Fail("rope_divisors", "has %d numbers; expected %d, one for each frequency", len(divisors), rotated/2)
 	default:

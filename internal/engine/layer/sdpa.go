@@ -72,7 +72,8 @@ func fitSDPA(s *Site) Fitted {
 	if s.Bool("mask") {
 		in = in[:len(in)-1]
 		if len(in) != 1 && len(in) != 3 {
-			s.Fail("from", "with mask, dot_product_attention needs from: [queries, keys, values, mask], or the first three side by side and the mask")
+			s.Fail("from", "with mask, dot_product_attention needs from: [queries, keys, values, mask], "+
+				"or one input that concatenates the first three, followed by the mask")
 			return Fitted{}
 		}
 	}
@@ -96,7 +97,7 @@ func fitSDPA(s *Site) Fitted {
 func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	first := in[0]
 	if len(first.Shape) != 2 || !l.fused && !l.biased && len(in) != 3 || l.heads%l.kvHeads != 0 {
-		s.Fail("", "dot_product_attention needs one or three sequences (positions, features), and kv_heads that divide heads")
+		s.Fail("", "dot_product_attention needs one or three inputs of shape (positions, features), and heads must be a multiple of kv_heads")
 		return false
 	}
 	heads := []int{l.heads, l.kvHeads, l.kvHeads}
@@ -107,7 +108,7 @@ func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	for i, v := range in {
 		if i == biasInput {
 			if want := []int{l.Steps, 2 * l.heads}; !slices.Equal(v.Shape, want) || v.Variable != first.Variable {
-				s.Fail("from", "the bias is %s; expected %s, from a relative_bias of the same sequence and heads", shapes.String(v.Shape), shapes.String(want))
+				s.Fail("from", "the bias has shape %s; expected %s, from a relative_bias of the same sequence and heads", shapes.String(v.Shape), shapes.String(want))
 				return false
 			}
 			break
@@ -116,7 +117,7 @@ func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 			l.keys = v.Shape[0]
 		}
 		if len(v.Shape) != 2 || v.Shape[0] != l.keys || v.Shape[1] != heads[i]*l.width || v.Variable != first.Variable {
-			s.Fail("heads", "input %d is %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.keys, heads[i])
+			s.Fail("heads", "input %d has shape %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.keys, heads[i])
 			return false
 		}
 	}

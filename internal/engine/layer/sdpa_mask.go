@@ -16,9 +16,9 @@ func (l *SDPA) fitMask(s *Site) bool {
 	shape := s.In[l.maskInput()].Shape
 	switch {
 	case s.In[l.maskInput()].Variable:
-		s.Fail("mask", "needs sequences of fixed length as its source, and the shape for the longest queries and keys")
+		s.Fail("mask", "the mask cannot have a variable length; compute it from inputs of fixed length, with a shape that covers the longest queries and keys")
 	case len(shape) != 3 || shape[0] != 1 && shape[0] != l.heads || shape[1] != 1 && shape[1] != l.Steps || shape[2] != l.keys:
-		s.Fail("from", "the mask is %s; expected (1 or %d heads, 1 or %d queries, %d keys)", shapes.String(shape), l.heads, l.Steps, l.keys)
+		s.Fail("from", "the mask has shape %s; expected (1 or %d heads, 1 or %d queries, %d keys)", shapes.String(shape), l.heads, l.Steps, l.keys)
 	default:
 		l.masks, l.maskRows = shape[0], shape[1]
 	}

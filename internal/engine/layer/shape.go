@@ -43,7 +43,7 @@ func fitReshape(s *Site) Fitted {
 		case d == 0 && i < len(in):
 			out[i], product = in[i], product*float64(in[i])
 		case d < 1:
-			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1, or 0 to keep an axis of %s", d, shapes.String(in))
+			s.Fail("shape", "the axis length %d is not valid; each length must be at least 1, or 0 to keep that axis of the input %s, and only one may be -1", d, shapes.String(in))
 			return Fitted{}
 		default:
 			product *= float64(d)
@@ -54,7 +54,7 @@ func fitReshape(s *Site) Fitted {
 		out[free] = shapes.Size(in) / int(product)
 	}
 	if !fits || shapes.Size(out) != shapes.Size(in) {
-		s.Fail("shape", "%s does not hold the %d elements of %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
+		s.Fail("shape", "the shape %s does not hold the %d elements of the input, which has shape %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
 		return Fitted{}
 	}
 	if s.variable() && (len(out) < 2 || out[0] != in[0]) {
@@ -73,7 +73,7 @@ func transposeKind() LayerKind {
 				return Fitted{}
 			}
 			if len(in) != 2 {
-				s.Fail("", "transpose works on two axes, but its input is %s", shapes.String(in))
+				s.Fail("", "transpose works on two axes, but its input has shape %s", shapes.String(in))
 				return Fitted{}
 			}
 			if s.variable() { // Variable-length sequences are not moved in memory. FitMarked only marks them as transposed.

@@ -25,7 +25,7 @@ func fitSlice(s *Site) Fitted {
 	}
 	start, end := s.Int("start"), cmp.Or(s.Int("end"), x.Shape[axis])
 	if start >= end || end > x.Shape[axis] {
-		s.Fail("", "cannot take elements %d to %d of axis %d, which has %d", start, end, axis, x.Shape[axis])
+		s.Fail("", "cannot take elements %d to %d of axis %d, which has length %d", start, end, axis, x.Shape[axis])
 		return Fitted{}
 	}
 	return s.compose(x.Slice(axis, start, end))

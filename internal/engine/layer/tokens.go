@@ -23,7 +23,7 @@ func toNumbersKind() LayerKind {
 			case n == 0:
 				return Fitted{Alias: true, Out: in}
 			case n > maxIndices:
-				s.Fail("", "to_numbers is exact for at most %d ids, but the vocabulary has %d", maxIndices, n)
+				s.Fail("", "to_numbers can represent at most %d ids exactly, but the vocabulary has %d", maxIndices, n)
 			}
 			return Fitted{Layer: toNumbers{}, Out: in}
 		},
@@ -50,7 +50,7 @@ type computedEmbedding struct {
 // float32 input.
 func (s *Site) readComputed(l Embedding, f Fitted) Fitted {
 	if n := s.Int("tokens"); n > maxIndices {
-		s.Fail("tokens", "is %d, but numbers are exact for at most %d ids", n, maxIndices)
+		s.Fail("tokens", "is %d, but floating-point numbers can represent at most %d ids exactly", n, maxIndices)
 	}
 	f.Layer, f.detached = computedEmbedding{l, s.at.Path}, true
 	return f

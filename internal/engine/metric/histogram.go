@@ -102,7 +102,7 @@ func (h *Histogram) Encode(words []int32) []int32 {
 // slice.
 func (h *Histogram) Decode(words []int32) (rest []int32, err error) {
 	if len(words) < 2 || uint32(words[0]) >= 32 || uint32(words[1]) >= 2*MaxBins || len(words) < 2+binWords*int(words[1]) {
-		return nil, errors.New("invalid histogram of scores")
+		return nil, errors.New("the stored histogram of scores is damaged")
 	}
 	h.dropped, h.bins, rest = int(words[0]), h.bins[:0], words[2:]
 	for range words[1] {

@@ -92,7 +92,7 @@ func (p *subsample) Encode(words []int32) []int32 {
 
 func (p *subsample) Decode(words []int32) (rest []int32, err error) {
 	if len(words) < 3 || words[0] < 1 || uint32(words[2]) > MaxPairs || len(words) < 3+2*int(words[2]) {
-		return nil, errors.New("invalid sample of outputs and targets")
+		return nil, errors.New("the stored sample of outputs and targets is damaged")
 	}
 	end := 3 + 2*int(words[2])
 	p.stride, p.skip, p.kept = words[0], words[1], p.kept[:0]

@@ -57,7 +57,7 @@ func batchSchema() schema.Field {
 
 func fitOfBatch(s *LossSite) Loss {
 	if s.Text(divisorField)+s.Text(reductionField) != "" || !s.at.Single {
-		s.Fail("batch is for the only loss of a supervised job, and does its own reduction; remove outputs, recipe, divisor and reduction")
+		s.Fail("a loss with the field batch must be the only loss of a supervised job, and does its own reduction; remove outputs, recipe, divisor and reduction")
 		return nil
 	}
 	l := OfBatch{whole: map[int]*autodiff.Program{}, laneRecords: s.at.LaneRecords}
@@ -71,7 +71,7 @@ func fitOfBatch(s *LossSite) Loss {
 	for _, entry := range s.Mappings(batchField) {
 		records, shape := entry.Int("records"), []int{l.features}
 		if l.whole[records] != nil || records > math.MaxInt32/l.features {
-			s.Fail("batch lists %d records twice, or they are too many to gather; remove that entry", records)
+			s.Fail("the field batch has two entries for %d records, or that batch size is too large; remove that entry", records)
 			return nil
 		}
 		if records != anySize {
@@ -82,7 +82,7 @@ func fitOfBatch(s *LossSite) Loss {
 			return nil
 		}
 		if out := l.whole[records].Shape; shapes.Size(out) != 1 {
-			s.Fail("the last layer of batch gives %s; expected one number, so end it with flatten and reduce", shapes.String(out))
+			s.Fail("the last layer of batch outputs the shape %s, but a loss must be one number, so end it with flatten and reduce", shapes.String(out))
 			return nil
 		}
 	}
@@ -164,7 +164,8 @@ func (l OfBatch) Compute(p *LossPass) {
 		// The loss is not defined for this batch size. That is an error in training. Evaluation leaves the batch out of
 		// the loss.
 		if p.DX != nil {
-			*v.Err = fmt.Errorf("nn: a batch has %d records, but the loss is defined only for %v; restore global_batch and the data, or write the job anew",
+			*v.Err = fmt.Errorf("nn: a batch has %d records, but the loss is defined only for batches of %v; "+
+				"restore the original global_batch and data, or create the job again",
 				g.records, l.Sizes())
 		}
 		clear(p.Loss)
@@ -183,7 +184,7 @@ func (l OfBatch) Compute(p *LossPass) {
 func (l OfBatch) check(p *LossPass) error {
 	for i := range p.LaneCount() {
 		if from, to := p.Lane(i); to-from > l.laneRecords {
-			return fmt.Errorf("nn: a lane has %d rows, but Spec.GlobalBatch allows a loss of the whole batch %d", to-from, l.laneRecords)
+			return fmt.Errorf("nn: a lane has %d rows, but with a loss over the whole batch, Spec.GlobalBatch allows at most %d per lane", to-from, l.laneRecords)
 		}
 	}
 	for _, w := range p.Weight {

@@ -59,7 +59,7 @@ func (s *LossSite) probabilities(kind string) bool {
 	case t.Classes != 2:
 		s.Fail("%s needs two classes, but the dataset has %d; use cross_entropy", kind, t.Classes)
 	case shapes.Size(s.Out) != t.Size():
-		s.FailModel("the network's output is %s, but %s needs one number for each target", shapes.String(s.Out), kind)
+		s.FailModel("the network's output has shape %s, but %s needs one number for each target", shapes.String(s.Out), kind)
 	default:
 		return true
 	}

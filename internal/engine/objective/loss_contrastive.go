@@ -178,7 +178,7 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	for i, lane := range batch.Lanes {
 		from, to := p.Lane(i)
 		if to-from > l.laneRecords {
-			return fmt.Errorf("nn: lane %d has %d records, but Spec.GlobalBatch allows contrastive %d", lane, to-from, l.laneRecords)
+			return fmt.Errorf("nn: lane %d has %d records, but Spec.GlobalBatch allows at most %d per lane with the contrastive loss", lane, to-from, l.laneRecords)
 		}
 		words := g.words[lane*l.laneWords():]
 		words[0], words = int32(to-from), words[1:]

@@ -52,7 +52,7 @@ func fitCrossEntropy(s *LossSite) Loss {
 		s.Fail("class_weights has %d numbers; expected %d, one for every class", len(l.weights), l.classes)
 	}
 	if l.weights != nil && slices.Max(l.weights) == 0 {
-		s.Fail("class_weights are all 0: nothing would be learned")
+		s.Fail("class_weights are all 0, so nothing would be learned")
 	}
 	if s.Target.Mixed && (l.weights != nil || l.ignore >= 0) {
 		s.Fail("class_weights and ignore cannot be combined with mixup; choose one")
@@ -95,14 +95,14 @@ func (s *LossSite) classes(kind string, width int) bool {
 		return false
 	}
 	if s.Target.Classes == 1 {
-		s.Fail("%s needs at least two classes, but the dataset has one; check its target, or under for a folder of images", kind)
+		s.Fail("%s needs at least two classes, but the dataset has one; check data.target or, for a folder of images, data.train.under", kind)
 		return false
 	}
 	want := append(slices.Clone(s.Target.Shape), width)
 	// Also accept a dataset that stores one class per record as a column, with the shape (records, 1).
 	column := s.Target.Size() == 1 && slices.Equal(s.Out, []int{width})
 	if !column && !slices.Equal(s.Out, want) {
-		s.FailModel("the network's output is %s, but %s with %d classes needs %s", shapes.String(s.Out), kind, s.Target.Classes, shapes.String(want))
+		s.FailModel("the network's output has shape %s, but %s with %d classes needs %s", shapes.String(s.Out), kind, s.Target.Classes, shapes.String(want))
 		return false
 	}
 	return true

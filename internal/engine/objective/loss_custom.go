@@ -53,12 +53,12 @@ func LossName(loss schema.Node) string {
 func fitCustomLoss(s *LossSite) Loss {
 	name := s.Text("name")
 	if name == "" || slices.ContainsFunc(Losses(), func(k lossKind) bool { return k.Name == name }) {
-		s.Fail("the name %q is empty or that of a built-in loss; choose another", name)
+		s.Fail("the name %q is empty or belongs to a built-in loss; choose another name for the custom loss", name)
 		return nil
 	}
 	switch isRaw := s.Text("like") == raw; {
 	case !isRaw && (s.Text(divisorField)+s.Text(reductionField) != "" || len(s.Mappings(batchField)) > 0):
-		s.Fail("batch, divisor and reduction are for a loss like raw; remove them")
+		s.Fail("the fields batch, divisor and reduction apply only to a custom loss with like: raw; remove them")
 		return nil
 	case s.isWide():
 		return fitWide(s)
@@ -115,7 +115,8 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	}
 	program := last.Compile()
 	if !program.Differentiable(0) {
-		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output, and not only as an index or in a comparison", s.Text("name"))
+		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; make its layers use the value named output, "+
+			"and not only as an index or in a comparison", s.Text("name"))
 		return nil
 	}
 	return program
@@ -126,7 +127,7 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 	for _, n := range layers {
 		if slices.Contains(n.From, record.InputName) {
-			s.at.Errs.Addf(n.Path+".from", "a loss cannot read the input of the model, only output and target")
+			s.at.Errs.Addf(n.Path+".from", "a loss cannot read the input of the model; it can read only output and target")
 			return nil
 		}
 	}
@@ -178,7 +179,7 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 	}
 	// Every layer except the last must be read by a later layer or serve as the divisor.
 	if i := slices.Index(read[3:], false); i >= 0 && i < len(layers)-1 {
-		s.at.Errs.Addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+		s.at.Errs.Addf(layers[i].Path, "nothing reads the output of this layer; list it in the from field of a later layer, or remove it")
 		return last, divisor, false
 	}
 	return last, divisor, true
@@ -189,7 +190,7 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 // error and returns nil.
 func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	if n.Name != "" && slices.Contains(names, n.Name) {
-		s.at.Errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
+		s.at.Errs.Addf(n.Path+".name", "the name %q is taken; choose another name", n.Name)
 		return nil
 	}
 	for _, from := range n.From {
@@ -229,7 +230,7 @@ func (s *LossSite) applyLayer(n schema.Node, x []autodiff.Value) (y autodiff.Val
 	case isOperation && len(f.Params) == 0:
 		return l.Apply(x), true
 	default:
-		s.at.Errs.Addf(n.Path, "%s cannot be part of a loss, which is made of activations and operations without parameters; move it to the model", n.Kind)
+		s.at.Errs.Addf(n.Path, "%s cannot be part of a loss, which can contain only activations and operations without parameters; move it to the model", n.Kind)
 	}
 	return y, false
 }

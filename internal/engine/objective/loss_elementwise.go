@@ -54,7 +54,7 @@ func (s *LossSite) numbers(kind string) (int, bool) {
 	}
 	want := s.Target.Shape
 	if shapes.Size(want) != shapes.Size(s.Out) {
-		s.FailModel("the network's output is %s, but the target is %s", shapes.String(s.Out), shapes.String(want))
+		s.FailModel("the network's output has shape %s, but the target has shape %s", shapes.String(s.Out), shapes.String(want))
 		return 0, false
 	}
 	return shapes.Size(want), true

@@ -43,7 +43,7 @@ func multinomialKind() lossKind {
 
 func fitMultinomial(s *LossSite) Loss {
 	if s.Target.Kind != record.TargetClass || len(s.Target.Shape) != 1 {
-		s.Fail("multinomial needs a list of classes as target, as format interactions has; for one class use cross_entropy")
+		s.Fail("multinomial needs a list of classes as target, as in data of format interactions; for a single class, use cross_entropy")
 		return nil
 	}
 	name := s.Text(ExcludeField)
@@ -51,10 +51,10 @@ func fitMultinomial(s *LossSite) Loss {
 		return f.Name == name && f.Variable && len(f.Shape) == 1 && f.Tokens == s.Target.Classes
 	})}
 	if name != "" && l.exclude < 0 {
-		s.Fail("exclude is %q, but no such input is a list of classes; format interactions has owned", name)
+		s.Fail("exclude is %q, but there is no input with that name that holds a list of classes; with format interactions, use exclude: owned", name)
 	}
 	if !slices.Equal(s.Out, []int{l.classes}) {
-		s.FailModel("the network's output is %s, but multinomial with %d classes needs (%[2]d)", shapes.String(s.Out), l.classes)
+		s.FailModel("the network's output has shape %s, but multinomial with %d classes needs (%[2]d)", shapes.String(s.Out), l.classes)
 	}
 	return l
 }
@@ -106,7 +106,7 @@ func topListKinds() []metricKind {
 		return metricKind{higher: true, Entry: metricEntry(name, summary), Fit: func(s *LossSite, loss Loss) metric.Metric {
 			l, ok := loss.(Multinomial)
 			if !ok {
-				s.Fail("%s needs the loss multinomial; for one class use top_k", name)
+				s.Fail("%s needs the loss multinomial; if the target is a single class, use top_k", name)
 			}
 			return TopList{l.length, ndcg}
 		}}

@@ -53,7 +53,7 @@ func fitPinball(s *LossSite) Loss {
 	case s.Target.Kind != record.TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
 	case shapes.Size(s.Out) != l.size*l.width:
-		s.FailModel("the network's output is %s, but %d %s of the target need %d numbers", shapes.String(s.Out), len(l.levels), outputs, l.size*l.width)
+		s.FailModel("the network's output has shape %s, but %d %s of the target need %d numbers", shapes.String(s.Out), len(l.levels), outputs, l.size*l.width)
 	default:
 		s.Target.Incomplete = true
 		l.composedLoss = s.compose([]int{l.size, l.width}, []int{l.size, 1}, l.terms)
@@ -125,7 +125,7 @@ func coverageKind() metricKind {
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			l, ok := loss.(Pinball)
 			if !ok {
-				s.Fail("coverage needs the quantile loss; use that, or remove the metric")
+				s.Fail("coverage needs the quantile loss; use that loss, or remove the metric")
 			}
 			return coverage{len(l.levels), l.width}
 		},

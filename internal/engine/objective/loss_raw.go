@@ -47,15 +47,15 @@ func fitRaw(s *LossSite) Loss {
 	l := Raw{x: shapes.Size(s.Out), y: s.Target.Size(), Sum: s.Text(reductionField) == "sum"}
 	switch name, divides := s.Text("name"), s.Text(divisorField) != ""; {
 	case s.Target.Kind != record.TargetValue:
-		s.Fail("%s needs numbers as target, but the dataset has %s; a loss like raw reads classes as numbers too", name, targetName(s.Target))
+		s.Fail("%s needs numbers as target, but the dataset has %s; with like: raw, classes must be given as numbers too", name, targetName(s.Target))
 	case s.Target.Incomplete:
-		s.Fail("some numbers of the target are missing, which a loss like raw cannot leave out; use like: mse")
+		s.Fail("some numbers of the target are missing, and a custom loss with like: raw cannot skip them; use like: mse")
 	case len(s.Mappings(batchField)) > 0:
 		return fitOfBatch(s)
 	case l.Sum && divides:
-		s.Fail("reduction: sum divides by nothing; remove it or divisor")
+		s.Fail("reduction: sum cannot be combined with divisor; remove one of them")
 	case (l.Sum || divides) && !s.at.Single:
-		s.Fail("divisor and reduction: sum are for the only loss of a supervised job; remove them, or use loss without outputs and recipe")
+		s.Fail("divisor and reduction: sum work only if this is the only loss of a supervised job; remove them, or use loss without outputs and recipe")
 	default:
 		l.program = s.compileRaw()
 		if l.program != nil {
@@ -75,15 +75,16 @@ func (s *LossSite) compileRaw() *autodiff.Program {
 		return nil
 	}
 	if shapes.Size(program.Shape) != 1 {
-		s.Fail("the last layer of %s gives %s, but a loss like raw needs one number for the record; end it with flatten and reduce", s.Text("name"), shapes.String(program.Shape))
+		s.Fail("the last layer of %s outputs the shape %s, but a custom loss with like: raw needs one number per record; end it with flatten and reduce", s.Text("name"), shapes.String(program.Shape))
 		return nil
 	}
 	switch _, divisor, _ := s.applyLayers(layers, x, y); {
 	case divisor.Size() != 1:
-		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s gives %s; expected one number for the record", name, shapes.String(divisor.Shape))
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "the layer %s outputs the shape %s, but a divisor must be one number per record", name, shapes.String(divisor.Shape))
 		return nil
 	case divisor.Compile().Differentiable(0):
-		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s depends on the output, but a divisor gets no gradient; if that is meant, name a stop_gradient of it", name)
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s depends on the output, but a divisor gets no gradient; if you intend that, "+
+			"pass it through a stop_gradient layer, and use that layer as the divisor", name)
 		return nil
 	}
 	last, divisor, _ := s.applyLayers(layers, x, y)

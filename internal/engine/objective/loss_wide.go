@@ -54,13 +54,13 @@ func fitWide(s *LossSite) Loss {
 	predicts, size, outputs := s.Texts(predictsField), s.Target.Size(), shapes.Size(s.Out)
 	switch {
 	case s.Text("like") != "mse" || s.Target.Kind != record.TargetValue:
-		s.Fail("predicts is for a loss like mse, with numbers as target; remove it")
+		s.Fail("the field predicts applies only to a custom loss with like: mse and a numeric target; remove it")
 		return nil
 	case len(predicts) > 0 && outputs != len(predicts)*size:
-		s.FailModel("the network's output is %s, but predicts lists %d for each number of the target, %d in all", shapes.String(s.Out), len(predicts), len(predicts)*size)
+		s.FailModel("the network's output has shape %s, but predicts lists %d outputs for each number of the target, %d in all", shapes.String(s.Out), len(predicts), len(predicts)*size)
 		return nil
 	case outputs%size != 0:
-		s.FailModel("the network's output is %s, but %s needs equally many for each of the %d numbers of the target", shapes.String(s.Out), s.Text("name"), size)
+		s.FailModel("the network's output has shape %s, but %s needs the same number of outputs for each of the %d numbers of the target", shapes.String(s.Out), s.Text("name"), size)
 		return nil
 	case len(predicts) == 0:
 		predicts = slices.Repeat([]string{raw}, outputs/size)
@@ -91,11 +91,12 @@ func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 func (s *LossSite) needEstimate(name string, loss Loss) {
 	s.needNumbers(name)
 	if l, ok := loss.(Raw); ok && l.x != l.y {
-		s.Fail("%s compares the output with the target number by number, but they are %s and %s; remove the metric", name, shapes.String(s.Out), shapes.String(s.Target.Shape))
+		s.Fail("%s compares the output with the target number by number, but their shapes are %s and %s; remove the metric", name, shapes.String(s.Out), shapes.String(s.Target.Shape))
 	}
 	if l, ok := loss.(Wide); ok {
 		if i := slices.Index(l.Predicts, estimate); i < 0 || slices.Contains(l.Predicts[i+1:], estimate) {
-			s.Fail("%s compares one output with the target, but the loss reads %d; name one in the loss, as in predicts: [estimate, log_scale], or remove the metric", name, len(l.Predicts))
+			s.Fail("%s compares one output with the target, but the loss reads %d outputs; mark exactly one of them as the estimate, as in predicts: "+
+				"[estimate, log_scale], or remove the metric", name, len(l.Predicts))
 		}
 	}
 }

@@ -107,7 +107,7 @@ func topKKind() metricKind {
 		Fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses("top_k")
 			if want := s.Target.Size() * s.Target.Classes; s.Target.Kind == record.TargetClass && shapes.Size(s.Out) != want {
-				s.Fail("top_k needs an output for each class, but the network has one for both; use accuracy")
+				s.Fail("top_k needs an output for each class, but the network has a single output for two classes; use accuracy")
 			}
 			return metric.TopK{K: s.Int("k")}
 		},
@@ -129,7 +129,7 @@ func classScoreKind(name, summary string, of func(metric.Counts) float64) metric
 func (s *LossSite) class() int {
 	class := s.Int("class")
 	if class >= s.Target.Classes {
-		s.Fail("class is %d, but there are classes 0 to %d", class, s.Target.Classes-1)
+		s.Fail("class is %d, but the classes are numbered 0 to %d", class, s.Target.Classes-1)
 	}
 	return class
 }

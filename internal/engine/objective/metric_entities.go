@@ -23,7 +23,7 @@ func entityKind(name, summary string, of func(metric.Counts) float64) metricKind
 			case s.Target.Along == "" || len(s.Target.Shape) > 0:
 				s.Fail("%s needs a tag for each word, as in data of format tagged; for classes use f1", name)
 			case len(tags) != s.Target.Classes:
-				s.Fail("%s needs tags such as O, B-PER and I-PER; if the data have their numbers, name them in data.tags, and otherwise use accuracy", name)
+				s.Fail("%s needs tags such as O, B-PER and I-PER; if the tags are stored as numbers, list their names in data.tags; otherwise use accuracy", name)
 			}
 			return metric.Entities{Tags: tags, Of: of}
 		},

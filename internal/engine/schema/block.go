@@ -157,7 +157,7 @@ func (e *expander) sequence(s *scope, layers []Node, from string) {
 		case !n.isBlock():
 			e.layer(s, n)
 		case len(n.From) > 1:
-			e.errs.Addf(n.Path+".from", "a block has one input, got %d; join them first, with add or concat", len(n.From))
+			e.errs.Addf(n.Path+".from", "a block takes one input, but from lists %d; join them first, with add or concat", len(n.From))
 		case len(Args(n.Fields).Nodes("layers")) == 0:
 			e.errs.Addf(n.Path, "%s has no layers; give at least one", n.Kind)
 		case n.Kind == kindResidual:
@@ -192,7 +192,7 @@ func (e *expander) last() string {
 // in use.
 func (e *expander) define(name, path string) {
 	if _, taken := e.outputs[name]; taken {
-		e.errs.Addf(path+".name", "%q is taken; choose another name", name)
+		e.errs.Addf(path+".name", "the name %q is taken; choose another name", name)
 	}
 	e.outputs[name] = e.last()
 }
@@ -206,7 +206,7 @@ func (e *expander) layer(s *scope, n Node) {
 	case len(e.layers) == maxExpandedLayers:
 		e.errs.Addf(path, "the blocks expand to more than %d layers; repeat them less often", maxExpandedLayers)
 	case len(n.Name) > maxNameLength:
-		e.errs.Addf(path, "with the names of its blocks, the name of this layer exceeds %d bytes; shorten them", maxNameLength)
+		e.errs.Addf(path, "the full name of this layer, which includes the names of its blocks, exceeds %d bytes; shorten the names", maxNameLength)
 	}
 	if tie, ok := n.Fields["tie"].(string); ok {
 		n.Fields = maps.Clone(n.Fields)

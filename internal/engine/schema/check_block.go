@@ -30,7 +30,7 @@ func (c *checker) layers(path string, items []any) []Node {
 	// Allow twice the limit on layers here, because inBlocks counts nested blocks as well as layers.
 	case c.depth > maxBlockDepth || c.inBlocks > 2*maxExpandedLayers:
 		c.tooLarge = true
-		c.errs.Addf(path, "the blocks expand to more than %d layers or %d levels; use fewer", maxExpandedLayers, maxBlockDepth)
+		c.errs.Addf(path, "the blocks expand to more than %d layers or are nested more than %d levels deep; use fewer layers or levels", maxExpandedLayers, maxBlockDepth)
 		return nil
 	}
 	before := len(c.errs)

@@ -199,7 +199,7 @@ func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 	}
 	why := "unknown " + class + " " + describe(name) + suggest.Hint(name, c.names(class))
 	if other != "" {
-		why = fmt.Sprintf("%s is %s, not %s; lockstep layers lists all names", name, withArticle(other), withArticle(class))
+		why = fmt.Sprintf("%s is %s, not %s; `lockstep layers` lists all names", name, withArticle(other), withArticle(class))
 	}
 	if !isKey {
 		name = ""

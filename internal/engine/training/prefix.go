@@ -70,7 +70,7 @@ func (s *PrefixSums) begin(eng *tensor.Engine, b *record.Batch) error {
 	// The check for overflow relies on a limit to the number of terms.
 	for i := range b.Lanes {
 		if records := b.Rows[i+1] - b.Rows[i]; records > s.plan.LaneRecords() {
-			return fmt.Errorf("nn: a lane has %d records where Spec.GlobalBatch allows %d", records, s.plan.LaneRecords())
+			return fmt.Errorf("nn: a lane has %d records, but Spec.GlobalBatch allows at most %d", records, s.plan.LaneRecords())
 		}
 	}
 

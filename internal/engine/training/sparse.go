@@ -104,7 +104,7 @@ func (s *sparseSums) collect(b *record.Batch, share func(words []int32) error) e
 // is reserved for the lanes [lane, lane+lanes).
 func (s *sparseSums) write(b *record.Batch, first, end, lane, lanes int) error {
 	if most := lanes * s.plan.LaneRecords(); end-first > most {
-		return fmt.Errorf("nn: a batch has %d records where Spec.GlobalBatch allows %d", end-first, most)
+		return fmt.Errorf("nn: a batch has %d records, but Spec.GlobalBatch allows at most %d", end-first, most)
 	}
 	for k := range s.tables {
 		s.tables[k].write(s.plan, b, first, end, lane)

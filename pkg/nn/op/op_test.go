@@ -206,9 +206,9 @@ func TestHugeShapesAreRefused(t *testing.T) {
 		return x
 	}
 	for want, f := range map[string]func(x op.Value) op.Value{
-		"concat would make":            func(x op.Value) op.Value { return doubled(x, 70) },
-		"gather can pick from at most": func(x op.Value) op.Value { return op.Gather(doubled(x, 28), op.Sum(x, 0)) },
-		"does not hold the 2 elements": func(x op.Value) op.Value { return op.Reshape(x, 1<<16, 1<<16, 1<<16, 1<<16, -1) },
+		"concat would output the shape": func(x op.Value) op.Value { return doubled(x, 70) },
+		"gather can pick from at most":  func(x op.Value) op.Value { return op.Gather(doubled(x, 28), op.Sum(x, 0)) },
+		"does not hold the 2 elements":  func(x op.Value) op.Value { return op.Reshape(x, 1<<16, 1<<16, 1<<16, 1<<16, -1) },
 	} {
 		plain, _ := op.Model(op.Dense(op.Input("input"), 2))
 		huge, _ := op.Model(op.Dense(f(op.Input("input")), 2))

@@ -15,7 +15,7 @@ func apply(kind string, x Value, options ...Option) Value { return Layer(kind, [
 func valuesOf(kind string, operands ...any) []Value {
 	i := slices.IndexFunc(operands, func(o any) bool { _, ok := o.(Value); return ok })
 	if i < 0 {
-		return []Value{{&node{err: fmt.Errorf("op: %s got only constants, %v; compute that in Go", kind, operands)}}}
+		return []Value{{&node{err: fmt.Errorf("op: %s got only constants, %v; compute a constant result in Go instead", kind, operands)}}}
 	}
 	values := make([]Value, len(operands))
 	for j, o := range operands {

@@ -93,10 +93,10 @@ func TestMistakesWithSeveralOutputs(t *testing.T) {
 	measured, in := wideSpec(t, gaussian, 4), input(nn.Target{Kind: nn.TargetValue, Shape: []int{2}, Scale: 3}, 1)
 	measured.Metrics = []nn.Node{{Kind: "rmse"}}
 	for want, spec := range map[string]nn.Spec{
-		"equally many for each of the 2 numbers": wideSpec(t, gaussian, 5),
-		"predicts lists 2 for each number":       wideSpec(t, gaussian, 6, "estimate", "scale"),
-		"log_scale":                              wideSpec(t, gaussian, 4, "estimate", "logscale"),
-		"rmse compares one output":               measured,
+		"the same number of outputs for each of the 2 numbers": wideSpec(t, gaussian, 5),
+		"predicts lists 2 outputs for each number":             wideSpec(t, gaussian, 6, "estimate", "scale"),
+		"log_scale":                wideSpec(t, gaussian, 4, "estimate", "logscale"),
+		"rmse compares one output": measured,
 	} {
 		if _, err := nn.NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
