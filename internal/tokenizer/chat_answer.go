@@ -17,7 +17,7 @@ var (
 	promptThought = regexp.MustCompile(`^(<think>|<\|channel>thought)\s*((</think>|<channel\|>)\s*)?$`)
 	emptyThought  = regexp.MustCompile(`^\s*<think>\s*</think>\s*`)
 
-	errPromptDiffers = errors.New("the chat template writes the prompt of this answer differently in training and in generation; use another template")
+	errPromptDiffers = errors.New("the chat template formats this answer's prompt differently in training and in generation; use another template")
 	errNoEnd         = errors.New("the chat template does not end this answer with a special token, so the model could not learn to stop; use another template")
 )
 

@@ -14,7 +14,7 @@ import (
 
 // ErrToolsDropped is returned if a chat template omits or rejects the tool definitions, tool calls or tool results of a
 // conversation. The caller must use a template that supports them.
-var ErrToolsDropped = errors.New("the chat template does not write")
+var ErrToolsDropped = errors.New("the chat template does not render")
 
 // JSON is the raw text of a JSON value, or "" for no value. It is used instead of a map because it preserves the order
 // of keys, which affects the tokens.

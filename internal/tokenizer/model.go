@@ -62,7 +62,7 @@ func (m *modelSpec) build(tokens map[int32]string) (model, vocabulary, error) {
 	case "Unigram":
 		return newUnigram(m, tokens)
 	default:
-		return nil, nil, fmt.Errorf("the model %q is not supported", m.kind())
+		return nil, nil, fmt.Errorf("the tokenizer model %q is not supported", m.kind())
 	}
 	var vocab vocabulary
 	if err := json.Unmarshal(m.Vocab, &vocab); err != nil {

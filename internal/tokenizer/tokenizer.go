@@ -55,7 +55,7 @@ func parse(data []byte) (*Tokenizer, error) {
 		return nil, err
 	}
 	if spec.Model == nil {
-		return nil, errors.New("the file has no model")
+		return nil, errors.New("the file has no \"model\" section")
 	}
 	t := &Tokenizer{tokens: map[int32]string{}, truncatesLeft: spec.Truncation.Direction == "Left"}
 	var errs [5]error

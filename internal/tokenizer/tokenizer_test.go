@@ -108,7 +108,7 @@ func TestRefusalsNameTheCause(t *testing.T) {
 		`"model": {"vocab": {"a": 0}, "merges": ["a a"]}`:                                               "merge",
 		`"model": {"vocab": {"a": -1}, "merges": []}`:                                                   "negative",
 		`"model": {"vocab": [["a", 0]], "unk_id": 1}`:                                                   "unk_id",
-		``: "no model",
+		``: `no "model" section`,
 	} {
 		if _, err := Parse([]byte("{" + file + "}")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", file, err)

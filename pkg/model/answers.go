@@ -36,7 +36,7 @@ func (m *Model) Writes() bool { return m.parts.decodes() }
 // if the records contain no answers.
 func (m *Model) ScoreAnswers(ctx context.Context, s *Stream, o Scoring) (*Answers, error) {
 	if !m.Writes() {
-		return nil, fmt.Errorf("%s is not a pretrained language model, so it writes no answers", m.Name())
+		return nil, fmt.Errorf("%s is not a pretrained language model, so it cannot generate answers to score", m.Name())
 	}
 	w, err := m.writer()
 	if err != nil {

@@ -107,7 +107,7 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 		return nil, fmt.Errorf("%s %s", m.parts.Name, m.task.Unexplained)
 	}
 	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() || m.Embeds() {
-		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
+		return nil, fmt.Errorf("%s outputs generated samples, reconstructions or embeddings, so it has no prediction to explain", m.parts.Name)
 	}
 	k, err := m.findOutput(output)
 	if err != nil {
@@ -118,11 +118,11 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 	e := &explainer{m: m, head: h, class: slices.Index(names, class)}
 	switch name := strings.TrimPrefix(h.Name+" of ", " of ") + m.parts.Name; {
 	case names == nil && h.Size != 1:
-		return nil, fmt.Errorf("%s predicts %d numbers at once; only models of one number or one class can be explained", name, h.Size)
+		return nil, fmt.Errorf("%s predicts %d numbers at once; only models that predict one number or one class can be explained", name, h.Size)
 	case class != "" && names == nil:
-		return nil, fmt.Errorf("%s predicts numbers, not classes", name)
+		return nil, fmt.Errorf("%s predicts numbers, not classes, so you cannot choose a class to explain", name)
 	case class != "" && e.class < 0:
-		return nil, fmt.Errorf("%s has no class %q; it has %v", name, class, names)
+		return nil, fmt.Errorf("%s has no class %q; its classes are %v", name, class, names)
 	}
 	defer m.pool.lock()()
 	at := func(place explain.Place) (*explain.Explainer, error) {
@@ -154,9 +154,9 @@ func (m *Model) findOutput(name string) (int, error) {
 		}
 	}
 	if names[0] == "" {
-		return 0, fmt.Errorf("%s has one output, without a name; do not name one", m.parts.Name)
+		return 0, fmt.Errorf("%s has only one output, which has no name; leave out the name of the output", m.parts.Name)
 	}
-	return 0, fmt.Errorf("%s has no output %q; it has %s", m.parts.Name, name, strings.Join(names, ", "))
+	return 0, fmt.Errorf("%s has no output %q; its outputs are %s", m.parts.Name, name, strings.Join(names, ", "))
 }
 
 // explain predicts the record r, and stores both the prediction and its explanation in x.

@@ -451,7 +451,7 @@ func TestWriteHuggingFaceRefuses(t *testing.T) {
 		options                   HuggingFaceOptions
 		want                      string
 	}{
-		{"bert", "classes", "mode: frozen", "  - dense\n", HuggingFaceOptions{}, "among other layers"},
+		{"bert", "classes", "mode: frozen", "  - dense\n", HuggingFaceOptions{}, "other layers besides"},
 		{"vit", "images", "pooling: mean", "", HuggingFaceOptions{}, "only pooling: first"},
 		{"dinov2", "images", "pooling: first", "", HuggingFaceOptions{}, "also reads the mean of the patches"},
 		{"bert", "classes", "mode: full", "", HuggingFaceOptions{Adapter: true}, "has no adapter"},
@@ -463,7 +463,7 @@ func TestWriteHuggingFaceRefuses(t *testing.T) {
 			t.Errorf("error %v, want %q and no folder", err, c.want)
 		}
 	}
-	if err := open(t, "testdata/flats.safetensors", Options{}).WriteHuggingFace(t.TempDir(), HuggingFaceOptions{}); err == nil || !strings.Contains(err.Error(), "not made from a pretrained") {
+	if err := open(t, "testdata/flats.safetensors", Options{}).WriteHuggingFace(t.TempDir(), HuggingFaceOptions{}); err == nil || !strings.Contains(err.Error(), "not fine-tuned from a pretrained") {
 		t.Errorf("a network of its own: %v", err)
 	}
 }
@@ -475,7 +475,7 @@ func TestAdapterOfAChangedBackboneIsRefused(t *testing.T) {
 	changed := m.pool.params.Tensors()[0]
 	changed.F32[0]++
 	err := m.WriteHuggingFace(filepath.Join(root, "out"), HuggingFaceOptions{Adapter: true, Base: filepath.Join(root, "base")})
-	if err == nil || !strings.Contains(err.Error(), changed.Name+" differs from that of the base model") {
+	if err == nil || !strings.Contains(err.Error(), changed.Name+" differs from the one in the base model") {
 		t.Errorf("got %v, want a refusal that names %s", err, changed.Name)
 	}
 }

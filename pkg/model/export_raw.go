@@ -53,7 +53,7 @@ const networkAlone = "export the network alone, without --raw"
 func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 	table, ok := m.parts.Job.Data.Options.(*dataset.CSV)
 	if !ok || table.Target == "" || m.answers != nil || m.parts.Plan.OwnTarget() {
-		return raw, fmt.Errorf("%s does not predict a column of a table, so it has no graph of raw columns; %s", m.Name(), networkAlone)
+		return raw, fmt.Errorf("%s does not predict a column of a table, so it cannot be exported as an ONNX graph that reads raw columns; %s", m.Name(), networkAlone)
 	}
 
 	var refused []string
@@ -61,7 +61,7 @@ func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 	for _, c := range m.parts.Data.Fit.Columns {
 		switch {
 		case c.Tails:
-			return raw, fmt.Errorf("the graph cannot encode numbers by quantile_tails; train with %s, or %s", remedy.Set("data.normalise", "quantile"), networkAlone)
+			return raw, fmt.Errorf("an ONNX graph cannot normalize numbers with quantile_tails; train with %s, or %s", remedy.Set("data.normalise", "quantile"), networkAlone)
 		case !exporter.Encodable(c):
 			refused, first = append(refused, fmt.Sprintf("%q (%s)", c.Name, c.Type)), cmp.Or(first, c.Name)
 		}
@@ -76,9 +76,9 @@ func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 		h := &m.heads[i]
 		switch {
 		case h.intervals != nil:
-			return raw, fmt.Errorf("the graph cannot calibrate quantiles; train with %s, or %s", remedy.Set("calibrate", false), networkAlone)
+			return raw, fmt.Errorf("an ONNX graph cannot calibrate quantiles; train with %s, or %s", remedy.Set("calibrate", false), networkAlone)
 		case h.Means || h.predicts != nil || len(o.Shape) != 1:
-			return raw, fmt.Errorf("the graph cannot convert the outputs of the loss %s to the units of the data; %s", o.Loss, networkAlone)
+			return raw, fmt.Errorf("an ONNX graph cannot convert the outputs of the loss %s to the units of the data; %s", o.Loss, networkAlone)
 		}
 
 		head := h.rawHead()

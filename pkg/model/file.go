@@ -31,11 +31,11 @@ const metaJob = startmodel.MetaJob
 var (
 	// ErrNoJob means that a model file does not describe the network that its weights belong to. Supply the job file
 	// that the model was trained with.
-	ErrNoJob = errors.New("the file does not hold the job that it was trained with; give the job file")
+	ErrNoJob = errors.New("the model file does not contain the job that it was trained with; give the job file")
 	// ErrNoCoding means that a model file does not record how its training data were encoded, which is typical of files
 	// from other programs. Build the Model with [New] from the training data instead.
-	ErrNoCoding = errors.New("the file does not say how its training data were encoded; " +
-		"`lockstep export FILE --job JOB --safetensors NEW` writes one that does, where the training data are")
+	ErrNoCoding = errors.New("the model file does not record how its training data were encoded; on a machine that has the training data, " +
+		"`lockstep export FILE --job JOB --safetensors NEW` writes a file that does")
 )
 
 // File holds the content of a model file.

@@ -12,11 +12,11 @@ import (
 )
 
 // ErrNoText means that the model is not a language model, so it cannot generate text. Use [Model.Predict] instead.
-var ErrNoText = errors.New("has no text to continue")
+var ErrNoText = errors.New("is not a language model, so it cannot generate text")
 
 // ErrOtherData means that the job encodes its data differently from the model's training data. Supply the job that the
 // model was trained with.
-var ErrOtherData = errors.New("the job codes its data otherwise")
+var ErrOtherData = errors.New("the job encodes its data differently than the model expects")
 
 // Choice holds the sampling options for text generation. The zero value means greedy decoding.
 type Choice struct {
@@ -90,7 +90,7 @@ func (m *Model) Complete(prompt string, c Choice) (*Continuation, error) {
 	case *dataset.Text:
 		return m.completeWindow(options, prompt, c)
 	default:
-		return nil, fmt.Errorf("%s %w: its data have format: %s, not format: text or language", m.parts.Name, ErrNoText, data.Format)
+		return nil, fmt.Errorf("%s %w: it was trained on data of format %s, not text or language", m.parts.Name, ErrNoText, data.Format)
 	}
 }
 

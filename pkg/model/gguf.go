@@ -45,7 +45,7 @@ func (m *Model) GGUF(o GGUFOptions) (*GGUF, error) {
 func NewGGUF(p Parts, o GGUFOptions) (*GGUF, error) {
 	matrices, known := map[string]gguf.Type{"f16": gguf.F16, "q8_0": gguf.Q8}[cmp.Or(o.Type, "f16")]
 	if !known {
-		return nil, fmt.Errorf("the GGUF type is %q; expected f16 or q8_0, from which llama-quantize makes others", o.Type)
+		return nil, fmt.Errorf("the GGUF type is %q; expected f16 or q8_0. For other types, convert the exported file with llama-quantize", o.Type)
 	}
 	g, err := newGGUF(p, matrices)
 	if err != nil {

@@ -245,7 +245,7 @@ func TestGGUFFromAFile(t *testing.T) {
 
 func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
 	note, err := CheckHuggingFace(tinyDecoder(t, ggufCases()["tinyllama"]).parts, HuggingFaceOptions{})
-	if err != nil || !strings.Contains(note, "Ollama converts this folder to other tokens") {
+	if err != nil || !strings.Contains(note, "Ollama converts this folder so that it tokenizes texts differently") {
 		t.Errorf("%q, %v", note, err)
 	}
 }
@@ -253,25 +253,25 @@ func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
 func TestGGUFRefuses(t *testing.T) {
 	tier.Compute(t)
 	for want, c := range tier.SampleKeys(t, tier.CI, 5, map[string]ggufCase{
-		"rope_scaling of":              {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
+		"model's rope_scaling":         {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
 		"fixed interval":               {"qwen3_5_text", "qwen3.5", `"layer_types": ["full_attention", "linear_attention"]`, ""},
 		"layer of full attention":      {"qwen3_5_text", "qwen3.5", ``, ""},
 		"linear_key_head_dim":          {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "linear_num_key_heads": 1, "linear_key_head_dim": 64`, ""},
 		"num_kv_shared_layers":         {"gemma4_unified_text", "gemma4", gemma4Layers + `"num_kv_shared_layers": 1`, ""},
-		"linear attention between":     {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "layer_types": ["linear_attention", "full_attention", "full_attention", "linear_attention"]`, ""},
+		"linear attention in between":  {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "layer_types": ["linear_attention", "full_attention", "full_attention", "linear_attention"]`, ""},
 		"rope_theta of the model is 0": {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_theta": 0`, ""},
 		"rope_theta of the model":      {"gemma4_unified_text", "gemma4", gemma4Layers + `"rope_parameters": {"full_attention": {"rope_theta": 0}}`, ""},
 		"needs rotary embeddings":      {"llama", "smollm", `"rope_theta": 0`, ""},
 		"in the first layer":           {"gemma4_unified_text", "gemma4", `"num_hidden_layers": 1, "global_head_dim": 32`, ""},
 		"per_layer_config":             {"gemma4_unified_text", "gemma4", gemma4Layers + `"per_layer_config": {"2": {"head_dim": 64}, "4": {"head_dim": 64}}, "layer_types": ["sliding_attention", "full_attention", "full_attention", "sliding_attention", "full_attention"]`, ""},
 		"vocab_size_per_layer_input":   {"gemma4_text", "gemma4", gemma4Layers + `"hidden_size_per_layer_input": 32, "vocab_size_per_layer_input": 900`, ""},
-		"rope_scaling of this":         {"gemma4_unified_text", "gemma4", gemma4Layers + `"rope_parameters": {"sliding_attention": {"rope_type": "linear", "factor": 2}}`, ""},
+		"this model's rope_scaling":    {"gemma4_unified_text", "gemma4", gemma4Layers + `"rope_parameters": {"sliding_attention": {"rope_type": "linear", "factor": 2}}`, ""},
 		"rope_scaling":                 {"qwen2", "qwen2", `"rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
 		"activation relu":              {"llama", "smollm", `"hidden_act": "relu"`, ""},
-		"has no place":                 {"qwen3", "qwen2", `"attention_bias": true`, ""},
+		"has no counterpart":           {"qwen3", "qwen2", `"attention_bias": true`, ""},
 		"every fourth layer":           {"smollm3", "llama3", `"no_rope_layer_interval": 2`, ""},
 		"query_pre_attn_scalar":        {"gemma3_text", "gemma", ``, ""},
-		"split texts otherwise":        {"llama", "splits", ``, ""},
+		"split texts differently":      {"llama", "splits", ``, ""},
 		"expected f16 or q8_0":         {"llama", "smollm", ``, "q4_0"},
 	}) {
 		if _, err := tinyDecoder(t, c).GGUF(GGUFOptions{Type: c.matrices}); err == nil || !strings.Contains(err.Error(), want) {

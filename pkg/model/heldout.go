@@ -61,7 +61,7 @@ func (p Parts) setThresholds(text string, heads []head) (err error) {
 	copy(h.thresholds, stored)
 	switch {
 	case text == AutoThreshold && stored == nil:
-		return fmt.Errorf("%s has no thresholds of its own; train it again, or give a probability, such as 0.3", p.Name)
+		return fmt.Errorf("%s has no tuned thresholds for auto to use; train it again with tune_thresholds, or give a probability, such as 0.3", p.Name)
 	case text == AutoThreshold, text == "":
 		return nil
 	}
@@ -89,14 +89,15 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	}
 	classes, stored := heads[0].Classes, p.heldOut().Threshold
 	if len(heads) > 1 || len(classes) != 2 {
-		return nil, fmt.Errorf("%s: a threshold needs a model with one output, of two classes or of labels; leave it out", p.Name)
+		return nil, fmt.Errorf("%s: a threshold needs a model with a single output that is a binary or multi-label classifier; leave out the threshold", p.Name)
 	}
 	var class string
 	number := text
 	if i := strings.LastIndex(text, "="); i >= 0 {
 		class, number = text[:i], text[i+1:]
 	} else if stored == nil {
-		return nil, fmt.Errorf("%s has no threshold of its own, which takes a table with validation data; give a class and a probability, such as %s=0.2", p.Name, classes[1])
+		return nil, fmt.Errorf("%s has no tuned threshold, because only a model that is trained on a table with validation data gets one; "+
+			"give a class and a probability, such as %s=0.2", p.Name, classes[1])
 	} else {
 		class = stored.Class
 		if text == AutoThreshold {

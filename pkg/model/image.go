@@ -34,7 +34,7 @@ func (m *Model) Picture() (Picture, error) {
 	features := m.parts.Plan.Input().AllFeatures()
 	s, columns := features[0].Shape, m.channels()
 	if len(features) > 1 || len(s) != 3 || s[0] != 1 && s[0] != 3 || len(columns) != s[0] {
-		return Picture{}, fmt.Errorf("%s is not a model of images: its records have the shape %v, not that of grey or red, green and blue pixels", m.parts.Name, s)
+		return Picture{}, fmt.Errorf("%s is not an image model: its inputs have the shape %v, which is not the shape of a grayscale or RGB image", m.parts.Name, s)
 	}
 	return Picture{Channels: s[0], Height: s[1], Width: s[2]}, nil
 }

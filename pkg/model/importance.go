@@ -29,7 +29,8 @@ type Importance struct {
 func (m *Model) Importances(ctx context.Context, s *Stream) (baseline Importance, columns []Importance, err error) {
 	other := func(f nn.Feature) bool { return len(f.Shape) != 1 || f.Tokens > 0 }
 	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
-		return baseline, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
+		return baseline, nil, fmt.Errorf("column importances need a model that predicts a target from single rows of a table, "+
+			"and %s is not such a model; explain its predictions for some records instead", m.parts.Name)
 	}
 
 	b, rows := s.NewBatch(maxShuffled), 0

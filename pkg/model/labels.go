@@ -93,7 +93,7 @@ func overrideThresholds(thresholds []float64, labels []string, text string) erro
 		case ok && named && at >= 0:
 			thresholds[at] = threshold
 		case ok && named:
-			return fmt.Errorf("the model has no label %q, and `lockstep eval` lists the labels that it has%s", label, suggest.DidYouMean(label, labels))
+			return fmt.Errorf("the model has no label %q (`lockstep eval` lists its labels)%s", label, suggest.DidYouMean(label, labels))
 		case ok && i == 0:
 			copy(thresholds, slices.Repeat([]float64{threshold}, len(labels)))
 		default: // The comma may be part of a label.

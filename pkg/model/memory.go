@@ -78,7 +78,8 @@ func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.D
 		runtime.GC()
 	}
 	if available := d.available(); bytes > available {
-		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but other texts leave %.4g GB; try again later, or ask for fewer tokens", bytes/1e9, available/1e9)
+		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but other running requests leave only %.4g GB; "+
+			"try again later, or ask for fewer tokens", bytes/1e9, available/1e9)
 	}
 	decoder, err := create()
 	if err == nil {

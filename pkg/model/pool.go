@@ -48,7 +48,7 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 			rows, lanes = max(rows, r.rows), max(lanes, r.lanes)
 			// Check the memory again, because opening the model only checked that one record or one token fits.
 			if need, free := p.plan.PredictMemory(rows), freeMemory(); need > free {
-				return fmt.Errorf("a batch of %d needs %.4g GB of memory, but %.4g GB are free; use a larger machine", rows, need/1e9, free/1e9)
+				return fmt.Errorf("a batch of %d records needs %.4g GB of memory, but %.4g GB are free; use a larger machine", rows, need/1e9, free/1e9)
 			}
 			exec, err := nn.NewExecutor(r.engine, p.params, rows, lanes)
 			if err != nil {

@@ -43,8 +43,9 @@ func (p Parts) planIn(precision string) (*nn.Plan, error) {
 	}
 	plan, err := p.Plan.AllInt8()
 	if err == nil && plan.Int8Weights() == 0 {
-		err = fmt.Errorf("%s has no dense or attention layer with at least %d inputs and outputs, and no conv2d layer with at least %d "+
-			"that is neither grouped nor 3 x 3 with stride 1, so int8 would change nothing; use float32", p.Name, tensor.Int8Block, tensor.Int8Channels)
+		err = fmt.Errorf("int8 would change nothing, because %s has no layer that can be quantized; use float32. "+
+			"Only dense and attention layers with at least %d inputs and outputs qualify, "+
+			"and conv2d layers with at least %d that are neither grouped nor 3 x 3 with stride 1", p.Name, tensor.Int8Block, tensor.Int8Channels)
 	}
 	return plan, err
 }
@@ -85,7 +86,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 }
 
 // errChecksum means that a model file does not match the checksum that was remembered for it.
-var errChecksum = errors.New("its content has changed since it was last read. Unless it was replaced just now, the disk has damaged it; copy it again")
+var errChecksum = errors.New("the file's content has changed since it was last read. Unless you have just replaced the file, it is damaged on disk; copy it again")
 
 func readOpenFile(f *delta.File, precision string, hash *digest.Hasher) (*File, error) {
 	r := io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash)

@@ -66,7 +66,7 @@ func (m *Model) DataWithPrompt(name string) (*shard.Manifest, error) {
 	prompt, ok := prompts[name]
 	switch {
 	case prompts == nil:
-		return nil, fmt.Errorf("%s is not a model of text embeddings, so it has no prompt %q", m.Name(), name)
+		return nil, fmt.Errorf("%s is not a text embedding model, so it has no prompt %q", m.Name(), name)
 	case !ok:
 		return nil, fmt.Errorf("%s has no prompt %q; expected one of %s", m.Name(), name, strings.Join(slices.Sorted(maps.Keys(prompts)), ", "))
 	case len(m.parts.Data.Fit.Tokenizers) == 0 || m.parts.Data.Fit.Tokenizers[0].Prompt == prompt:

@@ -22,7 +22,7 @@ const metaProvenance = startmodel.MetaProvenance
 const Unnamed = "unnamed"
 
 // ErrNoProvenance means that a model file does not record how it was trained.
-var ErrNoProvenance = errors.New("the file does not record how it was trained, as imported models and those of older releases do not")
+var ErrNoProvenance = errors.New("the file does not record how it was trained; imported models and models from older releases lack this information")
 
 // Provenance records the inputs needed to reproduce a model. It omits the cluster and the names and
 // formats of files, so that they do not affect the hash of the model file.

@@ -180,11 +180,11 @@ func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
 	case !m.Ranks():
 		return nil, fmt.Errorf("%s neither embeds texts nor scores pairs of them, so it cannot rank a corpus", m.Name())
 	case reranks && (c.Retriever == nil || !c.Retriever.embedsText()):
-		return nil, fmt.Errorf("%s is a reranker; name a model of text embeddings as the retriever that finds its candidates", m.Name())
+		return nil, fmt.Errorf("%s is a reranker; it needs a retriever to find its candidates, so name a text embedding model as the retriever", m.Name())
 	case reranks:
 		searcher, n = c.Retriever, cmp.Or(max(c.Candidates, 0), 100)
 	case c.Retriever != nil:
-		return nil, fmt.Errorf("%s searches the corpus itself; only a reranker needs a retriever", m.Name())
+		return nil, fmt.Errorf("%s searches the corpus itself; only a reranker needs a retriever, so leave the retriever out", m.Name())
 	}
 	queries, corpus, err := openBEIR(c.Dir, c.Qrels)
 	if err != nil {

@@ -38,7 +38,7 @@ func openBEIR(dir, qrels string) ([]query, documentSource, error) {
 		return nil
 	})
 	if err == nil && len(relevant) > 0 {
-		err = fmt.Errorf("queries.jsonl of %s lacks %d of the queries of %s; use the files of one dataset", dir, len(relevant), qrels)
+		err = fmt.Errorf("queries.jsonl of %s lacks %d of the queries of %s; check that both files come from the same dataset", dir, len(relevant), qrels)
 	}
 	return queries, corpus, err
 }
@@ -62,7 +62,7 @@ func readQrels(path string) (map[string]map[string]bool, error) {
 		return err
 	})
 	if err == nil && len(relevant) == 0 {
-		err = fmt.Errorf("%s names no relevant document; give those a score above 0", path)
+		err = fmt.Errorf("%s marks no document as relevant; give relevant documents a score above 0", path)
 	}
 	return relevant, err
 }

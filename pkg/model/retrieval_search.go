@@ -112,7 +112,7 @@ func unitVectors[T any](ctx context.Context, embed embedFunc, items []T, text fu
 			squares += float64(float64(v) * float64(v))
 		}
 		if math.IsNaN(squares) || math.IsInf(squares, 0) {
-			return nil, errors.New("the model gives embeddings that are not finite; train it with a lower learning rate")
+			return nil, errors.New("the model outputs embeddings that are NaN or infinite; train it again with a lower learning rate")
 		}
 		for i := range vector {
 			vector[i] /= float32(max(math.Sqrt(squares), 1e-12))

@@ -75,7 +75,7 @@ func TestBEIR(t *testing.T) {
 		{qrels, "query-id\tcorpus-id\tscore\r\nq\t7\t2\r\nq\t8\t0\r\n\r\n", "why [7] | 7: Title text"},
 		{qrels, "q 0 7 1\n", "why [7] | 7: Title text"},
 		{qrels, "q\t7\n", "test.tsv, line 1: expected the id of a query"},
-		{qrels, "q\t7\t0\n", "names no relevant document"},
+		{qrels, "q\t7\t0\n", "marks no document as relevant"},
 		{qrels, "x\t7\t1\n", "lacks 1 of the queries"},
 		{corpus, "", "has no documents"},
 		{corpus, `{"_id": "7", "text": "a"}` + "\n" + `{"_id": "8"}`, "corpus.jsonl, line 2: expected a JSON object"},

@@ -316,13 +316,13 @@ func TestListsAreCutOrRefusedByName(t *testing.T) {
 	hubtest.Write(t, root, "odd.jsonl", `{"query": "w4", "pos": [], "neg": null}`+"\n"+`{"query": ["w4"], "pos": "w5"}`+"\n"+strings.Repeat(`{"query": "w4", "pos": "w5", "neg": "w6"}`+"\n", 2))
 	for want, overrides := range map[string][]string{
 		"up to 3 negatives in a row, of which the first 2": {"data.max_negatives=2"},
-		`"pos" holds lists`:                     {"loss={contrastive: {anchor: pos}}"},
-		`"neg" holds lists`:                     {"data.train=python.csv"},
-		`"query" has lists among its texts`:     {"data.train=odd.jsonl"},
-		`"pos" is an empty list`:                {"data.train=odd.jsonl"},
-		`"neg" has lists among its texts`:       {"data.train=odd.csv", "data.target=y", "data.columns={neg: text, y: number}"},
-		"query and document are for embeddings": {"model.output=head", "data.prompts={query: w4}"},
-		"their positives and their negatives":   {"model.output=head", "data.columns.neg=ignore"},
+		`"pos" holds lists`:                           {"loss={contrastive: {anchor: pos}}"},
+		`"neg" holds lists`:                           {"data.train=python.csv"},
+		`"query" has lists among its texts`:           {"data.train=odd.jsonl"},
+		`"pos" is an empty list`:                      {"data.train=odd.jsonl"},
+		`"neg" has lists among its texts`:             {"data.train=odd.csv", "data.target=y", "data.columns={neg: text, y: number}"},
+		"query and document apply only to embeddings": {"model.output=head", "data.prompts={query: w4}"},
+		"positives and negatives":                     {"model.output=head", "data.columns.neg=ignore"},
 	} {
 		j, err := retrievalJob(t, root, sentenceModel(t), overrides...)
 		got := fmt.Sprint(err)

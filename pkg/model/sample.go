@@ -13,11 +13,12 @@ import (
 var (
 	// ErrMakesNothing means that the model cannot generate samples, because it is neither a GAN nor a variational
 	// autoencoder. Apply it to records instead.
-	ErrMakesNothing = errors.New("makes nothing new: its recipe is not gan, and it has no gaussian_sample layer on which all that follows depends")
+	ErrMakesNothing = errors.New("cannot generate samples, because it is neither a GAN (recipe gan) nor a variational autoencoder whose output depends " +
+		"only on a gaussian_sample layer")
 	// ErrReadsNothing means that the model is a GAN, which takes no records as input. Use [Model.Sample] instead.
-	ErrReadsNothing = errors.New("reads no records; it makes some of random numbers")
+	ErrReadsNothing = errors.New("generates samples from random noise, so it takes no input records")
 	// ErrNoAutoencoder means that the model is not an autoencoder, so its output is not a reconstruction of its input.
-	ErrNoAutoencoder = errors.New("is not an autoencoder, so what it gives is not an image")
+	ErrNoAutoencoder = errors.New("is not an autoencoder, so its output cannot be saved as an image")
 )
 
 // Sample generates count new images with a GAN or a variational autoencoder. Image i depends only on the model, seed
@@ -120,7 +121,7 @@ func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruct
 		return nil, err
 	}
 	if len(made) != n*size.Channels*size.Height*size.Width {
-		return nil, fmt.Errorf("%s gives %d numbers for an image of %v", m.parts.Name, len(made)/n, []int{size.Channels, size.Height, size.Width})
+		return nil, fmt.Errorf("%s outputs %d numbers per record, which do not form an image of shape %v", m.parts.Name, len(made)/n, []int{size.Channels, size.Height, size.Width})
 	}
 	made = m.activate(&m.heads[0], made)
 	out, channels := make([]Reconstruction, n), m.channels()

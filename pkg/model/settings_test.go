@@ -128,7 +128,7 @@ func TestFoldersThatWouldRunOtherwiseAreRefused(t *testing.T) {
 		{letterModel(t, "llama"), "adapter_config.json", object{"peft_type": "LORA"}, "the adapter has no adapter_model.safetensors"},
 		{letterModel(t, "llama"), "config.json", object{"is_causal": false}, "is_causal: false is not implemented"},
 		{sentenceModel(t), "config.json", object{"is_causal": true}, "is_causal: true is not implemented"},
-		{sentenceModel(t), sentenceConfig, object{"default_prompt_name": "other"}, "not one of prompts"},
+		{sentenceModel(t), sentenceConfig, object{"default_prompt_name": "other"}, "prompts has no entry"},
 		{crossEncoder, sentenceConfig, object{"default_prompt_name": "query"}, `set default_prompt_name to null, and write "w9 " before`},
 	} {
 		hubtest.Edit(t, c.dir, c.file, c.settings)

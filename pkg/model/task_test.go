@@ -101,7 +101,7 @@ func TestLossAndMetricsFollowTheTarget(t *testing.T) {
 	for _, c := range []struct{ dir, data, set, want, warning string }{
 		{plain, "target: tags, " + one + ", tags: list}", "seed=1", "binary_cross_entropy micro_f1", ""},
 		{plain, "target: tags, " + one + ", tags: list}", "loss=binary_cross_entropy", "binary_cross_entropy micro_f1", ""},
-		{plain, "target: tags, " + one + ", tags: list}", "loss=mse", "mse", "scores, not probabilities"},
+		{plain, "target: tags, " + one + ", tags: list}", "loss=mse", "mse", "scores instead of probabilities"},
 		{plain, "target: [a, b], " + one + "}", "loss=binary_cross_entropy", "binary_cross_entropy micro_f1", ""},
 		{plain, "target: [a, b], " + one + "}", "seed=1", "binary_cross_entropy micro_f1", ""},
 		{plain, "target: [a, b], " + one + "}", `version="0.11"`, "mse rmse mae", "use `--set loss=binary_cross_entropy` if the targets are labels"},
@@ -110,9 +110,9 @@ func TestLossAndMetricsFollowTheTarget(t *testing.T) {
 		{multi, "target: [a, b, c], " + one + "}", keep, "binary_cross_entropy micro_f1", ""},
 		{scorer, "target: hit, " + pair + "}", keep, "binary_cross_entropy micro_f1", ""},
 		{scorer, "target: hit, " + pair + ", hit: category}", keep, "binary_cross_entropy accuracy", ""},
-		{scorer, "target: word, " + pair + ", word: category}", keep, "binary_cross_entropy accuracy", `counts as "no match"`},
+		{scorer, "target: word, " + pair + ", word: category}", keep, "binary_cross_entropy accuracy", `the class "no match"`},
 		{scorer, "target: word, positive: match, " + pair + ", word: category}", keep, "binary_cross_entropy accuracy", ""},
-		{scorer, "target: grade, " + pair + "}", keep, "mse rmse mae", "scores pairs with a logit"},
+		{scorer, "target: grade, " + pair + "}", keep, "mse rmse mae", "no longer be logits"},
 		{scorer, "target: price, " + pair + "}", keep, "mse rmse mae", ""},
 		{reranker(t, object{"problem_type": "regression"}), "target: hit, " + pair + "}", keep, "mse rmse mae", ""},
 	} {

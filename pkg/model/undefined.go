@@ -16,7 +16,7 @@ func refuseUndefined(a *task.Pending) {
 	}
 	a.Prediction = Prediction{Record: a.Record, Line: a.Line, File: a.File, ID: a.ID, Kept: a.Kept, Warnings: a.Warnings, Forecast: a.Forecast, User: a.User}
 	a.Err = &RecordError{&dataset.Error{File: a.File, Line: a.Line, Record: a.Record, HasRecord: a.Line == 0,
-		Msg: "the probabilities of its classes are NaN; replace its infinite or huge inputs. If all records fail, check the model's weights"}}
+		Msg: "the predicted class probabilities for this record are NaN; replace infinite or huge values in its inputs. If all records fail, check the model's weights"}}
 }
 
 func hasUndefinedClass(p *Prediction) bool {

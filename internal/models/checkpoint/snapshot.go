@@ -123,7 +123,7 @@ func (z *sealer) hashTo(size int64) {
 func (z *sealer) seal(size int64, crc uint32) (digest string, err error) {
 	z.hashTo(size)
 	if z.err != nil {
-		return "", fmt.Errorf("reading it back: %w", z.err)
+		return "", fmt.Errorf("cannot read the file back to verify it: %w", z.err)
 	}
 	if z.crc.Sum32() != crc {
 		return "", errReadBack

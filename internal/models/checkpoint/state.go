@@ -195,13 +195,13 @@ func decode(r io.Reader, read func(io.Reader) ([]Tensor, map[string]string, erro
 
 func (s *State) setMetadata(metadata map[string]string) error {
 	if v := metadata[keyVersion]; v != version {
-		return fmt.Errorf("%w: version %q; this program reads version %s", ErrCorrupt, v, version)
+		return fmt.Errorf("%w: it has format version %q, but this release of lockstep reads version %s", ErrCorrupt, v, version)
 	}
 	var errEpoch, errStep error
 	s.Cursor.Epoch, errEpoch = strconv.Atoi(metadata[keyEpoch])
 	s.Cursor.Step, errStep = strconv.Atoi(metadata[keyStep])
 	if errEpoch != nil || errStep != nil || s.Cursor.Epoch < 0 || s.Cursor.Step < 0 {
-		return fmt.Errorf("%w: epoch %q, step %q", ErrCorrupt, metadata[keyEpoch], metadata[keyStep])
+		return fmt.Errorf("%w: its epoch %q or its step %q is not valid", ErrCorrupt, metadata[keyEpoch], metadata[keyStep])
 	}
 	s.Job = metadata[keyJob]
 	for k, v := range metadata {

@@ -97,7 +97,7 @@ func removePartial(home string) {
 // directory.
 func checkJob(job string) error {
 	if job == "" || job == "." || job == ".." || strings.ContainsAny(job, `/\:`) || strings.ContainsRune(job, 0) {
-		return fmt.Errorf("checkpoint: %q is not the name of a job", job)
+		return fmt.Errorf("checkpoint: %q is not a valid job name", job)
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func LatestWith(dir, job string, decode Decoder) (*State, Entry, []Skipped, erro
 	for _, e := range entries {
 		s, err := LoadWith(e.Path, decode)
 		if err == nil && s.Cursor != e.Cursor {
-			err = fmt.Errorf("checkpoint %s: %w: its content is from %v", e.Path, ErrCorrupt, s.Cursor)
+			err = fmt.Errorf("checkpoint %s: %w: its content is from %v, which does not match its file name", e.Path, ErrCorrupt, s.Cursor)
 		}
 		if err == nil {
 			return s, e, skipped, nil

@@ -211,7 +211,7 @@ func TestPrune(t *testing.T) {
 
 func TestJobNames(t *testing.T) {
 	for _, job := range []string{"", ".", "..", "a/b", `a\b`, "c:", "a\x00b"} {
-		if _, err := Save(t.TempDir(), job, sample(0, 0)); err == nil || !strings.Contains(err.Error(), "not the name of a job") {
+		if _, err := Save(t.TempDir(), job, sample(0, 0)); err == nil || !strings.Contains(err.Error(), "not a valid job name") {
 			t.Errorf("job %q: error %v", job, err)
 		}
 		if _, err := List(t.TempDir(), job); err == nil {

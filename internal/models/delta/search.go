@@ -24,7 +24,7 @@ const PathVariable = "LOCKSTEP_BASE_PATH"
 const UploadDir = "/@@base"
 
 // ErrNoBase means that one of a delta's base files was not found. The user must provide the file.
-var ErrNoBase = errors.New("its base is missing")
+var ErrNoBase = errors.New("the file holds only the trained weights, and its base model is missing")
 
 // Search returns a Finder that locates the base files of the delta at the given path. The Finder opens the first file
 // with the right size and SHA-256. It tries the base file's original path, the Hugging Face cache, the entries of
@@ -45,7 +45,7 @@ func Search(scope *pathscope.Scope, delta string) Finder {
 				return f, nil
 			}
 			if errors.Is(err, errOther) && filepath.Base(place) == path.Base(b.Name) {
-				other = fmt.Sprintf("; %s has other content", place)
+				other = fmt.Sprintf("; %s exists, but has different content", place)
 			}
 		}
 		return nil, fmt.Errorf("%w: %s (%s, sha256 %s)%s. %s", ErrNoBase, b, blobstore.Bytes(b.Size), b.SHA256, other, b.remedy(scope))
@@ -75,13 +75,13 @@ func (b Base) String() string {
 
 func (b Base) remedy(scope *pathscope.Scope) string {
 	if scope.Sent() {
-		return "It was not uploaded: use `lockstep submit`, or start from the self-contained model that `lockstep export FILE --safetensors NEW` writes"
+		return "The base model was not uploaded; use `lockstep submit`, or start from the self-contained model that `lockstep export FILE --safetensors NEW` writes"
 	}
 	how := "Put that file beside the model"
 	if hub.IsRef(b.Name) {
 		how = "Download that file from Hugging Face, into its cache or beside the model"
 	}
-	return how + ", or set " + PathVariable + " to its folder; `lockstep download` without --without-base gives a model that needs none"
+	return how + ", or set " + PathVariable + " to its folder; `lockstep download` without --without-base gives a self-contained model"
 }
 
 // places lists the candidate paths for the base file, given the directory that contains the delta.
@@ -116,7 +116,7 @@ func (b Base) places(dir string) (all []string) {
 	return all
 }
 
-var errOther = errors.New("it has changed since the model was trained")
+var errOther = errors.New("the base file has changed since the model was trained")
 
 // Open opens the file at path if its size and SHA-256 match this base file, and otherwise returns an error.
 func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {

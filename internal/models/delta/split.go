@@ -120,7 +120,7 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 	}
 	d, err := Read(bytes.NewReader(header), size)
 	if err == nil && (d == nil || !bytes.Equal(d.header, want)) {
-		err = errors.New("the delta would not give the header of its model")
+		err = errors.New("the file without the base weights would not reproduce the model's header; this is a bug in lockstep")
 	}
 	return err
 }

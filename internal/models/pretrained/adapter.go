@@ -84,7 +84,8 @@ func (f *Folder) readAdapter() error {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the adapter has no %s. adapter_model.bin can run code, and is refused; convert it with save_pretrained of PEFT", adapterWeights)
+		return fmt.Errorf("the adapter has no %s. lockstep does not load adapter_model.bin, because that format can run code; "+
+			"convert the adapter with PEFT's save_pretrained", adapterWeights)
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", a.file, err)
 	}

@@ -100,7 +100,7 @@ func TestRepetitionPenaltyIsThatOfTransformers(t *testing.T) {
 func TestTargetsAreTheEndsOfNames(t *testing.T) {
 	config := readGolden(t, "gpt2").folder.Config
 	for targets, want := range map[string]string{"all-linear": "c_attn c_fc c_proj", "c_proj": "c_proj", "mlp.c_proj c_fc": "c_fc mlp.c_proj",
-		"transformer.h.0.attn.c_attn": "0.attn.c_attn", "proj": `"proj" is not a dense layer of the backbone; choose all-linear, or among c_attn, c_fc, c_proj`} {
+		"transformer.h.0.attn.c_attn": "0.attn.c_attn", "proj": `"proj" is not a dense layer of the backbone; use all-linear, or choose from c_attn, c_fc, c_proj`} {
 		n, err := Build(config, Options{Output: Tokens, Mode: LoRA, Rank: 1, Targets: targets})
 		if err != nil && !strings.HasSuffix(err.Error(), want) || err == nil && strings.Join(n.Targets(), " ") != want {
 			t.Errorf("%s: %v, want %s", targets, err, want)

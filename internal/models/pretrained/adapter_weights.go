@@ -95,8 +95,8 @@ func (a *adapter) check(n *Network) error {
 		module, _, _ := strings.Cut(name, ".")
 		switch {
 		case n.tiedTo != nil && (module == "lm_head" || name == n.shared):
-			return fmt.Errorf("the adapter changes %s, but the model ties its head to its embeddings; modules_to_save and target_modules "+
-				"are not implemented for these, so merge the adapter with merge_and_unload of PEFT", key)
+			return fmt.Errorf("the adapter changes %s, but the model ties its head to its embeddings; "+
+				"lockstep does not support modules_to_save and target_modules for tied weights, so merge the adapter with merge_and_unload of PEFT", key)
 		case slices.Contains([]string{"classifier", "pre_classifier", "pooler", "score", "lm_head", "head"}, module):
 		// These modules process images or audio, and lockstep only uses the text model.
 		case slices.Contains([]string{"vision_tower", "audio_tower", "visual", "multi_modal_projector", "embed_vision", "embed_audio"}, module):
@@ -106,7 +106,7 @@ func (a *adapter) check(n *Network) error {
 				"check the base model, or merge the adapter with merge_and_unload of PEFT", key, n.Family)
 		}
 		if isLoRA && (a.key(n, layer+loraA) == "" || a.key(n, layer+loraB) == "") {
-			return fmt.Errorf("the adapter has only one of the two matrices of %s", layer)
+			return fmt.Errorf("the adapter has only one of the two LoRA matrices of %s, so its file is incomplete", layer)
 		}
 	}
 	return nil

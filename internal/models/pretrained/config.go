@@ -177,7 +177,7 @@ func (v values) only(key string, implemented ...any) {
 		names = append(names, fmt.Sprint(x))
 	}
 	if !slices.Contains(names, fmt.Sprint(given)) {
-		v.fail("%s: %v is not implemented; lockstep supports %s", key, given, strings.Join(append(names, "its absence"), ", "))
+		v.fail("%s: %v is not implemented; lockstep supports %s", key, given, strings.Join(append(names, "leaving it out"), ", "))
 	}
 }
 

@@ -72,7 +72,7 @@ func Open(files fs.FS) (*Folder, error) {
 		return nil, err
 	} else if !found {
 		if _, err := fs.Stat(files, AdapterConfig); err == nil {
-			return nil, errors.New("the folder holds a PEFT adapter, but not its base model; name that in model.base")
+			return nil, errors.New("the folder holds a PEFT adapter, but not its base model; name the base model in model.base")
 		}
 		return nil, errors.New("config.json is missing; name the folder of a model that transformers or timm saved")
 	}

@@ -130,7 +130,7 @@ func (g *gemma4) attention(i int, name, x string, slides, reuses bool) {
 		}
 		g.shared[slides] = [2]string{k, g.normParts("", v, width)}
 	} else if g.shared[slides][0] == "" {
-		g.fail("num_kv_shared_layers leaves no layer of each type to compute keys and values")
+		g.fail("num_kv_shared_layers is too large: each type of attention needs at least one earlier layer that computes its own keys and values")
 	}
 	g.layer("dot_product_attention", name, f, q, g.shared[slides][0], g.shared[slides][1])
 	g.dense(name+".o_proj", g.Width, bias)

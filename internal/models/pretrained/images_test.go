@@ -257,7 +257,7 @@ func TestImageRefusalsNameTheirCause(t *testing.T) {
 		{"dinov2", "config.json", `"use_swiglu_ffn": true`, "use_swiglu_ffn: true"},
 		{"dinov2", "config.json", `"model_type": "dinov2_with_registers"`, `"dinov2_with_registers" is not supported`},
 		{"dinov2", "config.json", `"drop_path_rate": 0.1`, "drop_path_rate: 0.1"},
-		{"dinov2", "preprocessor_config.json", `"crop_size": 32`, "crop_size 32 is above size 29"},
+		{"dinov2", "preprocessor_config.json", `"crop_size": 32`, "crop_size 32 is larger than size 29"},
 		{"dinov2", "preprocessor_config.json", `"do_center_crop": false`, "do_center_crop: false"},
 		{"vit", "preprocessor_config.json", `"resample": 1`, "preprocessor_config.json: resample: 1"},
 		{"vit", "preprocessor_config.json", `"size": {"shortest_edge": 8}`, "height is missing"},

@@ -36,7 +36,7 @@ func unpickle(file fs.File) (*io.SectionReader, error) {
 	}
 	r, ok := file.(io.ReaderAt)
 	if !ok {
-		return nil, errors.New("a PyTorch file needs random access; copy the model to a folder")
+		return nil, errors.New("a PyTorch weights file needs random access, which this source does not support; copy the model to a local folder")
 	}
 	if start, _ := io.ReadAll(io.NewSectionReader(r, 0, int64(len(lfsPointer)))); string(start) == lfsPointer {
 		return nil, errLFSPointer

@@ -113,7 +113,7 @@ func TestDropoutAndLinearAttentionShareNoPrefix(t *testing.T) {
 	}{
 		{"gpt2", Options{Mode: Full, Dropout: true}, "draws random numbers"},
 		{"llama3", Options{Mode: LoRA, LoRADropout: 0.1}, "draws random numbers"},
-		{"qwen3.5-text", Options{Mode: LoRA}, "cannot compute a record without its first tokens"},
+		{"qwen3.5-text", Options{Mode: LoRA}, "does not support a shared prefix"},
 	} {
 		_, plan := languagePlan(readGolden(t, c.name).folder, c.options, []int32{1, 2})
 		if got := fmt.Sprint(plan.Warnings()); !strings.Contains(got, c.want) {

@@ -96,7 +96,7 @@ func centerCrop(v values) fields {
 		crop = v.sizeOr("crop_size", crop)
 	}
 	if crop > short {
-		v.fail("crop_size %d is above size %d; padding is not implemented", crop, short)
+		v.fail("crop_size %d is larger than size %d, which would need padding, and lockstep does not support that", crop, short)
 	}
 	fraction := float64(crop) / float64(short)
 	// The resized side is later computed as crop/fraction, rounded down. Make sure that floating-point error does not

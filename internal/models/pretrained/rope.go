@@ -44,7 +44,7 @@ func (b *builder) scaledRope(r values, theta float64, width int) fields {
 		b.fail("rope_type: %s with rope_theta %v is not implemented; lockstep supports default, linear, llama3 and yarn", kind, theta)
 		return f
 	case width > maxScaledWidth:
-		b.fail("a head has the width %d; expected at most %d", width, maxScaledWidth)
+		b.fail("an attention head has the width %d; expected at most %d", width, maxScaledWidth)
 		return f
 	case kind == "linear":
 		unchanged = func(float64) float64 { return 0 }

@@ -76,7 +76,7 @@ func TestConfigurationsOfTransformers4And5Agree(t *testing.T) {
 func TestHugeHeadsAreRefusedBeforeTheirFrequenciesAreListed(t *testing.T) {
 	c := must(ParseConfig([]byte(`{"model_type": "llama", "vocab_size": 9, "hidden_size": 8, "head_dim": 16777216, "num_attention_heads": 1,
 		"intermediate_size": 4, "num_hidden_layers": 256, "rope_scaling": {"rope_type": "linear", "factor": 2}}`)))
-	if _, err := Build(c, Options{Output: Tokens, Mode: Full}); err == nil || !strings.Contains(err.Error(), "a head has the width 16777216") {
+	if _, err := Build(c, Options{Output: Tokens, Mode: Full}); err == nil || !strings.Contains(err.Error(), "an attention head has the width 16777216") {
 		t.Error(err)
 	}
 }

@@ -127,7 +127,7 @@ func (f *Folder) readPrompts(v values, kept fields) {
 	delete(all, "default")
 	if name := v.text("default_prompt_name", ""); name != "" {
 		if _, ok := prompts.config[name]; !ok {
-			v.fail("default_prompt_name is %s, which is not one of prompts", name)
+			v.fail("default_prompt_name is %s, but prompts has no entry with that name", name)
 		}
 		all["default"], kept["default_prompt_name"] = prompts.text(name, ""), name
 	}

@@ -48,7 +48,7 @@ func (b *builder) checkTargets() {
 	layers := slices.Collect(maps.Keys(b.adapted))
 	for _, target := range strings.Fields(b.options.Targets) {
 		if b.options.Mode == LoRA && !slices.ContainsFunc(layers, func(layer string) bool { return b.matches(layer, target) }) {
-			*b.errs = append(*b.errs, fmt.Errorf("target_modules: %q is not a dense layer of the backbone; choose %s, or among %s",
+			*b.errs = append(*b.errs, fmt.Errorf("target_modules: %q is not a dense layer of the backbone; use %s, or choose from %s",
 				target, allLinear, strings.Join(b.targetsOf(func(string) bool { return true }), ", ")))
 		}
 	}

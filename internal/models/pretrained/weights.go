@@ -116,7 +116,7 @@ func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.W
 			}
 			tensors = append(tensors, w)
 		case !s.Optional && !s.New:
-			return nil, fmt.Errorf("the weights lack the tensor %s; they are not those of this configuration, or the model has no such head", s.Prefix+s.Name)
+			return nil, fmt.Errorf("the weights lack the tensor %s; either they do not belong to this config.json, or the model has no such head", s.Prefix+s.Name)
 		}
 	}
 	return tensors, nil

@@ -105,14 +105,14 @@ func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 	case kind == "str" && receiver.IsString(), kind == "list" && receiver.IsList(), kind == "dict" && method != "" && receiver.IsDict():
 		cost = operation{f.Name, receiver, args, named}.cost(b.left)
 	case kind == "str" && method != "", kind == "list" && method != "", kind == "dict" && method != "":
-		return jinja.None(), fmt.Errorf("the method %s must be called where it is named", method)
+		return jinja.None(), fmt.Errorf("the method %s must be called directly, and cannot be used as a value", method)
 	case f.Name == "raise_exception", f.Name == "joiner", f.Name == "strftime_now":
 		cost += operation{f.Name, jinja.None(), args, named}.cost(b.left)
 	}
 	defer func() { b.calls-- }()
 	b.calls++
 	if b.calls > maxCalls {
-		b.err = cmp.Or(b.err, fmt.Errorf("%w: more than %d calls are within each other, at %q; it may have an endless recursion", ErrLimit, maxCalls, name))
+		b.err = cmp.Or(b.err, fmt.Errorf("%w: more than %d calls are nested, at %q; it may have an endless recursion", ErrLimit, maxCalls, name))
 	}
 	if err := b.spend(name, cost); err != nil {
 		return jinja.None(), err

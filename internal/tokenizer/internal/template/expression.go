@@ -41,7 +41,7 @@ type parser struct {
 func (p *parser) run(text string, parse func(*parser) string) (string, error) {
 	p.tokens = tokenPattern.FindAllString(text, -1)
 	if len(p.tokens) > maxTagTokens {
-		return "", fmt.Errorf("%w: a tag has more than %d words and signs", ErrLimit, maxTagTokens)
+		return "", fmt.Errorf("%w: a tag has more than %d tokens", ErrLimit, maxTagTokens)
 	}
 	*p.cost += len(p.tokens)
 	out := parse(p)
@@ -103,7 +103,7 @@ func (p *parser) expression() string {
 	defer func() { p.depth-- }()
 	p.depth++
 	if p.depth > maxNesting {
-		p.fail(fmt.Errorf("%w: more than %d expressions are within each other", ErrLimit, maxNesting))
+		p.fail(fmt.Errorf("%w: more than %d expressions are nested", ErrLimit, maxNesting))
 	}
 	out := p.binary(0)
 	if !p.accept("if") {

@@ -31,7 +31,7 @@ func ParseJSON(text string) (jinja.Value, error) {
 
 func parseValue(d *json.Decoder, depth int) (jinja.Value, error) {
 	if depth > maxNesting/2 {
-		return jinja.None(), fmt.Errorf("more than %d lists and objects are within each other", maxNesting/2)
+		return jinja.None(), fmt.Errorf("more than %d lists and objects are nested", maxNesting/2)
 	}
 	token, err := d.Token()
 	switch token := token.(type) {
@@ -83,7 +83,7 @@ func parseNumber(n json.Number) (jinja.Value, error) {
 	}
 	// Limit the number of digits here, because the rendering budget does not fully account for them.
 	if len(n) > 10*itemCost {
-		return jinja.None(), fmt.Errorf("an integer has %d digits", len(n))
+		return jinja.None(), fmt.Errorf("an integer has %d digits, which is too many", len(n))
 	}
 	return jinja.NewCallable(bigInteger+string(n), func([]jinja.Value, keywords) (jinja.Value, error) {
 		return jinja.None(), errors.New("an integer is not callable")

@@ -167,7 +167,7 @@ func (r *rewriter) nest(keyword, rest string) error {
 		r.blocks = r.blocks[:max(len(r.blocks)-1, 1)]
 	}
 	if len(r.blocks) > maxNesting {
-		return fmt.Errorf("%w: more than %d blocks are within each other", ErrLimit, maxNesting)
+		return fmt.Errorf("%w: more than %d blocks are nested", ErrLimit, maxNesting)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ const (
 )
 
 // ErrLimit is returned if a template would take too much time or memory. The caller must use a different template.
-var ErrLimit = errors.New("exceeds its limits")
+var ErrLimit = errors.New("the template exceeds its limits")
 
 // Template is a compiled template. It is safe for concurrent use.
 type Template struct {
@@ -73,7 +73,7 @@ type program struct {
 // Compile compiles a template. The Jinja library may panic, both here and in Render, so callers must recover.
 func Compile(source string) (*Template, error) {
 	if len(source) > maxSourceBytes {
-		return nil, fmt.Errorf("has %d bytes; at most %d are supported", len(source), maxSourceBytes)
+		return nil, fmt.Errorf("the template has %d bytes, but at most %d are supported", len(source), maxSourceBytes)
 	}
 	legacy, err := compile(source)
 	if err != nil {
@@ -132,7 +132,7 @@ func (t *Template) Render(values map[string]jinja.Value, messages int) (string, 
 	case b.err != nil: // Check b.err even if err is nil, because the Jinja library discards errors in the bounds of a slice.
 		return "", b.err
 	case len(text) > limit:
-		return "", fmt.Errorf("%w: it writes %d bytes for this conversation, and may write %d", ErrLimit, len(text), limit)
+		return "", fmt.Errorf("%w: it writes %d bytes for this conversation, but the limit is %d", ErrLimit, len(text), limit)
 	}
 	return text, err
 }

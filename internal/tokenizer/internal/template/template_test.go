@@ -142,7 +142,7 @@ func TestWaysAroundTheBudgetAreRefused(t *testing.T) {
 	for source, want := range map[string]string{
 		"{% set __guard_before = 1 %}":                                "reserved",
 		"{% macro f(x) %}{{ x|f }}{% endmacro %}{{ 1|f }}":            `unknown filter "f"`,
-		"{% set f = 'a'.replace %}{{ f('a', 'b') }}":                  "must be called where it is named",
+		"{% set f = 'a'.replace %}{{ f('a', 'b') }}":                  "must be called directly, and cannot be used as a value",
 		"{% filter e %}{% filter e %}&{% endfilter %}{% endfilter %}": "within another",
 		"\n{{ a b }}": "line 2: unexpected token",
 	} {

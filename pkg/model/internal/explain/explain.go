@@ -90,7 +90,7 @@ func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, 
 func withWeights(plan *nn.Plan, weights []nn.Tensor) (*nn.Plan, error) {
 	own := slices.DeleteFunc(plan.Tensors(), func(t nn.Tensor) bool { return strings.HasPrefix(t.Name, tapPrefix) })
 	if len(own) != len(weights) {
-		return nil, errors.New("the weights are not those of the network")
+		return nil, errors.New("the model's weights do not match its network")
 	}
 	weights = slices.Clone(weights)
 	for i := range weights {

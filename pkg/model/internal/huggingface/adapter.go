@@ -36,7 +36,7 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	case e.entry.Mode != pretrained.LoRA:
 		return fmt.Errorf("the model was trained with mode: %s, so it has no adapter; export the whole model", e.entry.Mode)
 	case base == "":
-		return errors.New("an adapter must name its base model, which was a local folder; give its path with --base")
+		return errors.New("an adapter must name its base model, but this model was trained from a local folder; give that folder's path with --base")
 	}
 	if err := e.checkBase(rest); err != nil {
 		return err
@@ -126,8 +126,8 @@ func (e *export) checkBase(rest []nn.Tensor) error {
 		for _, b := range base {
 			own := frozen[slices.IndexFunc(frozen, func(t nn.Tensor) bool { return t.Name == b.Name })]
 			if !slices.Equal(own.Widen().F32, b.Widen().F32) {
-				return fmt.Errorf("%s differs from that of the base model %s, so an adapter would give other results; "+
-					"if the job took it from start.weights or merged an adapter into it, export the whole model, otherwise correct --base", b.Name, name)
+				return fmt.Errorf("the tensor %s differs from the one in the base model %s, so an adapter would give different results; "+
+					"if the job loaded it from start.weights or merged an adapter into it, export the whole model, otherwise correct --base", b.Name, name)
 			}
 		}
 		return nil

@@ -71,7 +71,7 @@ func (e *export) loadingNote() string {
 	// The adapter cannot include a config.json with the labels, because transformers would then treat the folder as a
 	// full model.
 	if e.hasHead() && e.library() == "peft" {
-		return fmt.Sprintf("pipeline(%q) cannot load this folder by its path, as it takes the head's size and labels from the base model; "+
+		return fmt.Sprintf("pipeline(%q) cannot load this folder by its path, because it takes the head's size and labels from the base model; "+
 			"load it with the code in README.md, or export without --adapter", e.pipeline())
 	}
 	if !e.hasPooledHead() {

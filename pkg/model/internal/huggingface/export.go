@@ -181,7 +181,7 @@ func remove(dir string, names []string) {
 func checkFolder(dir string) error {
 	switch entries, err := os.ReadDir(dir); {
 	case dir == "":
-		return errors.New("the folder has no name")
+		return errors.New("the name of the output folder is empty")
 	case len(entries) > 0:
 		return fmt.Errorf("%s is not empty; remove it, or name another folder", dir)
 	case err != nil && !errors.Is(err, os.ErrNotExist):
@@ -196,11 +196,12 @@ func (e *export) chooseClass() error {
 	const remedy = "; export it as ONNX instead"
 	switch all := e.Job.Pretrained; {
 	case len(all) == 0 && e.Job.Data.Format == "arrays":
-		return errors.New("the model's job names no architecture of transformers; for a PyTorch module, call lockstep.torch.load and then its save_pretrained, or export it as ONNX")
+		return errors.New("the model does not correspond to an architecture of the transformers library; for a PyTorch module, " +
+			"call lockstep.torch.load and then its save_pretrained, or export it as ONNX")
 	case len(all) == 0:
-		return errors.New("the model was not made from a pretrained one, so transformers has no architecture for it" + remedy)
+		return errors.New("the model was not fine-tuned from a pretrained model, so the transformers library has no architecture for it" + remedy)
 	case len(all) > 1 || len(e.Job.Net.Model) != len(all[0].Network.Layers):
-		return errors.New("the pretrained model is one among other layers, which a Hugging Face folder cannot express" + remedy)
+		return errors.New("the network has other layers besides the pretrained model, which a Hugging Face folder cannot express" + remedy)
 	}
 	e.entry, e.net = e.Job.Pretrained[0], e.Job.Pretrained[0].Network
 	pooling, output := e.entry.Pooling, e.entry.Output
@@ -214,10 +215,10 @@ func (e *export) chooseClass() error {
 		e.task = "ForTokenClassification"
 	case e.net.Kind == pretrained.ImageModel:
 		if pooling != "" && pooling != e.net.Pooling || e.entry.Normalize && output == pretrained.Embedding {
-			return fmt.Errorf("Python's %s computes only pooling: %s, without normalize%s", e.net.Family, e.net.Pooling, remedy)
+			return fmt.Errorf("in Python, a %s model supports only pooling: %s without normalize, but this model was trained with other settings%s", e.net.Family, e.net.Pooling, remedy)
 		}
 		if e.hasHead() && pooling != "" && e.net.Family == "dinov2" {
-			return errors.New("the classifier of Python's dinov2 also reads the mean of the patches, so it cannot have pooling" + remedy)
+			return errors.New("the dinov2 classifier of transformers also reads the mean of the patches, so it cannot reproduce this model's pooling" + remedy)
 		}
 		if e.hasHead() {
 			e.task = "ForImageClassification"

@@ -57,7 +57,7 @@ func (e *export) addInputs() error {
 		e.addJSON("sentence_bert_config.json", backbone)
 		e.addSentenceConfig(prompt)
 	} else if prompt != "" {
-		return fmt.Errorf("the model reads its texts behind the prompt %q, which transformers would not add; export it as ONNX instead", prompt)
+		return fmt.Errorf("the model puts the prompt %q before each text, which transformers would not do; export it as ONNX instead", prompt)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (e *export) addPreprocessing() error {
 	case !e.isTimm() && !images.Stretch && square && side < 384:
 		maps.Copy(processor, object{"image_processor_type": "ConvNextImageProcessor", "size": object{"shortest_edge": side}, "crop_pct": crop})
 	default:
-		return fmt.Errorf("no image processor of this model's library makes images of %d x %d with the job's stretch and crop_pct; export it as ONNX instead", images.Height, images.Width)
+		return fmt.Errorf("no image processor of this model's library can produce images of %d x %d with the job's stretch and crop_pct; export it as ONNX instead", images.Height, images.Width)
 	}
 	e.addJSON("preprocessor_config.json", processor)
 	return nil

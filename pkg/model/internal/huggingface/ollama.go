@@ -25,7 +25,8 @@ func (e *export) addModelfile() (err error) {
 	}
 	var text string
 	text, e.ollamaNote = ollama.Modelfile(m, ".")
-	e.ollamaNote = strings.TrimPrefix(e.ollamaNote+"; Ollama converts this folder to other tokens than training had for most models, so give it a GGUF file, from export --gguf for the families that have one", "; ")
+	e.ollamaNote = strings.TrimPrefix(e.ollamaNote+"; for most models, Ollama converts this folder so that it tokenizes texts differently than in "+
+		"training, so give Ollama a GGUF file instead (export --gguf, if the model's family supports it)", "; ")
 	e.addText("Modelfile", text)
 	e.respellRope()
 	return nil

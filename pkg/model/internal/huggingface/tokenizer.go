@@ -90,7 +90,8 @@ func (e *export) spaceWords(file tokenizerFile) {
 		}
 	}
 	e.addJSON(tokenizer.File, file)
-	e.notes = append(e.notes, "the model was trained on words, so give the tokenizer a list of them with is_split_into_words=True; in a whole text, punctuation gets other ids")
+	e.notes = append(e.notes, "the model was trained on words, so give the tokenizer a list of words with is_split_into_words=True; "+
+		"if you pass a whole text, punctuation gets different token ids")
 }
 
 // nameTokens adds missing special tokens, such as "eos_token", to the settings of tokenizer_config.json. They are
@@ -147,7 +148,8 @@ func (e *export) listAddedTokens(file tokenizerFile, settings object) {
 	}
 	slices.Sort(others)
 	if len(others) > 0 {
-		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer gives other ids than training for texts that contain %q, which %s names but %s does not list as added tokens",
+		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer gives different token ids than in training for texts that contain %q, "+
+			"which %s names but %s does not list as added tokens",
 			slices.Compact(others), tokenizerConfig, tokenizer.File))
 	}
 }
@@ -187,7 +189,7 @@ func (e *export) checkForcedClass(file tokenizerFile) {
 	_ = json.Unmarshal(file["pre_tokenizer"], &pre) // Ignore the error: other kinds of pre-tokenizer leave Steps empty.
 	same := file.section("normalizer")["type"] == "NFC" && len(pre.Steps) == 2 && pre.Steps[0].Pattern.Regex == pattern && pre.Steps[1].Type == "ByteLevel" && !pre.Steps[1].Spaced
 	if pattern != "" && !same && !e.Adapter { // An adapter is not affected, because it has no config.json with a model type.
-		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer of transformers 5 splits the texts of every %s model by Qwen's rules, which give other ids than training; "+
-			"load the tokenizer with %s.from_pretrained", kind, genericTokenizer))
+		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer of transformers 5 splits the texts of every %s model by Qwen's rules, "+
+			"which give different token ids than in training; load the tokenizer with %s.from_pretrained", kind, genericTokenizer))
 	}
 }

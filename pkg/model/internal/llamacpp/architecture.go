@@ -105,7 +105,7 @@ func (f *File) addArchitecture() error {
 	net, known := f.model.Entry.Network, false
 	f.arch, known = architectures()[net.Family]
 	if !known {
-		return fmt.Errorf("GGUF is not implemented for the family %s, only for %s", net.Family, strings.Join(slices.Sorted(maps.Keys(architectures())), ", "))
+		return fmt.Errorf("GGUF export does not support the model family %s; it supports %s", net.Family, strings.Join(slices.Sorted(maps.Keys(architectures())), ", "))
 	}
 	var layers []attention
 	for _, l := range net.Layers {
@@ -129,7 +129,7 @@ func (f *File) addArchitecture() error {
 	}
 	at := slices.IndexFunc(layers, func(a attention) bool { return !a.linear })
 	if at < 0 {
-		return fmt.Errorf("llama.cpp's %s needs a layer of full attention, but layer_types of the model has none", f.arch.name)
+		return fmt.Errorf("llama.cpp's %s needs a layer of full attention, but the model's layer_types lists none", f.arch.name)
 	}
 	if f.arch.name != "gpt2" && f.arch.name != "smollm3" && slices.ContainsFunc(layers, func(a attention) bool { return !a.linear && a.theta == 0 }) {
 		return fmt.Errorf("llama.cpp's %s needs rotary embeddings, but rope_theta of the model is 0", f.arch.name)
@@ -137,7 +137,7 @@ func (f *File) addArchitecture() error {
 	first, width := layers[at], layers[at].width
 	biased := slices.ContainsFunc(f.model.Tensors, func(t nn.Tensor) bool { return strings.HasSuffix(t.Name, "q_proj.bias") })
 	if (biased && strings.Contains(f.arch.biased, "attn_q") || f.arch.name == "phi3") && width*first.heads != net.Width {
-		return fmt.Errorf("llama.cpp or Ollama would divide hidden_size among the heads of this %s, but its head_dim differs", f.arch.name)
+		return fmt.Errorf("llama.cpp and Ollama assume that a %s model's head_dim is hidden_size divided by the number of heads, but this model's head_dim differs", f.arch.name)
 	}
 	f.metadata["general.architecture"] = f.arch.name
 	for key, n := range map[string]int{"block_count": len(layers), "context_length": net.MaxLength, "vocab_size": net.Vocabulary,
@@ -152,9 +152,9 @@ func (f *File) addArchitecture() error {
 	return f.arch.positions(f, layers)
 }
 
-const ollamaWindow = "beyond the sliding window of %d tokens, Ollama 0.24 computes other probabilities than training and llama.cpp"
+const ollamaWindow = "beyond the sliding window of %d tokens, Ollama 0.24 computes different probabilities than training and llama.cpp"
 
-var errScaledRope = errors.New("GGUF is not implemented for the rope_scaling of this model")
+var errScaledRope = errors.New("GGUF export does not support this model's rope_scaling")
 
 // plainPositions handles architectures with unscaled rotary embeddings. llama.cpp ignores sliding windows in these
 // architectures, so plainPositions limits the context length to the window size.
@@ -201,7 +201,7 @@ func phi3Positions(f *File, layers []attention) error {
 func smolLM3Positions(f *File, layers []attention) error {
 	for i, a := range layers {
 		if (a.theta == 0) != (i%4 == 3) {
-			return errors.New("llama.cpp's smollm3 has no rotary embeddings in every fourth layer, but no_rope_layers of the model differs")
+			return errors.New("llama.cpp's smollm3 omits rotary embeddings in exactly every fourth layer, but the model's no_rope_layers has a different pattern")
 		}
 	}
 	return plainPositions(f, layers)
@@ -222,7 +222,7 @@ func gemma3Positions(f *File, layers []attention) error {
 		case full != (a.window == 0), !full && (a.theta != localTheta || a.divisors != nil):
 			return errors.New("llama.cpp's gemma3 has full attention in every sixth layer and rope_theta 10000 in the others, but the model differs")
 		case math.Abs(a.scale-1/math.Sqrt(float64(scaledBy))) > 1e-9:
-			return fmt.Errorf("llama.cpp's gemma3 has query_pre_attn_scalar %d, but the model scales its attention otherwise", scaledBy)
+			return fmt.Errorf("llama.cpp's gemma3 has query_pre_attn_scalar %d, but the model uses a different attention scale", scaledBy)
 		case a.divisors != nil && slices.Min(a.divisors) != slices.Max(a.divisors):
 			return errScaledRope
 		case a.divisors != nil:

@@ -23,7 +23,8 @@ func gemma4Layers(f *File, layers []attention) error {
 	for i, a := range layers {
 		like := map[bool]attention{true: local, false: full}[a.window > 0]
 		if local.window == 0 || a.width != like.width || a.kvHeads != like.kvHeads {
-			return errors.New("GGUF of Gemma 4 needs a sliding window in the first layer, and the same heads in all layers of a type, but layer_types or per_layer_config of the model differs")
+			return errors.New("GGUF export of Gemma 4 needs a sliding window in the first layer, and the same heads in all layers of a type, " +
+				"but layer_types or per_layer_config of the model differs")
 		}
 		if f.shapeOf(fmt.Sprintf("blk.%d.attn_k.weight", i)) != nil {
 			own++
@@ -33,7 +34,8 @@ func gemma4Layers(f *File, layers []attention) error {
 	}
 	switch table := f.shapeOf("per_layer_token_embd.weight"); {
 	case own < len(layers) && (own < 2 || !slides[own-2] || slides[own-1]):
-		return errors.New("llama.cpp's gemma4 needs a sliding and then a full layer just before those that reuse keys, but layer_types and num_kv_shared_layers of the model put others there")
+		return errors.New("llama.cpp's gemma4 needs a sliding and then a full layer of attention just before the layers that reuse keys, " +
+			"but layer_types and num_kv_shared_layers of the model put other layers there")
 	case table != nil && table[0] != f.size("vocab_size"):
 		return errors.New("llama.cpp's gemma4 needs vocab_size_per_layer_input and vocab_size to be equal")
 	case local.divisors != nil, local.scale != 1, full.scale != 1:

@@ -68,7 +68,7 @@ func (f *File) addTensors() error {
 		case strings.Contains(t.Name, ".lora_"):
 			continue
 		case name == "", strings.HasSuffix(name, ".bias") && !slices.Contains(strings.Fields(f.arch.biased), layer):
-			return fmt.Errorf("the tensor %s has no place in llama.cpp's %s", t.Name, f.arch.name)
+			return fmt.Errorf("the tensor %s has no counterpart in llama.cpp's %s", t.Name, f.arch.name)
 		}
 		out := gguf.Tensor{Name: name, Shape: t.Shape, Type: f.model.Type, Rows: f.rows(t, layer)}
 		if layer == "ssm_conv1d" { // The shape is (channels, 1, kernel size). Drop the middle axis.
@@ -82,7 +82,7 @@ func (f *File) addTensors() error {
 		f.tensors = append(f.tensors, out)
 	}
 	if unquantized > 0 {
-		f.note("matrices whose rows are not a multiple of %d long stay in f16; the model has %d", gguf.Block, unquantized)
+		f.note("matrices whose row length is not a multiple of %d cannot be quantized, and stay in f16; the model has %d of them", gguf.Block, unquantized)
 	}
 	slices.SortFunc(f.tensors, func(a, b gguf.Tensor) int { return strings.Compare(a.Name, b.Name) })
 	return nil

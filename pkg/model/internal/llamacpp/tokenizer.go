@@ -114,12 +114,12 @@ func (f *File) addTokenizer() error {
 	if err := json.Unmarshal([]byte(f.model.Tokenizer.Files()[tokenizer.File]), &file); err != nil {
 		return fmt.Errorf("%s: %w", tokenizer.File, err)
 	} else if file.Model.Merges == nil {
-		return errors.New("GGUF is implemented only for BPE tokenizers")
+		return errors.New("GGUF export supports only BPE tokenizers")
 	}
 	steps := slices.Concat(file.Normalizer.steps(), file.PreTokenizer.steps())
 	if len(steps) > 0 && steps[0] == "NFC()" {
 		steps = steps[1:]
-		f.note("llama.cpp and Ollama do not normalize Unicode: a text that is not in NFC, such as one with combining accents, gets other tokens than in training")
+		f.note("llama.cpp and Ollama do not normalize Unicode: a text that is not in NFC, such as one with combining accents, gets different tokens than in training")
 	}
 	f.addVocabulary(&file)
 	f.addRoles()
@@ -138,10 +138,10 @@ func (f *File) addTokenizer() error {
 	}
 	name, known := preTokenizers()[strings.Join(steps, " ")]
 	if !known {
-		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
+		return fmt.Errorf("llama.cpp would split texts differently from the model's tokenizer, whose steps are %q", steps)
 	}
 	if name == "qwen35" {
-		f.note("Ollama 0.24 splits words at combining marks, as in Hindi or Thai, so such texts get other tokens there than in training and llama.cpp")
+		f.note("Ollama 0.24 splits words at combining marks, as in Hindi or Thai, so such texts get different tokens there than in training and llama.cpp")
 	}
 	f.metadata[prefix+"model"], f.metadata[prefix+"pre"] = "gpt2", name
 	return nil
@@ -154,7 +154,7 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 	// token, so it never gets that space.
 	if m := f.model; steps == "Metaspace(first)" && m.Chat != nil && len(m.Prompt) > 0 && m.Tokenizer.IsSpecial(m.Prompt[0]) {
 		steps = "Metaspace(never)"
-		f.note("llama.cpp and Ollama give chats the tokens of training, but a raw prompt only if you begin it with a space")
+		f.note("llama.cpp and Ollama tokenize chats as in training, but a raw prompt gets the same tokens only if you begin it with a space")
 	}
 	switch steps {
 	case "Prepend(▁) Replace( ▁)", "Metaspace(always)", "Metaspace(first)":
@@ -163,10 +163,11 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 	case "Replace( ▁)", "Replace( ▁) Split( )", "Metaspace(never)":
 		f.metadata[prefix+"add_space_prefix"] = false
 	default:
-		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
+		return fmt.Errorf("llama.cpp would split texts differently from the model's tokenizer, whose steps are %q", steps)
 	}
 	if steps == "Metaspace(always)" || steps == "Metaspace(first)" {
-		f.note("llama.cpp and Ollama put a space before every text and behind every special token, but this tokenizer does not always; such prompts get other tokens than in training")
+		f.note("llama.cpp and Ollama put a space before every text and after every special token, but this tokenizer does not always do so; " +
+			"such prompts get different tokens than in training")
 	}
 	scores := slices.Repeat([]float32{-float32(len(merges))}, f.model.Entry.Network.Vocabulary)
 	for rank, m := range slices.Backward(merges) {
@@ -215,7 +216,8 @@ func (f *File) addVocabulary(file *tokenizerFile) {
 		}
 	}
 	if len(inexact) > 0 {
-		f.note("llama.cpp and Ollama match added tokens without regard to the spaces and letters around them, so texts with %q may get other tokens than in training", inexact[:min(len(inexact), 8)])
+		f.note("llama.cpp and Ollama match added tokens without regard to the spaces and letters around them, "+
+			"so texts with %q may get different tokens than in training", inexact[:min(len(inexact), 8)])
 	}
 	tokens, types := make([]string, f.model.Entry.Network.Vocabulary), make([]int32, f.model.Entry.Network.Vocabulary)
 	for i := range tokens {

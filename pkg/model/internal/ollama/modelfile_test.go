@@ -80,10 +80,10 @@ func TestSystemMessageOfTrainingIsTheDefault(t *testing.T) {
 func TestWhatCannotBeTranslatedIsNamed(t *testing.T) {
 	for template, want := range map[string]string{
 		"{% for m in messages %}{{ loop.index }}: {{ m.content }}{% endfor %}": "could not be translated",
-		"{% if tools %}{{ tools | tojson(indent=2) }}{% endif %}" + turns:      "has no tools",
+		"{% if tools %}{{ tools | tojson(indent=2) }}{% endif %}" + turns:      "does not support tools",
 	} {
 		modelfile, note := Modelfile(modelOf(template, ""), ".")
-		if !strings.Contains(note, want) || !strings.Contains(modelfile, note) || (command(modelfile, "TEMPLATE") != "") != (want == "has no tools") {
+		if !strings.Contains(note, want) || !strings.Contains(modelfile, note) || (command(modelfile, "TEMPLATE") != "") != (want == "does not support tools") {
 			t.Errorf("%q\n%s", note, modelfile)
 		}
 	}

@@ -50,7 +50,7 @@ func translate(m Model, system string) (template, note string) {
 			continue
 		}
 		if !tools && p.writesTools() {
-			note = "the Modelfile's template has no tools, which are translated only for the Hermes form with <tool_call>"
+			note = "the Modelfile's template does not support tools, because lockstep can translate them only from the Hermes format with <tool_call>"
 		}
 		return template, note
 	}

@@ -44,7 +44,7 @@ func (p *Preamble) Set(name, expression string) {
 func (p *Preamble) SetArguments(object tokenizer.JSON) (map[string]json.RawMessage, error) {
 	arguments := map[string]json.RawMessage{}
 	if err := json.Unmarshal([]byte(cmp.Or(object, "{}")), &arguments); err != nil {
-		return nil, fmt.Errorf("the arguments of the chat template: %w", err)
+		return nil, fmt.Errorf("the arguments of the chat template are invalid: %w", err)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(arguments)) {
