@@ -54,7 +54,7 @@ func TestPredictListsTheMostUnusualRows(t *testing.T) {
 	if data, err := os.ReadFile(filepath.Join(dir, "scores.parquet")); err != nil || !strings.Contains(string(data), "expected_3") {
 		t.Errorf("the Parquet file lacks a column: %v", err)
 	}
-	if _, err := typed(t, "explain", model, "--records", records); err == nil || !strings.Contains(err.Error(), "predict names the columns") {
+	if _, err := typed(t, "explain", model, "--records", records); err == nil || !strings.Contains(err.Error(), "lists the columns") {
 		t.Errorf("explain: %v", err)
 	}
 }
@@ -103,10 +103,10 @@ func TestInitWritesTheJobOfAnomalies(t *testing.T) {
 		t.Errorf("tune of a table: %.200v", err)
 	}
 	for want, args := range map[string][]string{
-		"--anomalies trains without a target": {"My Houses.csv", "--target", "price"},
-		"--anomalies scores single rows":      {"My Houses.csv", "--horizon", "3"},
-		"--anomalies needs a table":           {"jobs"},
-		"data.refit: is not for anomalies":    {"My Houses.csv", "--set", "data.refit=true", "--set", "data.test={fraction: 0.2}"},
+		"--anomalies trains without a target":                {"My Houses.csv", "--target", "price"},
+		"--anomalies scores each row":                        {"My Houses.csv", "--horizon", "3"},
+		"--anomalies needs a table":                          {"jobs"},
+		"data.refit: is not supported for anomaly detection": {"My Houses.csv", "--set", "data.refit=true", "--set", "data.test={fraction: 0.2}"},
 	} {
 		if _, err := typed(t, append([]string{"validate", "--anomalies"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: error %v, want %q", args, err, want)

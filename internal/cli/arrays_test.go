@@ -86,7 +86,7 @@ func TestClassesOfPositions(t *testing.T) {
 	if e.Metrics["accuracy"] != 0.5 {
 		t.Errorf("one of two targets is right, but the metrics are %v", e.Metrics)
 	}
-	if _, err := typed(t, "validate", "job.yaml", "--set", "augment=[colour]"); err == nil || !strings.Contains(err.Error(), "black and white") {
+	if _, err := typed(t, "validate", "job.yaml", "--set", "augment=[colour]"); err == nil || !strings.Contains(err.Error(), "range of pixel values") {
 		t.Errorf("colour: %v", err)
 	}
 }

@@ -147,7 +147,7 @@ func TestContinuedModelAndAnEmptyColumn(t *testing.T) {
 		write(t, "new.csv", shopTable(100, withGaps(gaps)))
 		out := typedLine(t, "validate new.csv --set model="+path)
 		out = strings.Join(strings.Fields(out), " ") // warnings are wrapped
-		if strings.Contains(out, "fill it in, or train a new model") != warns || strings.Contains(out, "write its values") || strings.Contains(out, "=ignore") {
+		if strings.Contains(out, "fill in the column, or train a new model") != warns || strings.Contains(out, "write its values") || strings.Contains(out, "=ignore") {
 			t.Errorf("%d gaps:\n%s", gaps, out)
 		}
 	}

@@ -127,7 +127,7 @@ func embedsOneText(t *testing.T, path, table string) {
 	}
 	others := filepath.Join(t.TempDir(), "others.csv")
 	write(t, others, "body\nlost card\n")
-	if _, err := typed(t, "predict", path, "--records", others); err == nil || !strings.Contains(err.Error(), "--text names the column") {
+	if _, err := typed(t, "predict", path, "--records", others); err == nil || !strings.Contains(err.Error(), "with --text") {
 		t.Errorf("a table without the column of the anchors: %v", err)
 	}
 	squares := 0.0
@@ -144,7 +144,7 @@ func TestMistakesWithEmbeddings(t *testing.T) {
 	for want, sets := range map[string][]string{
 		"nothing to train":         {"model.mode=frozen"},
 		`"target" is missing`:      {"loss=mse"},
-		"has no target":            {"data.columns.kind=category"},
+		"no target is set":         {"data.columns.kind=category"},
 		"columns of matching":      {"data.columns.a=ignore"},
 		"not used by":              {"loss=contrastive", "data.target=kind"},
 		"one of the text columns":  {"loss={contrastive: {anchor: kind}}"},

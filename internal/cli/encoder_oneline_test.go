@@ -120,7 +120,7 @@ func TestModelsOfTheWrongKind(t *testing.T) {
 		{"shop-score-label.csv --target label --model bert", "remove --model"},
 		{"photos --model bert", "name a model for images"},
 		{"photos --model base", "name a model for images"},
-		{"text-label.csv --target label --model bert --text-encoder bert", "keep --model"},
+		{"text-label.csv --target label --model bert --text-encoder bert", "keep only --model"},
 		{"text-label.csv --target label --model bert --horizon 2", "remove the flags"},
 		{"text-label.csv --target label --model bert --set model.mode=all", "--set model.mode=all"},
 		{"text-label.csv --target label --model tiny/bert", "hf://owner/name"},

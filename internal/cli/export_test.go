@@ -71,8 +71,8 @@ func TestExportRefuses(t *testing.T) {
 		want string
 	}{
 		"nothing to write": {[]string{path, "--job", job}, "give --onnx FILE or --safetensors FILE"},
-		"adapter alone":    {[]string{path, "--onnx", "x.onnx", "--adapter"}, "are for --hf DIR"},
-		"not pretrained":   {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not made from a pretrained"},
+		"adapter alone":    {[]string{path, "--onnx", "x.onnx", "--adapter"}, "together with --hf DIR"},
+		"not pretrained":   {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not fine-tuned from a pretrained"},
 		"no job":           {[]string{silent(t, path), "--onnx", "x.onnx"}, "--job is missing"},
 		"no model":         {[]string{"--job", job, "--onnx", "x.onnx"}, "MODEL is missing"},
 		"a directory":      {[]string{path, "--job", job, "--onnx", dir}, dir},

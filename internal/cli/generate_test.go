@@ -239,7 +239,7 @@ func TestGenerateRefuses(t *testing.T) {
 		{[]string{path, "--job", job, "--set", "model[1].gru=9"}, "does not fit"},
 		{[]string{path, "--job", looking}, "does not fit"},
 		{[]string{begin(t, other), "--job", other}, "causal: true"},
-		{[]string{priced, "--job", prices}, "have format: csv, not format: text"},
+		{[]string{priced, "--job", prices}, "format csv, not text"},
 	} {
 		out, err := typed(t, append([]string{"generate"}, c.args...)...)
 		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), c.want) || out != "" {

@@ -94,7 +94,7 @@ func testAllMachines(t *testing.T, c *client.Client, cluster *localcluster.Clust
 }
 
 func TestAllMachinesNeedANewCluster(t *testing.T) {
-	if _, err := typed(t, "train", machinesJob, "--machines", "all"); err == nil || !strings.Contains(err.Error(), "needs a running cluster") {
+	if _, err := typed(t, "train", machinesJob, "--machines", "all"); err == nil || !strings.Contains(err.Error(), "on a running cluster") {
 		t.Errorf("train: %v", err)
 	}
 

@@ -81,9 +81,9 @@ func TestSeveralOutputs(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{
-		"it has cost, feeling":   {"explain", path, "--records", records, "--output", "mood"},
-		"one output":             {"predict", path, "--records", records, "--tally"},
-		"does not support named": {"validate", job, "--set", "augment=[{noise: 1}]"},
+		"its classes are cost, feeling": {"explain", path, "--records", records, "--output", "mood"},
+		"one output":                    {"predict", path, "--records", records, "--tally"},
+		"does not support named":        {"validate", job, "--set", "augment=[{noise: 1}]"},
 	} {
 		if _, err := typed(t, args...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: error %v; want %q", args, err, want)

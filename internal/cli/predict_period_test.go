@@ -60,7 +60,7 @@ func TestPeriodFlags(t *testing.T) {
 		"init twice.csv --target promotion --period day --combine sales=sum":  "sales: sum",
 		"init twice.csv --target sales --period day":                          "refit: true",
 		"init twice.csv --target sales --combine mean":                        "needs a period",
-		"init twice.csv --target shop --by= --period day":                     "count them with --combine shop=count",
+		"init twice.csv --target shop --by= --period day":                     "use --combine shop=count",
 		"validate twice.csv --target shop --by= --period day --combine count": "35 test records",
 	} {
 		words := strings.Fields(line)

@@ -87,7 +87,7 @@ func TestAFileForANewerReleaseIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		check := func(use string, err error) {
-			if (err != nil) != refused || refused && !strings.Contains(err.Error(), fmt.Sprintf("needs release %q or newer", reader)) {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), fmt.Sprintf("needs lockstep release %q or newer", reader)) {
 				t.Errorf("%s with the reader %s: %v", use, reader, err)
 			}
 		}

@@ -167,7 +167,7 @@ func (c wayCase) train(t *testing.T, job, to string) {
 }
 
 func (c wayCase) checkRefused(t *testing.T) {
-	want := map[string]string{"pair": "reads images", "embedding": "trained on texts only", "language": "base reads", "word tags": "text encoder"}[c.task]
+	want := map[string]string{"pair": "reads images", "embedding": "works only for texts", "language": "base reads", "word tags": "text encoder"}[c.task]
 	if _, err := typed(t, "validate", "job.yaml"); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("validate: %v, want %q", err, want)
 	}
@@ -263,7 +263,7 @@ func (c wayCase) checkServe(t *testing.T, want wayResult) {
 // checkFolder reads the folder with lockstep. pkg/model/testdata/load_exports.py loads such folders in Python.
 func (c wayCase) checkFolder(t *testing.T, library string, want wayResult) {
 	said, err := typed(t, "validate", "job.yaml")
-	if err != nil || strings.Contains(said, "no export --hf: ") != (library == "no" && c.kind != "plain layers") {
+	if err != nil || strings.Contains(said, "cannot be exported with --hf: ") != (library == "no" && c.kind != "plain layers") {
 		t.Errorf("export --hf is %q, but validate says %v\n%s", library, err, said)
 	}
 	if _, err := typed(t, "export", c.model, "--hf", "folder"); (err != nil) != (library == "no") {

@@ -104,7 +104,7 @@ func TestSubmissionErrorsNameTheField(t *testing.T) {
 		"lanez=3":          "lanez",
 		"global_batch=2":   "--set global_batch=2: global_batch: 2 is less than the 8 lanes",
 		"data.train=gone":  "data.train",
-		"model=[dense: 3]": "--set model=[dense: 3]: model[0].dense: dense works on vectors, but its input is (1, 28, 28)",
+		"model=[dense: 3]": "--set model=[dense: 3]: model[0].dense: dense works on vectors, but its input has shape (1, 28, 28)",
 	} {
 		_, err := submission(context.Background(), job.Reader{}, digitsRequest(t, override), nil)
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -144,7 +144,7 @@ model: ./
 		t.Fatal(err)
 	}
 	hubtest.Edit(t, root, "config.json", map[string]any{"notes": strings.Repeat("x", 200<<10)})
-	if _, err := submission(t.Context(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "a job file has at most") {
+	if _, err := submission(t.Context(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "but the limit is") {
 		t.Errorf("%.300v", err)
 	}
 }

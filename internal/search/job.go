@@ -97,13 +97,14 @@ func StartWarnings(all []dataset.Warning) (lines []string) {
 func (j *Job) Check(s *Search) (warnings []string, err error) {
 	names := append([]string{"loss"}, j.Resolved.Net.MetricNames()...)
 	if !slices.Contains(names, s.Metric) {
-		return nil, fmt.Errorf("search.metric is %q; expected one of %s, which the job measures", s.Metric, strings.Join(names, ", "))
+		return nil, fmt.Errorf("search.metric is %q; expected one of the metrics that the job measures: %s", s.Metric, strings.Join(names, ", "))
 	}
 	if warnings, err = s.Check(j.task()); err != nil {
 		return nil, err
 	}
 	if j.Resolved.Scale != nil {
-		warnings = append(warnings, "with scale, each trial is planned by itself, so their batches, lengths and optimizers may differ; without it, trials share the machines")
+		warnings = append(warnings, "the job sets scale, so each trial is planned separately, and the trials may differ in batch size, "+
+			"training length and optimizer; without scale, the trials share the machines")
 	}
 	var settings []string
 	for _, f := range s.Fields {
@@ -114,14 +115,15 @@ func (j *Job) Check(s *Search) (warnings []string, err error) {
 		return nil, fmt.Errorf("search.fields: %w", err)
 	}
 	if j.Resolved.Net.Mixed && !trial.Has("precision") && trial.Start.Weights == "" {
-		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; "+remedy.Set("precision", "float32")+" turns that off")
+		warnings = append(warnings, "each trial of a new search chooses its own default precision, and the default for this job is mixed; "+remedy.Set("precision", "float32")+" turns that off")
 	}
 	if j.Resolved.Net.Prefix != nil && slices.ContainsFunc(s.Fields, func(f Field) bool { return strings.HasSuffix(f.Path, "dropout") }) {
-		warnings = append(warnings, "trials with dropout cannot share the prompt with which the records begin, so they are slower than trials without it")
+		warnings = append(warnings, "trials with dropout cannot share the computation of the prompt that all records begin with, "+
+			"so they are slower than trials without it")
 	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
 		slices.ContainsFunc(s.Fields, func(f Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
-		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")
+		return nil, errors.New("the search varies the optimizer, but the scaling plan may replace it; remove optimizer from scale.adjust, or search without scale")
 	}
 	return append(warnings, j.muonWarnings(trial)...), nil
 }
@@ -138,6 +140,6 @@ func (j *Job) muonWarnings(trial *job.Spec) []string {
 	if len(lost) == 0 {
 		return nil
 	}
-	return []string{"without lr, muon gets tuned values of " + strings.Join(lost, ", ") + ", but trials that name a rate do not; " +
-		"copy optimizer and schedule from `lockstep validate --resolved` into the job file"}
+	return []string{"the baseline sets no lr, so it gets Muon's tuned values for " + strings.Join(lost, ", ") + ", but trials that set a learning rate do not; " +
+		"to give them the same values, copy optimizer and schedule from `lockstep validate --resolved` into the job file"}
 }

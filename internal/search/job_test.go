@@ -30,11 +30,11 @@ func TestIncomparableTrialsOfAJob(t *testing.T) {
 	const text = "name: job\ndata: {format: csv, train: a.csv, target: y}\nmodel: [dense]\nloss: mse\noptimizer: muon\nepochs: 1\nglobal_batch: 8\n"
 	const tuned, rate, silent = "optimizer={muon: {lr: 0.01, beta1: 0.8}}", "optimizer.muon.lr", "[] <nil>"
 	for _, c := range []struct{ given, resolved, field, want string }{
-		{"seed=1", tuned, rate, "tuned values of optimizer.muon.beta1,"},
+		{"seed=1", tuned, rate, "tuned values for optimizer.muon.beta1,"},
 		{"seed=1", tuned, "global_batch", silent},
 		{"seed=1", rate + "=0.01", rate, silent},
 		{tuned, tuned, rate, silent},
-		{"loss={composed: {name: total, like: raw, layers: [{subtract: {from: [output, target]}}], batch: [{records: 0, layers: [flatten, reduce]}]}}", tuned, "global_batch", "a loss of the whole batch"},
+		{"loss={composed: {name: total, like: raw, layers: [{subtract: {from: [output, target]}}], batch: [{records: 0, layers: [flatten, reduce]}]}}", tuned, "global_batch", "over the whole batch"},
 	} {
 		j := Job{File: "job.yaml", Text: []byte(text), Overrides: []string{c.given}}
 		s, err := Parse([]byte("search: {fields: {"+c.field+": [8, 16]}}"), 0, "")
@@ -61,7 +61,7 @@ func TestASearchOverDropoutWarnsThatTrialsLoseTheSharedPrompt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Check(s)); strings.Contains(got, "cannot share the prompt") != want {
+		if got := fmt.Sprint(j.Check(s)); strings.Contains(got, "cannot share the computation of the prompt") != want {
 			t.Errorf("%s: %s", set, got)
 		}
 	}

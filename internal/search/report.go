@@ -53,5 +53,5 @@ func (r *Report) Winner(o Objective) (*Trial, error) {
 	if best := r.Best(); best != nil {
 		return best, nil
 	}
-	return nil, fmt.Errorf("no trial finished with a defined %s; choose another search.metric, or narrow the fields", o)
+	return nil, fmt.Errorf("no trial finished with a defined %s; choose another search.metric, or narrow the ranges in search.fields", o)
 }

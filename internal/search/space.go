@@ -45,7 +45,7 @@ func parseField(path string, node any) (f Field, err error) {
 	}
 	if list, ok := node.([]any); ok {
 		if len(list) < 2 {
-			return bad("a list of %d values leaves no choice; give two or more", len(list))
+			return bad("the list needs at least two values to choose from, but it has %d", len(list))
 		}
 		f.Values = list
 		return f, nil
@@ -65,15 +65,15 @@ func parseField(path string, node any) (f Field, err error) {
 	case math.IsNaN(f.To-f.From+f.Step) || math.IsInf(f.To-f.From, 0):
 		return bad("from, to and step must be finite numbers")
 	case f.From >= f.To:
-		return bad("from must be below to")
+		return bad("the range's from must be below its to")
 	case r.Scale != "" && r.Scale != "log" && r.Scale != "linear":
 		return bad("scale is %q; expected log or linear", r.Scale)
 	case f.Log && f.From <= 0:
-		return bad("a range with scale: log begins above 0")
+		return bad("a range with scale: log must begin above 0")
 	case f.Step < 0 || f.Step > f.To-f.From:
 		return bad("step must be between 0 and the width of the range")
 	case f.Step > 0 && (f.To-f.From)/f.Step > maxSteps:
-		return bad("step divides the range into more than %g values; leave it out", maxSteps)
+		return bad("step divides the range into more than %g values; use a larger step, or remove step", maxSteps)
 	}
 	return f, nil
 }
@@ -219,10 +219,11 @@ type sectionFields struct {
 }
 
 // ErrNoSearch means that a file has no search section: tell the user how to write one.
-var ErrNoSearch = errors.New("no search section")
+var ErrNoSearch = errors.New("the job has no search section")
 
 // Unsearched is the warning for a job that has a search section but is trained only once.
-const Unsearched = "warning: search: the job is trained once, without its search; `lockstep tune` runs the search, and in Python Client.tune"
+const Unsearched = "warning: search: the job is trained once, and its search section is ignored; to run the hyperparameter search, " +
+	"use `lockstep tune`, or Client.tune in Python"
 
 // HasSearch reports whether a valid job file has a search section, with or without mistakes.
 func HasSearch(text []byte) bool {
@@ -263,7 +264,7 @@ func Parse(text []byte, trials int, method string) (*Search, error) {
 	}
 	slices.SortFunc(s.Fields, func(a, b Field) int { return cmp.Compare(a.Path, b.Path) })
 	if len(f.Fields) == 0 {
-		errs = append(errs, errors.New("search.fields is missing: the fields to try, such as lr: {from: 0.0001, to: 0.1, scale: log}"))
+		errs = append(errs, errors.New("search.fields is missing; list the hyperparameters to try, such as lr: {from: 0.0001, to: 0.1, scale: log}"))
 	}
 	if !slices.Contains([]string{"bayes", "random", "grid"}, s.Method) {
 		errs = append(errs, fmt.Errorf("search.method is %q; expected bayes, random or grid", s.Method))
@@ -285,7 +286,7 @@ func (s *Search) checkGrid(asked int) error {
 	for i := range s.Fields {
 		n := s.Fields[i].steps()
 		if n == 0 {
-			return fmt.Errorf("search.fields: %s: a grid needs a list, or a range with a step", s.Fields[i].Path)
+			return fmt.Errorf("search.fields: %s: a grid search needs a list of values, or a range with a step", s.Fields[i].Path)
 		}
 		all *= n
 		if all > 1e6 {

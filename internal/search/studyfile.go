@@ -118,7 +118,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 // mismatch explains why a study file belongs to a different study. It returns "" if the file belongs to this study.
 func (s *Study) mismatch(f *studyFile) string {
 	if f.Version != 1 || !s.matches(f.Search) {
-		return "the job, its fields or --parallel changed"
+		return "the job, its search fields or --parallel changed"
 	}
 	if changed := changedFiles(f.Data, s.data); f.Data != nil && changed != "" {
 		return "the data changed (" + changed + ")"

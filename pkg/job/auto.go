@@ -88,7 +88,8 @@ func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	args, wrong := schema.Check("model", model, autoFields(), nil)
 	data, _ := fields["data"].(map[string]any)
 	if data != nil && data["train"] != nil && !hasDefaultModel(root.field("data")) {
-		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format table, series, images or interactions; list the layers"})
+		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto can choose a model only for data of format table, series, images or interactions; " +
+			"for other data, list the model's layers"})
 	}
 	switch data["format"] {
 	case "images":

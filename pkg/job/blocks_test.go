@@ -91,7 +91,7 @@ func TestBlockErrors(t *testing.T) {
 		{staged("{n: 5}", "residual: [{dense: $n}]"), 7, "residual (in repeat.1)"},
 		{staged("{n: 4}", "dense:\n          units: $n\n          from: x"), 9, `there is no input or earlier layer named "x"`},
 		{"- relu: {name: a}\n- repeat: {name: a, layers: [relu]}", 3, `"a" is taken`},
-		{"- relu\n- residual: {from: [input, input], layers: [relu]}", 3, "a block has one input"},
+		{"- relu\n- residual: {from: [input, input], layers: [relu]}", 3, "a block takes one input"},
 		{"- residual: []", 2, "expected a list of layers, got an empty list"},
 		{"- repeat: 3", 2, "expected a mapping with layers"},
 		{"- repeat: {stages: 3, layers: [relu]}", 2, "expected a list of mappings"},

@@ -51,7 +51,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 		root.kind = mappingKind
 	}
 	if root.kind != mappingKind {
-		ps.add(root.at, "expected a mapping with name, data, model and so on, got %s", root.describe())
+		ps.add(root.at, "a job file must be a YAML mapping with fields such as name, data and model, but this one is %s", root.describe())
 		return nil, ps.err()
 	}
 	root.remove("search") // Only "lockstep tune" reads the search section, so it is not part of the job.
@@ -210,7 +210,7 @@ func (d *decoder) preshuffle(s *Spec) dataset.Preshuffle {
 		return dataset.PreshuffleNever
 	}
 	if s.Draws > 1 {
-		d.fail("preshuffle", "would mix the records of different draws; remove preshuffle or draws")
+		d.fail("preshuffle", "cannot be combined with draws, because it would mix the parts that draws trains on in separate epochs; remove preshuffle or draws")
 	}
 	return dataset.PreshuffleAlways
 }
@@ -282,30 +282,32 @@ func (d *decoder) check(s *Spec) {
 		d.fail("name", "%.70q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
 	}
 	if !d.Has("loss") && !d.Has("outputs") && !hasDefaults(d.root) {
-		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
+		d.problems.add(wholeFile(), `"loss" is missing; add the loss function to minimize, such as cross_entropy or mse, or give each output its own loss in outputs`)
 	}
 	d.checkTarget(s)
 	d.checkFeed(s)
 	if !d.Has("epochs") && !d.Has("steps") && !hasTrainingDefaults(d.root) {
-		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
+		d.problems.add(wholeFile(), `"epochs" or "steps" is missing; add one of them to say how long to train, such as epochs: 10`)
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {
-		d.fail("global_batch", "%d is less than the %d lanes; every lane needs a record in each step", s.GlobalBatch, s.Lanes)
+		d.fail("global_batch", "%d is less than the %d lanes (slices of the batch), and every lane needs a record in each step; raise global_batch or lower lanes", s.GlobalBatch, s.Lanes)
 	}
 	if s.Draws > 1 && (s.Data.Test.Fraction+s.Data.Validation.Fraction > 0 || s.Data.Test.Folds+s.Data.Validation.Folds > 0) {
-		d.fail("draws", "records that are held out of one draw would be trained on in the others; give the test and validation data files of their own")
+		d.fail("draws", "cannot be combined with a test or validation split of the training file, "+
+			"because records that are held out of one draw would be trained on in the others; put the test and validation data in separate files")
 	}
 	switch w := s.Workers; {
 	case w.Min > w.Max:
-		d.fail("workers.min", "%d is more than workers.max, %d", w.Min, w.Max)
+		d.fail("workers.min", "%d is more than workers.max, %d; lower workers.min or raise workers.max", w.Min, w.Max)
 	case s.Lanes > 0 && w.Min > s.Lanes:
-		d.fail("workers.min", "%d is more than the %d lanes; every worker needs a lane, so use %s", w.Min, s.Lanes, remedy.Set("lanes", w.Min))
+		d.fail("workers.min", "%d is more than the %d lanes (slices of the batch); every worker needs a lane, so use %s", w.Min, s.Lanes, remedy.Set("lanes", w.Min))
 	case s.Lanes > 0 && w.Max > s.Lanes && !s.NeedsPlan():
-		d.fail("workers.max", "%d is more than the %d lanes; every worker needs a lane", w.Max, s.Lanes)
+		d.fail("workers.max", "%d is more than the %d lanes (slices of the batch); every worker needs a lane, so lower workers.max or raise lanes", w.Max, s.Lanes)
 	}
 	if s.Lanes > 0 && s.GlobalBatch >= s.Lanes && s.Workers.Records > 0 {
 		if lane := (s.GlobalBatch + s.Lanes - 1) / s.Lanes; s.Workers.Records < lane {
-			d.fail("workers.records", "%d is less than the %d records of a lane, global_batch/lanes; more lanes make smaller ones", s.Workers.Records, lane)
+			d.fail("workers.records", "%d is less than the %d records of a lane (global_batch divided by lanes), which a worker must compute at once; "+
+				"raise workers.records or lanes", s.Workers.Records, lane)
 		}
 	}
 }
@@ -328,13 +330,13 @@ func (d *decoder) checkTarget(s *Spec) {
 	}
 	switch {
 	case s.FindsAnomalies() && s.Data.Refit:
-		d.fail("data.refit", "is not for anomalies; remove it, and remove data.test and data.validation to train on all rows")
+		d.fail("data.refit", "is not supported for anomaly detection; remove it, and remove data.test and data.validation to train on all rows")
 	case s.Data.Options == nil, takesStartModel(d.root):
 	case contrastive && s.Auto != nil:
-		d.fail("loss", "contrastive has no default model; list the layers in model, or name a pretrained one")
+		d.fail("loss", "there is no default model for the contrastive loss; list the layers in model, or name a pretrained model there")
 	case !contrastive:
 		if s.Contrastive() && !open {
-			d.fail("data", `"target" is missing: the column to predict; expected its name, or a list of names`)
+			d.fail("data", `"target" is missing; set data.target to the name of the column to predict, or to a list of names`)
 		}
 	case !isTable:
 		d.fail("loss", "contrastive needs a table of pairs, but the data has format %s; use format csv", s.Data.Format)

@@ -48,7 +48,7 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 		if segs, ok := splitPath(set.Path); ok {
 			from.reader.assign(from.root, segs, at, value, ps)
 		} else {
-			ps.add(at, "%q is not a path", set.Path)
+			ps.add(at, "%q is not a path to a job field, such as data.train or model[3].dropout", set.Path)
 		}
 	}
 	from.reader.applyDeferred(from.root, deferred, ps)

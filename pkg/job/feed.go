@@ -20,7 +20,7 @@ func (d *decoder) checkFeed(s *Spec) {
 		return
 	}
 	if _, ok := s.Data.Options.(*dataset.Arrays); !ok && s.Data.Options != nil {
-		d.fail("feed", "needs data of the format arrays")
+		d.fail("feed", "works only with data.format: arrays; change the format, or remove feed")
 	}
 
 	for _, f := range []struct {
@@ -36,7 +36,7 @@ func (d *decoder) checkFeed(s *Spec) {
 	}
 	for i, f := range []dataset.Files{s.Data.Validation, s.Data.Test} {
 		if !f.IsZero() && f.Path == "" {
-			d.fail([]string{"data.validation", "data.test"}[i], "needs a file of its own, because with feed data.train is only a sample")
+			d.fail([]string{"data.validation", "data.test"}[i], "must be a separate file, because with feed, data.train holds only a sample of the training data")
 		}
 	}
 }

@@ -12,7 +12,7 @@ func TestFeedExcludesFields(t *testing.T) {
 		"edition=9":                       "feed needs edition 10",
 		"edition=9; scale={machines: 2}":  "needs edition 11",
 		"draws=2":                         "cannot be used with feed",
-		"data.validation={fraction: 0.1}": "needs a file of its own",
+		"data.validation={fraction: 0.1}": "must be a separate file",
 		"feed={}":                         "steps_per_epoch",
 	} {
 		_, err := Reader{}.Decode("job.yaml", []byte(fedjob.Text), strings.Split(setting, "; "))

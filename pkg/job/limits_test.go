@@ -8,16 +8,16 @@ import (
 // Files that no one writes are answered soon, with a bounded message.
 func TestLimits(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"bytes":    {"name: " + strings.Repeat("a", maxBytes), "job.yaml:1:1: the file has 131078 bytes; a job file has at most 131072"},
-		"lines":    {strings.Repeat("\n", maxLines+1), "job.yaml:1:1: the file has 4001 lines; a job file has at most 4000"},
-		"flow":     {"a: " + strings.Repeat("[", 1<<15), "job.yaml:1:36: values are nested more than 32 deep"},
-		"mappings": {"a: " + strings.Repeat("{a: ", 1<<14), "nested more than 32 deep"},
-		"dashes":   {strings.Repeat("- ", 1<<15), "job.yaml:1:65: values are nested more than 32 deep"},
-		"keys":     {strings.Repeat("? ", 1<<15), "nested more than 32 deep"},
-		"indent":   {stairs(200), "nested more than 32 deep"},
+		"bytes":    {"name: " + strings.Repeat("a", maxBytes), "job.yaml:1:1: the job file has 131078 bytes, but the limit is 131072"},
+		"lines":    {strings.Repeat("\n", maxLines+1), "job.yaml:1:1: the job file has 4001 lines, but the limit is 4000"},
+		"flow":     {"a: " + strings.Repeat("[", 1<<15), "job.yaml:1:36: values are nested more than 32 levels deep"},
+		"mappings": {"a: " + strings.Repeat("{a: ", 1<<14), "nested more than 32 levels deep"},
+		"dashes":   {strings.Repeat("- ", 1<<15), "job.yaml:1:65: values are nested more than 32 levels deep"},
+		"keys":     {strings.Repeat("? ", 1<<15), "nested more than 32 levels deep"},
+		"indent":   {stairs(200), "nested more than 32 levels deep"},
 		"problems": {"model:\n" + strings.Repeat("  - rleu\n", 1000), "and 906 more problems"},
-		"binary":   {"name: \x00", "job.yaml:1:7: a character that is not UTF-8 text"},
-		"latin 1":  {"name: x\nseed: \xe9", "job.yaml:2:7: a character that is not UTF-8 text"},
+		"binary":   {"name: \x00", "job.yaml:1:7: this line has a character that is not UTF-8 text"},
+		"latin 1":  {"name: x\nseed: \xe9", "job.yaml:2:7: this line has a character that is not UTF-8 text"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Decode("job.yaml", []byte(c.text), nil)

@@ -44,7 +44,7 @@ func (r Reader) openModelFile(root *node, ps *problems) string {
 		return ""
 	}
 	if given := root.field("start").field("weights"); given != nil && given.value != file && name.at.set == "" {
-		ps.add(given.at, "start.weights: the job already starts from %s, which model names; remove one of them", file)
+		ps.add(given.at, "start.weights: the field model already names %s as the file to start from; remove either start.weights or that model file", file)
 	}
 	r.assign(root, []seg{{"start", -1}, {"weights", -1}}, name.at, &node{value: file, at: name.at}, ps)
 	name.value = startModel

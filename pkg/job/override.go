@@ -32,7 +32,7 @@ func parseOverride(set string, ps *problems) (entry, bool) {
 
 	key := shortname.Expand(strings.TrimSpace(path))
 	if overridePath(key) == nil || foreignPath.MatchString(key) {
-		ps.add(at, `%q is not a path; paths look like "data.train" or "model[3].dropout"`, path)
+		ps.add(at, `%q is not a path to a job field; paths look like "data.train" or "model[3].dropout"`, path)
 		return entry{}, false
 	}
 	value := parse([]byte(text), set, ps)

@@ -43,11 +43,11 @@ func parse(text []byte, set string, ps *problems) *node {
 func (p *yamlParser) parse(text []byte) *node {
 	ps, set := p.problems, p.set
 	if len(text) > maxBytes {
-		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the file has %d bytes; a job file has at most %d", len(text), maxBytes)
+		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the job file has %d bytes, but the limit is %d; check that this is the right file", len(text), maxBytes)
 		return nil
 	}
 	if lines := bytes.Count(text, []byte("\n")); lines > maxLines {
-		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the file has %d lines; a job file has at most %d", lines, maxLines)
+		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the job file has %d lines, but the limit is %d; check that this is the right file", lines, maxLines)
 		return nil
 	}
 	if !p.isText(text) {
@@ -61,7 +61,7 @@ func (p *yamlParser) parse(text []byte) *node {
 func (p *yamlParser) isText(text []byte) bool {
 	at, ok := p.invalidText(text)
 	if !ok {
-		p.problems.add(at, "a character that is not UTF-8 text; save the file as UTF-8")
+		p.problems.add(at, "this line has a character that is not UTF-8 text; save the file as UTF-8")
 	}
 	return ok
 }
@@ -106,13 +106,13 @@ func (p *yamlParser) invalidText(text []byte) (place, bool) {
 func (p *yamlParser) document(text []byte) (root *node) {
 	defer func() {
 		if r := recover(); r != nil {
-			p.problems.add(place{line: 1, column: 1, set: p.set}, "not YAML: %v", r)
+			p.problems.add(place{line: 1, column: 1, set: p.set}, "invalid YAML: %v", r)
 			root = nil
 		}
 	}()
 	tokens := lexer.Tokenize(string(text))
 	if tk := tooDeep(tokens); tk != nil {
-		p.problems.add(p.at(tk), "values are nested more than %d deep", maxDepth)
+		p.problems.add(p.at(tk), "values are nested more than %d levels deep, which a job file does not allow", maxDepth)
 		return nil
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
@@ -136,7 +136,7 @@ func (p *yamlParser) document(text []byte) (root *node) {
 		}
 		return root
 	}
-	p.problems.add(p.at(first(bodies[1])), "a second YAML document starts here; a job file has only one")
+	p.problems.add(p.at(first(bodies[1])), "a second YAML document starts here; a job file must have only one, so remove the --- and merge the two")
 	return nil
 }
 
@@ -176,17 +176,17 @@ func (p *yamlParser) syntax(err error) {
 		GetToken() *token.Token
 	})
 	if !ok {
-		p.problems.add(place{line: 1, column: 1, set: p.set}, "not YAML: %v", err)
+		p.problems.add(place{line: 1, column: 1, set: p.set}, "invalid YAML: %v", err)
 		return
 	}
 	message := positioned.GetMessage()
 	switch {
 	case strings.Contains(message, "'\t'"):
-		message = "a tab; indent with spaces"
+		message = "this line contains a tab; indent with spaces"
 	case strings.Contains(message, "escape character"):
 		message += `; in double quotes write \\ for a backslash, or use single quotes`
 	}
-	p.problems.add(p.at(positioned.GetToken()), "not YAML: %s", message)
+	p.problems.add(p.at(positioned.GetToken()), "invalid YAML: %s", message)
 }
 
 func (p *yamlParser) at(tk *token.Token) place {

@@ -38,7 +38,7 @@ func parseJob(text []byte, ps *problems) *node {
 	case at == nil:
 		return p.parse(text)
 	case len(text) > maxLongBytes:
-		return p.refuse(wholeFile(), "the file has %d bytes; a job file with a long list of layers has at most %d", len(text), maxLongBytes)
+		return p.refuse(wholeFile(), "the job file has %d bytes, but the limit is %d, even with a long list of layers", len(text), maxLongBytes)
 	case !p.isText(text):
 		return nil
 	}
@@ -54,7 +54,7 @@ func parseJob(text []byte, ps *problems) *node {
 	// Only the number of layers may exceed the normal limit. A single huge string, such as the config of a pretrained
 	// model, must not bloat the coordinators' replicated state.
 	if r.longest > maxBytes {
-		return p.refuse(wholeFile(), "a text of the model has %d bytes; apart from its list of layers, a job file has at most %d", r.longest, maxBytes)
+		return p.refuse(wholeFile(), "a string in the list of layers has %d bytes, but the limit is %d", r.longest, maxBytes)
 	}
 	// Let the YAML library parse the file with an empty list in place of the layers, and then put the layers back.
 	p.cut = r.at.line - p.cutAt
@@ -62,7 +62,7 @@ func parseJob(text []byte, ps *problems) *node {
 	if model := root.field("model"); model != nil && model.at.line == p.cutAt {
 		*model = *list
 	} else if root != nil {
-		return p.refuse(list.at, "this list is not the field model, so the file can have at most %d bytes and %d lines", maxBytes, maxLines)
+		return p.refuse(list.at, "only the list of layers in the field model may be this long; otherwise a job file can have at most %d bytes and %d lines", maxBytes, maxLines)
 	}
 	return root
 }
@@ -75,7 +75,7 @@ func checkStoredSize(root *node, size int, ps *problems) {
 		return
 	}
 	if n := len(render(root)); n > maxLongBytes {
-		ps.add(wholeFile(), "the job takes %d bytes as it is stored, with blanks behind commas; a job with a long list of layers has at most %d", n, maxLongBytes)
+		ps.add(wholeFile(), "the job has %d bytes in its stored form, which adds a space after each comma, but the limit is %d, even with a long list of layers", n, maxLongBytes)
 	}
 }
 

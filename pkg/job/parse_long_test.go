@@ -46,16 +46,16 @@ func TestLongListsOfLayers(t *testing.T) {
 		}
 	}
 	for want, list := range map[string]string{
-		`job.yaml:20003:23: model[20000].dense.units: expected`: lines + "\n  - {dense: {units:   x}}",
-		`job.yaml:20003:1: unknown field "sead"`:                lines + "\nsead: 1",
-		"job.yaml:20003:10: in a file of more than":             lines + "\n  - relu # why",
-		"job.yaml:20003:1: in a file of more than":              lines + "\n    units: 4",
-		"job.yaml:20003:15: in a file of more than":             lines + "\n  - {a: 1, a: 2}",
-		"job.yaml:2:40: in a file of more than":                 " " + strings.Repeat("[", maxBytes),
-		"job.yaml:20003:5: a character that is not UTF-8":       lines + "\n  - \xe9",
-		"a long list of layers has at most 4194304":             strings.Repeat(lines, 6),
-		"bytes as it is stored":                                 " [{values: [" + strings.Repeat("1,", maxLongBytes/3) + "1]}]",
-		"a job file has at most 131072":                         " [relu]\nseed: " + strings.Repeat("1", maxBytes),
+		`job.yaml:20003:23: model[20000].dense.units: expected`:         lines + "\n  - {dense: {units:   x}}",
+		`job.yaml:20003:1: unknown field "sead"`:                        lines + "\nsead: 1",
+		"job.yaml:20003:10: in a file of more than":                     lines + "\n  - relu # why",
+		"job.yaml:20003:1: in a file of more than":                      lines + "\n    units: 4",
+		"job.yaml:20003:15: in a file of more than":                     lines + "\n  - {a: 1, a: 2}",
+		"job.yaml:2:40: in a file of more than":                         " " + strings.Repeat("[", maxBytes),
+		"job.yaml:20003:5: this line has a character that is not UTF-8": lines + "\n  - \xe9",
+		"the limit is 4194304, even with a long list of layers":         strings.Repeat(lines, 6),
+		"bytes in its stored form":                                      " [{values: [" + strings.Repeat("1,", maxLongBytes/3) + "1]}]",
+		"the limit is 131072":                                           " [relu]\nseed: " + strings.Repeat("1", maxBytes),
 	} {
 		if _, err := Decode("job.yaml", []byte(longJob(list)), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %.300v, want %q", err, want)

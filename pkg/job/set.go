@@ -41,7 +41,7 @@ func (r Reader) assign(root *node, path []seg, at place, value *node, ps *proble
 				absent.moveTo(at)
 			}
 			if absent.isNull() {
-				ps.add(at, "the job has no %s; give the whole list", joinPath(path[:i+1]))
+				ps.add(at, "the job has no %s, so you cannot set one of its elements; set the whole list instead", joinPath(path[:i+1]))
 				return
 			}
 			n.put(s, at, absent)

@@ -120,7 +120,7 @@ func (d *decoder) start() Start {
 		Optimizer: a.Bool("optimizer"), Epoch: a.Int("epoch"), Step: a.Int("step"), Skip: d.patterns("start.skip", a.Texts("skip"))}
 	s.Grow = a.Bool("grow")
 	if s.SHA256 != "" && !sha256Form.MatchString(s.SHA256) {
-		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %.70q", s.SHA256)
+		d.fail("start.sha256", "expected a SHA-256 checksum of 64 digits of 0-9 and a-f, got %.70q", s.SHA256)
 	}
 	for i, r := range a.Mappings("rename") {
 		s.Rename = append(s.Rename, Rename{From: d.pattern(fmt.Sprintf("start.rename[%d].from", i), r.Text("from")), To: r.Text("to")})

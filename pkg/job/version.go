@@ -20,7 +20,8 @@ func recordOf(text []byte, root *node) defaults.Record {
 	}
 
 	if line, meant := defaults.MisspelledMark(text); line > 0 {
-		record.Notes = []string{fmt.Sprintf("line %d is an ordinary comment, and does not choose the defaults; for that, use %s",
+		record.Notes = []string{fmt.Sprintf("line %d looks like it selects a version of the defaults, but it is an ordinary comment and has no effect; "+
+			"to select that version, use %s",
 			line, remedy.Set("version", meant.Release()))}
 	}
 	return record

@@ -169,7 +169,7 @@ func Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if a, ok := ctx.Value(answererKey{}).(Answerer); ok {
 		return a(ctx, question)
 	}
-	return nil, errors.New("the caller of this task answers no questions")
+	return nil, errors.New("a child process asked its parent for data, but the parent cannot answer; this is a bug in lockstep")
 }
 
 // message is what parent and child send each other.

@@ -200,7 +200,7 @@ func awaitGreeting(out *bufio.Reader) error {
 		case strings.HasSuffix(line, greeting()):
 			return nil
 		case strings.Contains(line, argument):
-			return fmt.Errorf("%w: the program's file was replaced by another version, so restart this process", ErrStart)
+			return fmt.Errorf("%w: the executable was replaced by another version, so restart this process", ErrStart)
 		case err != nil:
 			return ErrStart
 		}

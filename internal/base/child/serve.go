@@ -64,7 +64,7 @@ func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byt
 	}
 	body, err = encode(result)
 	if len(body) > maxResult {
-		return nil, fmt.Errorf("the result has %d MiB; at most %d are supported", len(body)>>20, maxResult>>20)
+		return nil, fmt.Errorf("the result of the child process has %d MiB, but the limit is %d MiB", len(body)>>20, maxResult>>20)
 	}
 	return body, err
 }

@@ -193,13 +193,13 @@ func CheckText(name, head string) error {
 	case !hasControls(head), k.Class == 0 && !isBinary(head):
 		return nil
 	case k.Class == 0:
-		return fmt.Errorf("is binary, not a text: it begins with %.16q; convert it to text, CSV, JSON Lines or Parquet", head)
+		return fmt.Errorf("the file is binary, not text (it begins with %.16q); convert it to text, CSV, JSON Lines or Parquet", head)
 	case k.Is(Image):
-		return fmt.Errorf("is an image (%s), not a text; name a folder with a subfolder of images for each class", k.Name)
+		return fmt.Errorf("the file is an image (%s), not text; to train on images, name a folder with a subfolder of images for each class", k.Name)
 	case k.Advice == "":
-		return fmt.Errorf("is %s; read it with %s", k.Name, remedy.Set("data.format", "table"))
+		return fmt.Errorf("the file is %s; read it with %s", k.Name, remedy.Set("data.format", "table"))
 	}
-	return fmt.Errorf("is %s; %s", k.Name, k.AdviceFor(name))
+	return fmt.Errorf("the file is %s; %s", k.Name, k.AdviceFor(name))
 }
 
 // AdviceFor returns the Advice with its placeholders filled in for the given file name.

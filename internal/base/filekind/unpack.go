@@ -22,8 +22,8 @@ const (
 // ErrTooLarge and ErrWindow mean that a compressed file exceeds a limit, although it may be intact. Show the message
 // after the file's name.
 var (
-	ErrTooLarge = fmt.Errorf("unpacks to more than %d times its size; unpack it first if that is right", maxRatio)
-	ErrWindow   = fmt.Errorf("needs a zstd window of more than %d MiB; compress it with --long=27 or less", maxWindow>>20)
+	ErrTooLarge = fmt.Errorf("the file unpacks to more than %d times its size, which is over the safety limit; if you trust the file, unpack it yourself first", maxRatio)
+	ErrWindow   = fmt.Errorf("the file needs a zstd window of more than %d MiB; compress it again with zstd --long=27 or less", maxWindow>>20)
 )
 
 func gunzip(file io.Reader, _ int64) (io.Reader, error) {

@@ -21,12 +21,12 @@ func Parse(texts ...string) (string, error) {
 	for _, label := range List(strings.Join(texts, ",")) {
 		label = strings.TrimSpace(label)
 		if label == "" || len(label) > maxLength || strings.Trim(label, allowed) != "" {
-			return "", fmt.Errorf("%.70q is not a label: use 1 to %d characters of a-z, 0-9 and -_.=/, as in private or site=bern", label, maxLength)
+			return "", fmt.Errorf("%.70q is not a valid label; use 1 to %d characters of a-z, 0-9 and -_.=/, as in private or site=bern", label, maxLength)
 		}
 		all = append(all, label)
 	}
 	if len(all) > maxLabels {
-		return "", fmt.Errorf("%d labels are too many: use at most %d", len(all), maxLabels)
+		return "", fmt.Errorf("there are %d labels, but the limit is %d", len(all), maxLabels)
 	}
 	return join(all), nil
 }

@@ -111,7 +111,7 @@ func (w *DiskWatch) Run(ctx context.Context, work func() error) error {
 			stopping += checkEvery
 		}
 		if err := w.check(); err != nil && stopping >= stopGrace {
-			return fmt.Errorf("stopped without closing its files: %w", err)
+			return fmt.Errorf("the process had to stop without closing its files: %w", err)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (w *DiskWatch) check() error {
 
 	var err error
 	if oldest.age > max(w.Timeout, hangTimeout) {
-		err = fmt.Errorf("the disk of %s hangs: a write has not ended for %s; check that disk or its file server", oldest.dir, oldest.age)
+		err = fmt.Errorf("the disk of %s hangs: a write has not finished after %s; check that disk or its file server", oldest.dir, oldest.age)
 	} else if w.Also != nil {
 		err = w.Also()
 	}

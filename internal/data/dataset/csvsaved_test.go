@@ -174,10 +174,10 @@ func TestWordsInOtherForms(t *testing.T) {
 func TestForeignFiles(t *testing.T) {
 	emptyZip := "PK\x05\x06" + strings.Repeat("\x00", 18)
 	for name, c := range map[string]struct{ begin, want string }{
-		"t.ods":     {"PK\x03\x04\x14\x00", "t.ods: is a spreadsheet of another format; save it as .xlsx or CSV"},
-		"t.zip":     {"PK\x03\x04\x14\x00", "t.zip: is a zip archive; unpack it"},
-		"t.arrow":   {"ARROW1", "t.arrow: is an Arrow file; convert it in Python: `pandas.read_feather(\"t.arrow\").to_parquet(\"t.parquet\")`"},
-		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: is compressed with bzip2; unpack it, or compress it with gzip or zstd"},
+		"t.ods":     {"PK\x03\x04\x14\x00", "t.ods: the file is a spreadsheet in an unsupported format; save it as .xlsx or CSV"},
+		"t.zip":     {"PK\x03\x04\x14\x00", "t.zip: the file is a zip archive; unpack it"},
+		"t.arrow":   {"ARROW1", "t.arrow: the file is an Arrow file; convert it in Python: `pandas.read_feather(\"t.arrow\").to_parquet(\"t.parquet\")`"},
+		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: the file is compressed with bzip2; unpack it, or compress it with gzip or zstd"},
 	} {
 		root := writeFiles(t, map[string][]byte{name: []byte(c.begin + strings.Repeat("\x00\xff", 50) + emptyZip)})
 		for _, section := range []map[string]any{{"format": "csv", "train": name, "target": "y"}, {"format": "text", "train": name}} {

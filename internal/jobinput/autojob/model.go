@@ -43,13 +43,15 @@ func (c *Command) Finetunes() bool {
 func (a *Flags) checkModel() error {
 	switch {
 	case a.Prompt+a.Answer != "":
-		return errors.New("--prompt-column and --answer-column are for a language model, which writes answers instead of predicting a target; remove them, or --target")
+		return errors.New("--prompt-column and --answer-column are for a language model, which writes answers instead of predicting a target; " +
+			"remove either these flags or --target")
 	case a.Model == "":
 	case a.ContinuesModel() && a.TextEncoder+a.ImageEncoder != "":
 		return fmt.Errorf("%s has its own encoders; remove --text-encoder and --image-encoder", a.Model)
 	case !a.ContinuesModel() && !a.HasOnly(Flags{Target: a.Target, Test: a.Test, Group: a.Group, SplitTime: a.SplitTime, Quantiles: a.Quantiles,
 		TextEncoder: a.TextEncoder, ImageEncoder: a.ImageEncoder}):
-		return errors.New("--model fine-tunes a model of texts or images; remove the flags for forecasts, recommendations and anomalies")
+		return errors.New("--model fine-tunes a text or image model, so it cannot be used for other tasks; remove the flags for forecasts, " +
+			"recommendations and anomalies")
 	}
 	return nil
 }
@@ -68,9 +70,9 @@ func WithFinetuned(spec *job.Spec, model string, kind pretrained.Kind) (*job.Aut
 			"name a model for images, such as " + exampleImageModel + "; for texts, name a table and its --target, or a file of chats"}
 	case kind == pretrained.LanguageModel:
 		return nil, Error{model + " is a language model, which writes answers instead of predicting a target",
-			"--answer-column instead of --target names the column of answers; to predict classes, numbers or tags, name an encoder, such as " + exampleEncoder}
+			"name the column of answers with --answer-column instead of --target; to predict classes, numbers or tags, name an encoder, such as " + exampleEncoder}
 	case *encoder != "":
-		return nil, fmt.Errorf("--model and %s name models for the same input; keep --model to fine-tune one, or %[1]s to use it frozen", flag)
+		return nil, fmt.Errorf("--model and %s both name a model for the same input; keep only --model to fine-tune the model, or only %[1]s to use it frozen", flag)
 	}
 	*encoder, options.Finetune = model, model
 	return &options, nil

@@ -64,9 +64,10 @@ func (c *Command) checkAnomalies() error {
 	case c.IsImages():
 		return fmt.Errorf("--anomalies needs a table, but %s is a folder or an archive", c.Path)
 	case c.Target != "":
-		return Error{"--anomalies trains without a target", "remove --target; " + remedy.Column(c.Target, "ignore") + " leaves that column out"}
+		return Error{"--anomalies trains without a target", "remove --target, and use " + remedy.Column(c.Target, "ignore") + " to leave that column out"}
 	case !c.HasOnly(Flags{Anomalies: true, Test: c.Test, Group: c.Group, SplitTime: c.SplitTime}):
-		return errors.New("--anomalies scores single rows; remove the flags for forecasts, quantiles, recommendations and encoders")
+		return errors.New("--anomalies scores each row of a table by itself, and cannot be combined with other tasks; remove the flags for forecasts, " +
+			"quantiles, recommendations and encoders")
 	}
 	return nil
 }
@@ -78,8 +79,8 @@ func (a *Flags) checkRecommender() error {
 	case a.User == "" || a.Item == "":
 		return errors.New("recommendations need both --user and --item; name the two columns")
 	case a.Target+a.By+a.Known+a.Period+a.Combine+a.Gaps+a.Group+a.SplitTime != "" || a.Horizon != 0 || len(a.Quantiles) > 0:
-		return errors.New("--user and --item train a recommender, which holds out the last items of each user; " +
-			"leave out --target, --quantiles, --split-group, --split-time and the flags of forecasts but --time")
+		return errors.New("--user and --item train a recommender, which holds out the last items of each user; remove --target, --quantiles, " +
+			"--split-group, --split-time and all forecasting flags except --time")
 	}
 	return nil
 }

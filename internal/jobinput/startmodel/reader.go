@@ -19,7 +19,7 @@ func CheckReader(metadata map[string]string) error {
 	if numbers := releaseNumbers(needed); !named || numbers != nil && slices.Compare(numbers, releaseNumbers(buildinfo.Number)) <= 0 {
 		return nil
 	}
-	return fmt.Errorf("the file needs release %.20q or newer, but this is lockstep %s; upgrade lockstep", needed, buildinfo.Number)
+	return fmt.Errorf("this model file needs lockstep release %.20q or newer, but this is lockstep %s; upgrade lockstep", needed, buildinfo.Number)
 }
 
 // releaseNumbers returns the parts of a release such as 0.10, or nil if they are not numbers.

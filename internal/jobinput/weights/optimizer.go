@@ -24,7 +24,7 @@ func wantedTensors(s *job.Start, file []safetensors.Tensor, plan *nn.Plan) ([]nn
 	all := plan.OptimizerTensors()
 	found := slices.DeleteFunc(slices.Clone(all), func(t nn.Tensor) bool { return !inFile[t.Name] })
 	if len(found) == 0 && len(all) > 0 {
-		return nil, fieldErrorf("start.optimizer", "%s has no state of this optimizer, such as %s; remove the field", s.Weights, all[0].Name)
+		return nil, fieldErrorf("start.optimizer", "%s holds no state for this optimizer (expected tensors such as %s); remove start.optimizer", s.Weights, all[0].Name)
 	}
 	return append(plan.Tensors(), found...), nil
 }

@@ -25,7 +25,7 @@ func TestOptimizerIsLoadedOnlyOnRequest(t *testing.T) {
 func TestOptimizerIsMissing(t *testing.T) {
 	spec, plan := network(t, ", optimizer: true")
 	_, _, err := load(&spec.Start, writeFile(t, ramp("head.bias", 1, 3)), plan)
-	if err == nil || !strings.Contains(err.Error(), "has no state of this optimizer") {
+	if err == nil || !strings.Contains(err.Error(), "holds no state for this optimizer") {
 		t.Errorf("error %v", err)
 	}
 }

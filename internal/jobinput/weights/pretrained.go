@@ -96,7 +96,7 @@ func initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, d
 func fromPretrained(p job.Pretrained, scope *pathscope.Scope, root string, plan *nn.Plan, d depth) ([]nn.Tensor, error) {
 	files, whole := hub.LocateAdapted(scope, root, p.Model, p.Base), cmp.Or(p.Base, p.Model)
 	if _, err := fs.Stat(files, "config.json"); errors.Is(err, fs.ErrNotExist) {
-		return nil, fieldErrorf(p.Path, "%s is not on this machine, in %s; `lockstep submit --upload always` sends it with the job", whole, hub.Locate(scope, root, whole).Dir)
+		return nil, fieldErrorf(p.Path, "%s is not on this machine (looked in %s); send it with the job by using `lockstep submit --upload always`", whole, hub.Locate(scope, root, whole).Dir)
 	}
 	folder, err := pretrained.Open(files)
 	if err != nil {

@@ -41,8 +41,8 @@ func (r *Report) Warning() string {
 	if r == nil || len(r.Unmapped) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s does not say which token each row of %s is for, so the rows are probably read for the wrong ones; "+
-		"name its vocabulary file in start.vocabulary, or add the embedding to start.skip", r.File, abbreviate(r.Unmapped))
+	return fmt.Sprintf("%s does not record which token each row of %s belongs to, so the embeddings probably end up with the wrong tokens; "+
+		"name the vocabulary file in start.vocabulary, or add the embedding to start.skip", r.File, abbreviate(r.Unmapped))
 }
 
 // Lines returns the report as lines of text.

@@ -41,7 +41,8 @@ func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, erro
 	tokens, err := parseVocabulary(strings.TrimPrefix(string(text), "\ufeff"), filepath.Ext(s.Vocabulary) == ".json")
 	switch {
 	case len(text) > maxVocabularyBytes || len(tokens) > maxTokens:
-		return nil, fieldErrorf("start.vocabulary", "%s exceeds %d tokens or %d MiB; keep the most frequent tokens, in it and in the embedding",
+		return nil, fieldErrorf("start.vocabulary", "%s exceeds the limit of %d tokens or %d MiB; keep only the most frequent tokens, "+
+			"both in this file and in the embedding",
 			s.Vocabulary, maxTokens, maxVocabularyBytes>>20)
 	case err != nil:
 		return nil, fieldErrorf("start.vocabulary", "%s: %v", s.Vocabulary, err)
@@ -69,12 +70,12 @@ func parseVocabulary(text string, isJSON bool) ([]string, error) {
 	}
 	var rows map[string]int
 	if err := json.Unmarshal([]byte(text), &rows); err != nil {
-		return nil, fmt.Errorf("expected an object from tokens to row numbers: %w", err)
+		return nil, fmt.Errorf("expected a JSON object that maps tokens to row numbers: %w", err)
 	}
 	tokens, seen := make([]string, len(rows)), make([]bool, len(rows))
 	for token, row := range rows {
 		if row < 0 || row >= len(rows) || seen[row] {
-			return nil, fmt.Errorf("its %d tokens must have the row numbers 0 to %d, each once", len(rows), len(rows)-1)
+			return nil, fmt.Errorf("the file's %d tokens must have the row numbers 0 to %d, each once", len(rows), len(rows)-1)
 		}
 		tokens[row], seen[row] = token, true
 	}

@@ -251,11 +251,11 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		case !ok || !has:
 			r.Unused = append(r.Unused, t.Name)
 		case !isFloat(&t):
-			wrong = append(wrong, fmt.Sprintf("%s is of type %s, but weights are floating-point numbers", t.Name, t.DType()))
+			wrong = append(wrong, fmt.Sprintf("%s is of type %s, but weights must be floating-point numbers", t.Name, t.DType()))
 		case sources[name] != "":
 			wrong = append(wrong, fmt.Sprintf("%s and %s both match %s", sources[name], t.Name, name))
 		case g.vocabularyMismatch(&t, name):
-			return nil, fieldErrorf("start.vocabulary", "%s has %d tokens, but %s has shape %s; it needs one token per row", s.Vocabulary, len(g.oldInputs), t.Name, shape(t.Shape))
+			return nil, fieldErrorf("start.vocabulary", "%s has %d tokens, but %s has shape %s; the vocabulary needs one token per row of that tensor", s.Vocabulary, len(g.oldInputs), t.Name, shape(t.Shape))
 		case g.extend(&t, name, want):
 			used = append(used, nn.Tensor{Name: name, Shape: t.Shape, F32: t.F32})
 		case !slices.Equal(t.Shape, want):
@@ -270,7 +270,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		r.NewFeatures = g.features
 	}
 	if len(wrong) > 0 {
-		return nil, fieldErrorf("start.weights", "%s does not fit the network: %s; rename or skip these tensors", s.Weights, abbreviate(wrong))
+		return nil, fieldErrorf("start.weights", "%s does not fit the network: %s; rename these tensors with start.rename, or leave them out with start.skip", s.Weights, abbreviate(wrong))
 	}
 	for _, t := range used {
 		delete(shapes, t.Name)
@@ -283,7 +283,8 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		}
 	}
 	if len(used) == 0 {
-		return nil, fieldErrorf("start.weights", "no tensor of %s has the name of one of the network; the file has %s; the network has %s; give the layers the same names or use rename",
+		return nil, fieldErrorf("start.weights", "no tensor name in %s matches a tensor of the network: the file has %s; the network has %s; "+
+			"give the layers the same names or use start.rename",
 			s.Weights, abbreviate(r.Unused), abbreviate(r.Drawn))
 	}
 	return used, nil

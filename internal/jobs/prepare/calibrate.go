@@ -26,11 +26,13 @@ func (j *Job) scaling() *heldout.Job {
 // calibrationWarnings returns a warning if the job's "calibrate" or "tune_thresholds" setting is on, but has no effect.
 func (j *Job) calibrationWarnings() []dataset.Warning {
 	if j.Spec.TuneThresholds && heldout.Labels(j.Spec, j.Train.Manifest) == nil {
-		return []dataset.Warning{{Field: "tune_thresholds", Message: "has no effect: it needs a table with a multi-label target, and one output with binary_cross_entropy; remove it"}}
+		return []dataset.Warning{{Field: "tune_thresholds", Message: "has no effect, because it needs a table with a multi-label target, " +
+			"and one output with binary_cross_entropy; remove tune_thresholds"}}
 	}
 	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
 		return nil
 	}
-	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +
-		"or with cross_entropy on a trained dense layer; add those, or use " + remedy.Set("calibrate", false)}}
+	return []dataset.Warning{{Field: "calibrate", Message: "has no effect, because calibration needs data.validation, " +
+		"and a model with a single output that either predicts several quantiles or is a trained dense layer with cross_entropy; " +
+		"change the job accordingly, or use " + remedy.Set("calibrate", false)}}
 }

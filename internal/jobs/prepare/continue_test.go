@@ -200,7 +200,7 @@ func TestContinueWithOtherSpellings(t *testing.T) {
 func TestContinueRefuses(t *testing.T) {
 	for _, c := range []struct{ name, table, columns, override, want string }{
 		{"another column", "height,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "", "the start weights are for the inputs size (number), town (category), but the data have height (number)"},
-		{"too few outputs", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n", "town: category", "", "old.safetensors has 2 classes, which stay; the data add c; give the last layer 3 outputs"},
+		{"too few outputs", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n", "town: category", "", "old.safetensors has 2 classes, which the new model keeps; the data add c; give the last layer 3 outputs"},
 		{"the outputs of the old model", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n3,Ulm,d\n", "town: category", "", "the data add c, d; give the last layer 4 outputs"},
 		{"another head", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n", "town: category", `start.skip=2\..*`, ""},
 		{"another positive class", "size,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "data.positive=a", `the start weights count "b" as yes`},
@@ -236,7 +236,7 @@ func TestContinueDamaged(t *testing.T) {
 		{`{`, `{}`, "old.safetensors: is damaged: unexpected end"},
 		{`{}`, `{}`, ""},
 		{`{"shape":[]}`, `{"classes":["a"]}`, ""},
-		{`{"shape":[0]}`, `{"classes":["a","a","b"]}`, "old.safetensors has 3 classes, which stay; give the last layer 3 outputs"},
+		{`{"shape":[0]}`, `{"classes":["a","a","b"]}`, "old.safetensors has 3 classes, which the new model keeps; give the last layer 3 outputs"},
 		{`{"shape":[-5],"tokens":-1,"target":{"kind":"class","classes":-3}}`, `{"vocabulary":["x"]}`, ""},
 		{`{"shape":[3]}`, `{"columns":[{"name":"size","type":"number"}]}`, `is damaged: column "size" has the scale 0`},
 		{`{"shape":[1000000000000,1000000000],"target":{"classes":1000000000000}}`, `{"columns":[` + numbers + `]}`, "the start weights are for the inputs size (number), but"},

@@ -73,7 +73,7 @@ func (j *folderCheck) checkPublished() {
 		_, task, _ := strings.Cut(fmt.Sprint(class), "For")
 		if !slices.Contains([]string{"", "MaskedLM", "PreTraining", "MaskedImageModeling", "CausalLM", "ConditionalGeneration",
 			"SequenceClassification", "TokenClassification", "ImageClassification"}, task) {
-			j.warn(p.Path, "%s is a %s, whose head lockstep does not implement; the output is that of the backbone", p.Model, class)
+			j.warn(p.Path, "%s is a %s, whose head lockstep does not implement, so you get the output of its backbone instead", p.Model, class)
 		}
 	}
 }

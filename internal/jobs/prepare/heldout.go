@@ -95,22 +95,22 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		if len(names) == 0 {
 			continue
 		}
-		cause, advice := "its data or their splits were not those of this job", "name a file of records that it has never seen in data."+strings.Join(names, " and data.")
+		cause, advice := "it was trained on different data or splits than this job", "name a file of records that the model has never seen in data."+strings.Join(names, " and data.")
 		switch {
 		case old.Splits == nil:
-			cause, advice = "it does not record its data", "keep its data and their splits unchanged, or "+advice
+			cause, advice = "its file does not record which data it was trained on", "keep the model's data and splits unchanged, or "+advice
 		case old.Training.Data.Refit:
 			cause = "it was refitted on all of its data"
 		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
 			cause = "it continued another model, whose data may have differed"
 		}
 		if slices.Equal(names, ownFiles) {
-			advice = "make sure that they are new to it"
+			advice = "make sure that the model has not seen these records"
 		} else if _, isTable := j.Spec.Data.Options.(*dataset.CSV); isTable && len(j.Spec.Data.AppendedAt()) == 0 {
 			advice += ", or use " + remedy.Set("data.appended_at", 0) + " if it has seen none of the table's rows"
 		}
 		all = append(all, dataset.Warning{Field: "data." + names[0], Kind: finding.StartModel, Message: fmt.Sprintf(
-			"%s may have been trained on some of the %s records, as %s; the result would then look too good; %s", j.Spec.Start.Weights, strings.Join(names, " and "), cause, advice)})
+			"%s may have been trained on some of the %s records, because %s. The metrics would then look too good; %s", j.Spec.Start.Weights, strings.Join(names, " and "), cause, advice)})
 	}
 	return all
 }

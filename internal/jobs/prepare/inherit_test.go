@@ -328,14 +328,14 @@ func TestModelFile(t *testing.T) {
 		{[]string{"optimizer.adamw.lr=0.5", "global_batch=1"}, "optimizer: {adamw: {lr: 0.5, weight_decay: 0.2}}"},
 		{[]string{"data.train=classes.csv"}, "test: {fraction: 0.25}"},
 		{[]string{"data.lenght=3"}, `lenght`},
-		{[]string{"model.mode=full"}, "first.safetensors has none"},
+		{[]string{"model.mode=full"}, "first.safetensors does not contain one"},
 		{[]string{"data.format=images"}, "reads data of format csv"},
-		{[]string{"model=missing.safetensors"}, "missing.safetensors is not a model to continue from"},
+		{[]string{"model=missing.safetensors"}, "cannot continue training from missing.safetensors"},
 		{[]string{"model=empty.safetensors"}, "does not describe its network"},
 		{[]string{"model=[{pretrained: first.safetensors}, dense]"}, "cannot be one of several layers"},
 		{[]string{"start=null"}, "has no start.weights"},
 		{[]string{"data.columns.town=category"}, "columns: {kind: category, town: category}"},
-		{[]string{"model=base", "data.format=language", "start={weights: first.safetensors, standalone: true}"}, "start.standalone: is only for a resolved job"},
+		{[]string{"model=base", "data.format=language", "start={weights: first.safetensors, standalone: true}"}, "start.standalone: is filled in by lockstep and cannot be set by hand"},
 	} {
 		spec, err := job.Decode("job.yaml", []byte("name: job\ndata: more.csv\nmodel: first.safetensors\n"), c.overrides)
 		var j *prepare.Job
@@ -432,7 +432,7 @@ func TestAutomaticJobKeepsItsEncoder(t *testing.T) {
 		for next, same := range map[string]bool{bert: true, "hf://tiny/bert": true, other: false, "hf://tiny/other": false} {
 			spec, err := job.Decode("job.yaml", []byte(text), []string{fromFirst, "model.auto.text_encoder=" + next})
 			noError(t, err)
-			if _, err := prepare.Outline(t.Context(), spec, root); (err == nil) != same || !same && !strings.Contains(err.Error(), "another encoder") {
+			if _, err := prepare.Outline(t.Context(), spec, root); (err == nil) != same || !same && !strings.Contains(err.Error(), "a different encoder") {
 				t.Errorf("%s after %s: %v", next, encoder, err)
 			}
 		}

@@ -44,7 +44,7 @@ func TestIgnoredOptionsOfLoRAAreNamed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "set it to lora, or remove rank, lora_dropout") != warned {
+		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "set mode to lora, or remove rank, lora_dropout") != warned {
 			t.Errorf("mode %s has the warnings %s", mode, got)
 		}
 	}
@@ -146,7 +146,7 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		"data.columns={category: category}": "has 0 columns of type text",
 		"data.columns={text: text, other: category, category: category}":    "name it in data.inputs",
 		"data={format: text, train: texts.csv}":                             "format",
-		"model=[{pretrained: bert}, {pretrained: bert}]":                    "give each its own",
+		"model=[{pretrained: bert}, {pretrained: bert}]":                    "a unique name",
 		"model=[{residual: [{pretrained: bert}]}]":                          "cannot be inside a block",
 		"model=[{pretrained: {model: bert, tie: other}}]":                   "not the name of an earlier entry",
 		"model={pretrained: bert, sha256: " + strings.Repeat("a", 64) + "}": "but the job requires aaaa",

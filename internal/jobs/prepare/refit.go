@@ -13,7 +13,8 @@ func (j *Job) addRefit() error {
 		return nil
 	}
 	if !draft.CanRefit(spec.Net) {
-		return spec.Explain(nn.Error{Path: "data.refit", Msg: "leaves no held-out records for the plateau schedule to follow; use another schedule, or remove refit"})
+		return spec.Explain(nn.Error{Path: "data.refit", Msg: "trains on all records, which leaves no held-out records for the plateau schedule to " +
+			"monitor; use another schedule, or remove data.refit"})
 	}
 	sampler, err := trainingSampler(spec, all)
 	j.Refit = &Split{all, sampler}

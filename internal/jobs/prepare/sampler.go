@@ -42,11 +42,11 @@ func moveToStart(spec *job.Spec, d *shard.Sampler) error {
 	// the client then sends only the remaining ones.
 	if spec.FeedSteps == 0 && start.Epoch+start.Step > 0 {
 		if err := d.StartAt(start.Epoch, start.Step); err != nil {
-			return nn.Error{Path: "start.step", Msg: err.Error() + "; lower it"}
+			return nn.Error{Path: "start.step", Msg: err.Error() + "; lower start.step"}
 		}
 	}
 	if _, epochs := spec.Length(d.StepsPerEpoch()); start.Step > 0 && epochs > 1 {
-		return nn.Error{Path: "start.step", Msg: "leaves only the rest of one epoch; use " + remedy.Set("epochs", 1) + ", and continue in another job"}
+		return nn.Error{Path: "start.step", Msg: "a job that starts in the middle of an epoch can train only the rest of that epoch; use " + remedy.Set("epochs", 1) + ", and train further epochs in another job"}
 	}
 	return nil
 }
@@ -59,7 +59,8 @@ func (j *Job) checkBatchLoss() error {
 		return nil
 	}
 	if slices.ContainsFunc(j.Train.Manifest.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleWeight }) {
-		return nn.Error{Path: "data.weight", Msg: "cannot be applied by a loss of the whole batch; make the weights part of the target"}
+		return nn.Error{Path: "data.weight", Msg: "per-record weights are not supported with a custom loss that is computed over the whole batch; " +
+			"make the weights part of the target"}
 	}
 	var sizes []int
 	for _, entry := range entries {
@@ -86,13 +87,13 @@ func (j *Job) checkBatchSizes(sizes []int) error {
 		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the loss is defined only for batches of %v; %s, or add that size to %s",
 			what, records, sizes, advice, draft.BatchLossField)}
 	}
-	drop, enlarge := "use "+remedy.Set("drop_last", true), "give it at least global_batch records"
+	drop, enlarge := "use "+remedy.Set("drop_last", true), "give this split at least global_batch records"
 	steps, _ := j.Length()
 	return cmp.Or(
-		check(j.Train, 0, "global_batch", "a training batch", "use such a global_batch with at least as many records"),
+		check(j.Train, 0, "global_batch", "a training batch", "set global_batch to such a size and provide at least that many records"),
 		check(j.Train, steps-1, "global_batch", "the last batch of an epoch", drop),
-		check(j.Refit, 0, "data.refit", "a batch of the refit", "use such a global_batch"),
-		check(j.Refit, math.MaxInt, "data.refit", "the last batch of the refit", drop),
-		check(j.Validation, 0, "data.validation", "its first batch", enlarge),
-		check(j.Test, 0, "data.test", "its first batch", enlarge))
+		check(j.Refit, 0, "data.refit", "a batch of the final training on all records", "set global_batch to such a size"),
+		check(j.Refit, math.MaxInt, "data.refit", "the last batch of the final training on all records", drop),
+		check(j.Validation, 0, "data.validation", "the first validation batch", enlarge),
+		check(j.Test, 0, "data.test", "the first test batch", enlarge))
 }

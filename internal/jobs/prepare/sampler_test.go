@@ -27,9 +27,9 @@ func TestBatchLossIsCheckedAgainstTheData(t *testing.T) {
 		"data.train=20.csv loss.composed.batch[0].records=0":       "",
 		"data.train=20.csv":                                        "set drop_last",
 		"global_batch=16":                                          "a training batch has 16 records",
-		"data.test=4.csv":                                          "data.test: its first batch has 4",
-		"data.validation=4.csv":                                    "data.validation: its first batch has 4",
-		"data.train=20.csv data.test.fraction=0.2 data.refit=true": "last batch of the refit has 4",
+		"data.test=4.csv":                                          "data.test: the first test batch has 4",
+		"data.validation=4.csv":                                    "data.validation: the first validation batch has 4",
+		"data.train=20.csv data.test.fraction=0.2 data.refit=true": "last batch of the final training on all records has 4",
 		"data.weight=w":                                            "part of the target",
 	} {
 		spec, err := job.Decode("job.yaml", []byte(text), append([]string{lossOfEight}, strings.Fields(set)...))

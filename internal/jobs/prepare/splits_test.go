@@ -296,7 +296,7 @@ func TestOldModelIsTestedOnUnseenRows(t *testing.T) {
 		if warned := warningsOf(j, "may have been trained on"); warned != nil {
 			t.Errorf("warnings about %v", warned)
 		}
-		if warned := warningsOf(j, "does not start as that model ended"); warned != nil {
+		if warned := warningsOf(j, "does not continue exactly where that model stopped"); warned != nil {
 			t.Errorf("%v are reported as changed settings", warned)
 		}
 		return j

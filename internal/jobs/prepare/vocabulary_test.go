@@ -23,7 +23,7 @@ func TestForeignEmbedding(t *testing.T) {
 		want                   map[string]float32
 		message                string
 	}{
-		{name: "", message: "name its vocabulary file in start.vocabulary"},
+		{name: "", message: "name the vocabulary file in start.vocabulary"},
 		{name: "v.txt", vocabulary: "good\r\n[UNK]\r\nbad\r\n[PAD]\r\n", want: map[string]float32{"<pad>": 13, "<unknown>": 11, "good": 10, "bad": 12}},
 		{name: "v.json", vocabulary: `{"bad": 3, "good": 2, "<unk>": 0, "<pad>": 1}`, more: " new",
 			want: map[string]float32{"<pad>": 11, "<unknown>": 10, "good": 12, "bad": 13, "new": 10}},

@@ -69,7 +69,7 @@ func (j *Job) orderWarnings() []dataset.Warning {
 	}
 	return []dataset.Warning{{Field: "preshuffle", File: j.Data.Train.File, Message: fmt.Sprintf(
 		"the training records are sorted, and only %d of the %d are shuffled at a time, so the model may forget what it saw first; "+
-			"to shuffle all, which changes the hash, use %s", together, m.Records, remedy.SetInEdition("preshuffle", true, 11))}}
+			"to shuffle all of them, which changes the trained model and its hash, use %s", together, m.Records, remedy.SetInEdition("preshuffle", true, 11))}}
 }
 
 // batchNormWarnings returns a warning for the first batch_norm layer that computes its statistics from too few records.
@@ -87,12 +87,12 @@ func (j *Job) batchNormWarnings() []dataset.Warning {
 			w = dataset.Warning{Field: "lanes", Message: "lower lanes, or set batch_norm: {over: batch}"}
 		}
 		if records <= few {
-			w.Message = fmt.Sprintf("layer %s, a batch_norm, normalizes by the %s of a %s, too few to learn well; %s", l.Name, count(records), over, w.Message)
+			w.Message = fmt.Sprintf("the batch_norm layer %s computes its statistics from only %s per %s, which is too few to learn well; %s", l.Name, count(records), over, w.Message)
 			return []dataset.Warning{w}
 		}
 		if len(values[l.Out].Shape) == 1 && j.Train.Dealer.StepRecords(j.StepsPerEpoch()-1) == 1 {
-			return []dataset.Warning{{Field: "drop_last", Message: fmt.Sprintf("the last batch of an epoch has one record, which layer %s, a batch_norm, "+
-				"turns into a constant, so that step disturbs the weights; use %s", l.Name, remedy.Set("drop_last", true))}}
+			return []dataset.Warning{{Field: "drop_last", Message: fmt.Sprintf("the last batch of an epoch has one record, "+
+				"which the batch_norm layer %s normalizes to a constant, so that step harms the weights; use %s", l.Name, remedy.Set("drop_last", true))}}
 		}
 	}
 	return nil
@@ -144,5 +144,6 @@ func (j *Job) answerWarnings() []dataset.Warning {
 	if _, language := j.Spec.Data.Options.(*dataset.Language); j.Spec.ScoreAnswers == 0 || language && (j.Test != nil || j.Validation != nil) {
 		return nil
 	}
-	return []dataset.Warning{{Field: "score_answers", Message: "has no effect: it needs a pretrained language model, and test or validation data; add those, or remove score_answers"}}
+	return []dataset.Warning{{Field: "score_answers", Message: "has no effect, because it needs a pretrained language model, " +
+		"and test or validation data; add those, or remove score_answers"}}
 }

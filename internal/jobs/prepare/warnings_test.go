@@ -17,9 +17,9 @@ func TestSmallBatchNorm(t *testing.T) {
 	for _, c := range []struct{ model, batch, lanes, want string }{
 		{"[{dense: 4}, batch_norm, {dense: 2}]", "32", "8", ""},
 		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "1", ""},
-		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "8", "lanes: layer 1, a batch_norm, normalizes by the 4 records of a lane"},
-		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "8", "8", "by the one record of a lane"},
-		{"[{dense: 4}, batch_norm, {dense: 2}]", "4", "1", "global_batch: layer 1, a batch_norm, normalizes by the 4 records of a batch"},
+		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "8", "lanes: the batch_norm layer 1 computes its statistics from only 4 records per lane"},
+		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "8", "8", "computes its statistics from only one record per lane"},
+		{"[{dense: 4}, batch_norm, {dense: 2}]", "4", "1", "global_batch: the batch_norm layer 1 computes its statistics from only 4 records per batch"},
 		{"[{dense: 4}, {batch_norm: {lr_factor: 0}}, {dense: 2}]", "4", "1", ""},
 		{"[{dense: 4}, batch_norm, {dense: 2}]", "13", "1", "drop_last: the last batch of an epoch has one record"},
 	} {

@@ -21,7 +21,7 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	name, revision, err := pretrained.BaseOf(s.own)
 	switch {
 	case name == "" && err == nil && given != "":
-		return fmt.Errorf("base is for a folder with only a PEFT adapter, which %s is not; remove it", s.name)
+		return fmt.Errorf("model.base applies only to a folder that holds just a PEFT adapter, and %s is not such a folder; remove model.base", s.name)
 	case name == "" && given == "":
 		return err
 	case given != "":
@@ -29,13 +29,13 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	case hub.IsRef(s.name) || !p.isFolder(name): // An adapter from the Hub must not select a local folder as its base model.
 		onHub := strings.TrimSuffix("hf://"+name+"@"+revision, "@")
 		if _, err := hub.ParseRef(onHub); err != nil {
-			return fmt.Errorf("the base model %q of the adapter is not a folder here, nor owner/name on the Hugging Face Hub; use %s",
+			return fmt.Errorf("the base model %q of the adapter is neither a local folder nor a Hugging Face name of the form owner/name; name the base model with %s",
 				name, remedy.Set("model.base", remedy.Verbatim("NAME")))
 		}
 		name = onHub
 	}
 	if s.base, err = p.locate(ctx, name); err != nil {
-		return fmt.Errorf("the base model of the adapter: %w; model.base names another", err)
+		return fmt.Errorf("cannot open the base model of the adapter: %w; to use another base model, set model.base", err)
 	}
 	s.files = hub.Overlay(s.own, s.base.own)
 	return nil
@@ -90,7 +90,7 @@ func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !spec.Has(p.Path + "." + field) })
 		if p.Mode != pretrained.LoRA && len(given) > 0 {
 			warnings = append(warnings, dataset.Warning{Field: p.Path + ".mode",
-				Message: fmt.Sprintf("is %s, which ignores the options of LoRA; set it to lora, or remove %s", p.Mode, strings.Join(given, ", "))})
+				Message: fmt.Sprintf("is %s, so the LoRA options have no effect; set mode to lora, or remove %s", p.Mode, strings.Join(given, ", "))})
 		}
 	}
 	return warnings

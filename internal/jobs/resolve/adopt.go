@@ -27,10 +27,11 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	old := h.old.Job
 	if old == nil {
 		return nil, h.Explain(nn.Error{Path: "start.weights", Msg: h.Start.Weights +
-			" does not describe its network, as files of other programs and of the first release do not; list the layers in model, and name the file in start.weights"})
+			" does not describe its network (files from other programs and from the first lockstep release hold only weights); " +
+			"list the layers in model, and name the file in start.weights"})
 	}
 	if given := h.Value("data.format"); given != nil && given != old.Data.Format && (given != "table" || old.Data.Format != "csv") {
-		return nil, h.Explain(nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %v, but %s reads data of format %s; remove format", given, h.Start.Weights, old.Data.Format)})
+		return nil, h.Explain(nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %v, but %s reads data of format %s; remove data.format", given, h.Start.Weights, old.Data.Format)})
 	}
 	// Copy all data settings, so that the new data are encoded as the old weights expect.
 	var fields []nn.Field
@@ -164,7 +165,8 @@ func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error 
 		}
 		same, err := p.isModelOf(ctx, now.Model, old.Pretrained[i])
 		if err == nil && !same {
-			err = fmt.Errorf("%s was trained with another encoder than %s; remove the encoder to continue with the model's own, or remove start.weights", r.spec.Start.Weights, now.Model)
+			err = fmt.Errorf("%s was trained with a different encoder than %s; remove the encoder setting to continue with the model's own encoder, "+
+				"or remove start.weights", r.spec.Start.Weights, now.Model)
 		}
 		if err != nil {
 			return fieldError{"model.auto", err}
@@ -198,7 +200,8 @@ func (h *heir) adoptLayers() error {
 	options := slices.DeleteFunc(h.Keys(own), func(key string) bool { return key == "model" })
 	if len(old.Pretrained) == 0 {
 		if len(options) > 0 {
-			return nn.Error{Path: own + "." + options[0], Msg: fmt.Sprintf("is for pretrained models, but %s has none; remove it", h.Start.Weights)}
+			return nn.Error{Path: own + "." + options[0], Msg: fmt.Sprintf("this option applies only to pretrained models, "+
+				"and %s does not contain one; remove the option", h.Start.Weights)}
 		}
 		return nil
 	}

@@ -69,11 +69,11 @@ func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	switch {
 	case int(length) == data.Tokenizers[0].Length:
 	case !d.Defaults().MeasuresChats:
-		d.Note("data.length has no effect on a resolved job of this version; use " + remedy.Set(pinnedLength, length))
+		d.Note("data.length has no effect, because this job was resolved by a version that fixes the length in another field; use " + remedy.Set(pinnedLength, length))
 	case data.Context > 0 && int(length) > data.Context:
 		return nil, d.Explain(nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but the model reads at most %d tokens; lower it", length, data.Context)})
 	default:
-		d.Note(fmt.Sprintf("data.length decides the length, so %s changes from %d to %d", pinnedLength, data.Tokenizers[0].Length, length))
+		d.Note(fmt.Sprintf("data.length takes precedence, so %s changes from %d to %d", pinnedLength, data.Tokenizers[0].Length, length))
 		d.Replace(pinnedLength, length)
 	}
 	return d.Apply()

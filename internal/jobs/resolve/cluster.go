@@ -29,7 +29,8 @@ func RefuseAllMachines(spec *job.Spec) error {
 	if !spec.AllMachines() {
 		return nil
 	}
-	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "is all, which needs a running cluster: submit or validate it there as a single job, or name a number of machines"})
+	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "\"all\" works only when you submit or validate a single job on a running cluster; " +
+		"do that, or give a number of machines"})
 }
 
 // ExpandMachines returns an override that replaces "scale.machines: all" with a description of the given cluster, and a
@@ -211,7 +212,8 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 	if enough >= min(planned, c.Workers()) {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: scale: the plan for %s needs about %.1f GB of memory on each, which %d of %d workers have; select larger workers with workers.labels",
+	return []string{fmt.Sprintf("warning: scale: the plan for %s needs about %.1f GB of memory on each machine, "+
+		"but only %d of %d workers have that much; select larger workers with workers.labels",
 		machines(planned), need/1e9, enough, c.Workers())}
 }
 

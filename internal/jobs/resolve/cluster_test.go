@@ -33,7 +33,7 @@ func TestExpandMachines(t *testing.T) {
 		if expanded := decode(t, tunedLayers, "scale.machines=all", set, got); expanded.AllMachines() || !expanded.NeedsPlan() {
 			t.Errorf("%s: got %+v", set, expanded.Scale)
 		}
-		if _, err := prepare.Resolve(t.Context(), spec, t.TempDir()); err == nil || !strings.Contains(err.Error(), "needs a running cluster") {
+		if _, err := prepare.Resolve(t.Context(), spec, t.TempDir()); err == nil || !strings.Contains(err.Error(), "on a running cluster") {
 			t.Errorf("%s without a cluster: %v", set, err)
 		}
 	}
@@ -50,7 +50,7 @@ func TestClusterNotes(t *testing.T) {
 		{"seed=1", survey.Probed, 0, "; with `--set scale.machines=all`", "scale has"},
 		{"epochs=1", survey.Probed, 0, "the job would use", "--set"},
 		{eight, survey.Probed, 8e9, "; without scale, ", "scale has"},
-		{eight, survey.Probed, 1e3, "which 0 of 8 workers have", "scale has"},
+		{eight, survey.Probed, 1e3, "but only 0 of 8 workers have", "scale has"},
 		{"scale={machines: 4, network: 10Gbit}", survey.Probed, 8e9, "scale has {machines: 4, cores: 16, network: 10Gbit}", "warning"},
 		{"scale={machines: 8, network: 10Gbit}", survey.OneMachine, 0, "scale has {cores: 16}, but the job may use 8 workers with 1 core", "estimated"},
 	} {

@@ -73,7 +73,8 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 			return &weights.Error{Path: "start.vocabulary", Msg: "does not support named inputs; remove it, or remove data.inputs"}
 		}
 		if len(m.Fit.Vocabulary) == 0 {
-			return &weights.Error{Path: "start.vocabulary", Msg: "needs text, but the data has none; give a column the type text, or remove the field"}
+			return &weights.Error{Path: "start.vocabulary", Msg: "applies only to text, but the data have no text column; give a column the type text, " +
+				"or remove start.vocabulary"}
 		}
 		old.Data.Input, old.Data.Fit.Tokenizer = m.Input, m.Fit.Tokenizer
 		return spec.Data.Continue(m, old.Data, true, false)
@@ -136,13 +137,13 @@ func (read reading) explainClasses(spec *job.Spec, err error) error {
 		return err
 	}
 	known := min(len(old.Data.ClassNames()), len(classes))
-	msg := fmt.Sprintf("%s has %d classes, which stay", spec.Start.Weights, known)
+	msg := fmt.Sprintf("%s has %d classes, which the new model keeps", spec.Start.Weights, known)
 	if added := strings.Join(classes[known:], ", "); len(added) > 200 {
-		msg += fmt.Sprintf("; the data add %d", len(classes)-known)
+		msg += fmt.Sprintf("; the data add %d more", len(classes)-known)
 	} else if added != "" {
 		msg += "; the data add " + added
 	}
-	msg += fmt.Sprintf("; give the last layer %d outputs, or add its tensors to start.skip to learn the classes of the data alone", len(classes))
+	msg += fmt.Sprintf("; give the last layer %d outputs, or add its tensors to start.skip to learn only the classes of the new data", len(classes))
 	errors.As(spec.Explain(&weights.Error{Path: "start.weights", Msg: msg}), &more)
 	return append(problems, more...)
 }

@@ -44,7 +44,7 @@ func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
 func checkDeferred(spec *job.Spec) (err error) {
 	for _, path := range deferred(spec) {
 		section, _, isList := strings.Cut(path, "[")
-		advice := "give the whole list"
+		advice := "set the whole list instead"
 		if !isList {
 			section = path[:strings.LastIndex(path, ".")]
 			advice = "add " + remedy.Set(section+".fraction", 0.1)
@@ -52,7 +52,7 @@ func checkDeferred(spec *job.Spec) (err error) {
 		if section == "local_steps" {
 			advice = "add " + remedy.Set("local_steps.steps", remedy.Verbatim("N"))
 		}
-		err = errors.Join(err, nn.Error{Path: path, Msg: "the job has no " + section + ", not even by default; " + advice})
+		err = errors.Join(err, nn.Error{Path: path, Msg: "the job has no " + section + ", and gets none by default, so this setting does not apply; " + advice})
 	}
 	return spec.Explain(err)
 }
@@ -69,8 +69,8 @@ func checkUnfrozen(given, completed *job.Spec) error {
 	for _, path := range deferred(given) {
 		if strings.HasSuffix(path, ".mode") {
 			return given.Explain(nn.Error{Path: path, Msg: fmt.Sprintf(
-				"the default learning rate %v is for a frozen encoder, and too high to fine-tune one; name the encoder with --model instead, or add %s",
-				optimizer.Fields["lr"], remedy.Set("lr", 0.0001))})
+				"the default learning rate %v is meant for a frozen encoder, and is too high for fine-tuning; add %s%s",
+				optimizer.Fields["lr"], remedy.Set("lr", 0.0001), remedy.OnCommandLine("you can name the encoder with --model instead"))})
 		}
 	}
 	return nil

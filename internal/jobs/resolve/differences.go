@@ -23,7 +23,7 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 	compare := func(path string, now, then any) {
 		if now, then := shortText(now), shortText(then); now != then {
 			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf(
-				"is %s, but %s was trained with %s, so the job does not start as that model ended; remove the field to inherit it", now, spec.Start.Weights, then)})
+				"is %s, but %s was trained with %s, so this job does not continue exactly where that model stopped; remove the field to inherit the model's value", now, spec.Start.Weights, then)})
 		}
 	}
 	if h.sameFormat() {
@@ -48,7 +48,7 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 		if input, _ := old.Keeps(&spec.Start); input && old.Data != nil {
 			if then := old.Data.Fit.TokenizerOf(t.Input); then != nil && then.SHA256 != t.SHA256 {
 				all = append(all, dataset.Warning{Field: fmt.Sprintf("data.tokenizers[%d]", i), Message: fmt.Sprintf(
-					"%s was trained with other tokenizer files than those of %s; %s uses its own", spec.Start.Weights, t.Model, remedy.Set("model", spec.Start.Weights))})
+					"%s was trained with different tokenizer files than those of %s; to keep the tokenizer that it was trained with, use %s", spec.Start.Weights, t.Model, remedy.Set("model", spec.Start.Weights))})
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func unreadColumns(spec *job.Spec, old *startmodel.Model, train *dataset.Part) [
 		return nil
 	}
 	return []dataset.Warning{{Field: "data.columns", Message: fmt.Sprintf(
-		"the columns %s are not read, because the start model has other inputs; to learn from them, train a new model, or else set them to ignore", someNames(unread))}}
+		"the columns %s are not read, because the start model was trained without them; to learn from them, train a new model, or else set their type to ignore", someNames(unread))}}
 }
 
 // swappedColumns warns if the job lists the same target columns, or the same two texts of a pair, as its start model

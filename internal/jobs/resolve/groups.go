@@ -24,15 +24,15 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 		return nil, err
 	}
 	if finetune.PredictsTokens(r.spec) && r.ungrouped.Plan.Trained() == 0 {
-		return nil, r.spec.Explain(nn.Error{Path: firstTrained(r.spec).Path + ".mode", Msg: "is frozen, so nothing would be trained; use lora or full"})
+		return nil, r.spec.Explain(nn.Error{Path: firstTrained(r.spec).Path + ".mode", Msg: "is frozen, so nothing would be trained; set mode to lora or full"})
 	}
 
 	d := r.draft()
 	d.Set("groups", r.defaultGroups())
 	d.Because("groups", "new layers have %g times the learning rate, and vectors no weight decay", r.headFactor())
 	if d.Has("groups") && r.headFactor() > 1 && !raisesSomeRate(r.spec) && r.hasNewLayers() && !defaults.Of(r.spec).Resolved {
-		d.Note(fmt.Sprintf("groups is named, so new layers do not get the default lr_factor of %g; "+
-			"to keep that, copy the groups that `lockstep validate --resolved` shows for the job without them", r.headFactor()))
+		d.Note(fmt.Sprintf("the job sets groups, so new layers do not get the default lr_factor of %g; to keep that, "+
+			"copy the groups that `lockstep validate --resolved` shows for the job without them", r.headFactor()))
 	}
 	return d.Apply()
 }

@@ -75,7 +75,7 @@ func (n newValues) warnings() []dataset.Warning {
 		return nil
 	}
 
-	advice := "its layers cannot take new features, so train a new model"
+	advice := "the model's layers cannot take new features, so train a new model to learn them"
 	if n.canGrow {
 		advice = "use " + remedy.Set("start.grow", true) + " to learn them"
 	}

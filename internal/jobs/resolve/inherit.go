@@ -33,7 +33,7 @@ func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 	h := &heir{draft.Draft{Spec: spec}, old}
 	if spec.TakesStartModel() {
 		if err = cmp.Or(err, old.Err); err != nil {
-			return nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("%s is not a model to continue from: %v", spec.Start.Weights, err)})
+			return nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("cannot continue training from %s: %v", spec.Start.Weights, err)})
 		}
 		if spec, err = h.adopt(old.Training); err != nil {
 			return nil, err

@@ -98,7 +98,7 @@ func (j *Fitted) noteUntunedMuon() *job.Spec {
 	if err != nil { // The tuned settings conflict with the job's other settings, so do not suggest them.
 		return j.Spec
 	}
-	d.Note("optimizer.muon.lr is named, so the job does not get Muon's tuned " + strings.Join(lost, ", ") +
+	d.Note("optimizer.muon.lr is set, so the job does not get the tuned Muon defaults for " + strings.Join(lost, ", ") +
 		"; to keep those, use " + remedy.Set("optimizer", tuned.Value("optimizer")) + " and " + remedy.Set("schedule", tuned.Value("schedule")))
 	return d.Spec
 }

@@ -37,7 +37,8 @@ func (r *resolver) pin(ctx context.Context) (spec *job.Spec, err error) {
 	case len(spec.Pretrained) == 0 || spec.Start.Standalone && spec.Pinned():
 		return spec, nil
 	case spec.Start.Standalone:
-		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or use " + remedy.Set("model", spec.Start.Weights)})
+		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is filled in by lockstep and cannot be set by hand; remove it, " +
+			"or continue from the model with " + remedy.Set("model", spec.Start.Weights)})
 	}
 
 	p := newPinner(spec, r.root, r.downloads)
@@ -222,7 +223,7 @@ func (p *pinner) locate(ctx context.Context, model string) (*source, error) {
 	} else if info, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.Root, model)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no folder %s; a model on the Hugging Face Hub is written hf://owner/name", p.Start.Scope.Path(p.Root, model))
 	} else if err == nil && !info.IsDir() && strings.HasSuffix(model, ".gguf") {
-		return nil, fmt.Errorf("%s is GGUF, which lockstep does not read; name the model that it was made from, as hf://owner/name or a folder", model)
+		return nil, fmt.Errorf("%s is a GGUF file, which lockstep does not read; name the model that it was made from, as hf://owner/name or a folder", model)
 	}
 	s.own = s.files
 	return s, nil
@@ -238,7 +239,8 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	case p.Start.Scope != nil && ref.Pinned():
 		return nil
 	case p.Start.Scope != nil:
-		return fmt.Errorf("a cluster does not download %s; `lockstep submit` or prepare.Pin does, and sends it with the job", s.name)
+		return fmt.Errorf("the cluster does not download %s itself; submit the job with `lockstep submit`, "+
+			"which downloads the model and uploads it with the job (in Go, prepare.Pin downloads it)", s.name)
 	}
 	config := hub.ConfigFromEnv(os.Getenv)
 	config.Notice = p.downloads.Notice
@@ -288,7 +290,7 @@ func (s *source) hashWeights(ctx context.Context) error {
 
 	d, err := digest.Of(ctx, files...)
 	if err != nil {
-		return fmt.Errorf("its weights cannot be read: %w", err)
+		return fmt.Errorf("the model's weights cannot be read: %w", err)
 	}
 	s.sha256 = d.SHA256
 	return nil

@@ -31,7 +31,8 @@ func (r *resolver) int8Error(ctx context.Context, j *Fitted) (worst float64, err
 			if _, _, damaged := weights.Outline(j.Spec, r.root, j.Plan, j.Data.Train); damaged != nil {
 				return 0, r.spec.Explain(damaged)
 			}
-			return 0, r.spec.Explain(fieldError{p.Path, fmt.Errorf("%s: cannot test int8 products: %w; name a precision to skip the test", p.Model, err)})
+			return 0, r.spec.Explain(fieldError{p.Path, fmt.Errorf("%s: cannot test whether int8 is accurate enough for this model: %w; "+
+				"set precision in the job to skip the test", p.Model, err)})
 		}
 		worst = max(worst, measured.Error)
 	}
@@ -62,7 +63,7 @@ func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedp
 		return measured, err
 	}
 	if p.SHA256 != "" && measured.SHA256 != p.SHA256 {
-		return measured, fmt.Errorf("the weights have changed to the checksum %s", measured.SHA256)
+		return measured, fmt.Errorf("the weights have changed since the job was resolved, and now have the checksum %s", measured.SHA256)
 	}
 
 	_ = cache.Put(key(measured.SHA256), measured) // Ignore the error: at worst, the next job measures again.

@@ -56,7 +56,7 @@ func (r *resolver) sharedPrefix(context.Context) (*job.Spec, error) {
 	}
 	if firstEdition := r.spec.Has("edition") && r.spec.Edition == edition.First; firstEdition || len(r.prefix.Tokens) == 0 {
 		if asked {
-			r.unshared = "has no effect, because it needs edition 13 and the job states edition 9; remove one of them"
+			r.unshared = "has no effect, because it needs edition 13 and the job states edition 9; remove either shared_prefix or edition"
 		}
 		if asked && !firstEdition {
 			r.unshared = "has no effect, because the training records are not chats or prompts that begin with the same tokens; remove it"
@@ -194,7 +194,7 @@ func (r *resolver) searchPlan(j *Fitted) (choice, error) {
 	}
 
 	if asksForPrefix(r.given) {
-		r.unshared = "is left out, because the plan for the machines of scale is faster without it"
+		r.unshared = "is turned off, because on the machines that scale describes, the job is faster without it"
 	}
 	// The one-machine job, to which the speed-up refers, does share the prefix.
 	speedup := shared.speedup * shared.seconds / c.seconds
@@ -213,9 +213,9 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	}
 	switch given := r.given; {
 	case given.Net.Prefix == nil && given.Has(prefixField+".tokens"):
-		warn("its tokens have no effect, because enabled is false; remove one of them")
+		warn("shared_prefix.tokens has no effect, because shared_prefix.enabled is false; remove one of them")
 	case given.Net.Prefix == nil && given.Has(prefixField+".fraction") && cost.PrefixFraction(given) != fraction:
-		warn("its fraction has no effect without tokens, because it is then measured in the training records; remove it")
+		warn("shared_prefix.fraction has no effect without shared_prefix.tokens, because lockstep then measures the fraction in the training records; remove it")
 	}
 	vocabulary := 0 // It stays 0 for a network that reads no tokens.
 	if inputs := j.Plan.Input().Features; len(inputs) > 0 {
@@ -235,7 +235,7 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	stated, found := spec.Net.Prefix, r.prefix.Tokens
 	begins := len(stated) <= len(found) && slices.Equal(stated, found[:len(stated)])
 	if !begins || len(stated) == len(found) && math.Abs(fraction-r.prefix.Fraction) > 0.1 {
-		warn("the tokens that the job lists are not what the training records begin with. Records that begin otherwise share nothing, "+
+		warn("the training records do not begin with the tokens that the job lists. Such records cannot share the prefix, "+
 			"so steps may be slower than estimated; %s finds the prefix again, which changes the hash", remedy.Set(prefixField, true))
 		return "", warnings
 	}
@@ -265,6 +265,6 @@ func (j *Fitted) prefixSlowdown(workers int) string {
 	if whole, err := j.withoutPrefix(); err != nil || prefixSpeedup(whole, j, workers) >= 1 {
 		return ""
 	}
-	return fmt.Sprintf("each worker repeats the prefix, so on %d workers a step is estimated to be slower with it than without; "+
+	return fmt.Sprintf("each worker computes the shared prefix again, so on %d workers a step is estimated to be slower with it than without; "+
 		"use fewer workers, a larger global_batch, or %s, which changes the hash", workers, remedy.Set(prefixField, false))
 }

@@ -127,7 +127,7 @@ func TestOneMoreSettingSurprisesNobody(t *testing.T) {
 	t.Parallel()
 	root := newRoot(t)
 	for _, c := range []struct{ job, base, added, changes, note string }{
-		{"muon", "", "optimizer.muon.lr=0.02", "optimizer schedule", "lr is named, so the job does not get Muon's tuned momentum, beta1, beta2, schedule;"},
+		{"muon", "", "optimizer.muon.lr=0.02", "optimizer schedule", "lr is set, so the job does not get the tuned Muon defaults for momentum, beta1, beta2, schedule;"},
 		{"wide", "optimizer=adamw global_batch=32 lanes=4", "groups=[]", "groups", "new layers do not get the default lr_factor of 10;"},
 		{"texts", "", "groups[0].lr_factor=7", "groups", ""},
 		{"texts", "", "groups=[{match: 'classifier.*', lr_factor: 7}]", "groups", ""},
@@ -136,7 +136,7 @@ func TestOneMoreSettingSurprisesNobody(t *testing.T) {
 		{"chats", "lanes=64", "global_batch=64", "", ""},
 		{"chats", "epochs=300", "global_batch=127", "global_batch lanes schedule", ""},
 		{"wide", "", "workers.records=4", "lanes workers", "workers.records raises lanes from 4 to 8, which"},
-		{"chats", "", "workers.min=32", "epochs global_batch lanes optimizer schedule workers", "global_batch from 16 to 32, which the defaults of lr and epochs follow"},
+		{"chats", "", "workers.min=32", "epochs global_batch lanes optimizer schedule workers", "global_batch from 16 to 32, which also changes the defaults of lr and epochs"},
 		{"table", "workers.records=2", "lanes=16", "", ""},
 		{"table", "", "checkpoint.keep=2", "checkpoint", ""},
 		{"planned", "", "lanes=4", "", "--set 'scale.adjust=[lanes]'"},
@@ -209,7 +209,7 @@ func TestDefaultsOfRelease06(t *testing.T) {
 func TestUnknownDefaultsAreNamed(t *testing.T) {
 	t.Parallel()
 	notes := resolved(t, newRoot(t), ownJobs()["table"]+"# lockstep: defaults 99\n").Notes()
-	if !strings.Contains(fmt.Sprint(notes), "defaults 99, which need a newer release") {
+	if !strings.Contains(fmt.Sprint(notes), "version 99 of the defaults, which needs a newer release") {
 		t.Errorf("the notes are %q", notes)
 	}
 }

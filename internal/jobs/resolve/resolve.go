@@ -117,7 +117,7 @@ func newResolver(spec *job.Spec, root string) *resolver {
 
 	d := &draft.Draft{Spec: draft.WithRecord(spec, record)}
 	if stated > record.Version {
-		d.Note(fmt.Sprintf("the job names defaults %d, which need a newer release of lockstep; it gets defaults %d", stated, record.Version))
+		d.Note(fmt.Sprintf("the job asks for version %d of the defaults, which needs a newer release of lockstep; it uses version %d instead", stated, record.Version))
 	}
 	return &resolver{spec: withOneLine(d.Spec), root: root}
 }

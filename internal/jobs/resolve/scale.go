@@ -246,8 +246,8 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 		if i := slices.Index(kept, "epochs"); i >= 0 && r.given.Has("steps") {
 			kept[i] = "steps"
 		}
-		d.Note(fmt.Sprintf("scale keeps your %s, so its choice of %s and the planned number of machines may differ; --adjust or %s lets it change all of them",
-			strings.Join(kept, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
+		d.Note(fmt.Sprintf("the scaling plan keeps your %s, which may affect its choice of %s and of the number of machines; to let it change all of them, use %s%s",
+			strings.Join(kept, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named), remedy.OnCommandLine("--adjust does the same")))
 	}
 	d.Replace("scale.adjust", nil)
 	d.Replace("scale.speeds", nil)

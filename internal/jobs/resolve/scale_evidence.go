@@ -64,6 +64,6 @@ func (c *choice) extrapolationWarnings() []dataset.Warning {
 	if tested > 0 {
 		evidence = fmt.Sprintf("we have tested them on such models with up to %.0f million parameters, but this one has %.0f million", tested/1e6, own/1e6)
 	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("the rules of this plan are extrapolated: %s; "+
-		"if quality matters, compare the result with that of the job without a plan", evidence)}}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("the settings that lockstep chose for this cluster are extrapolated: %s; "+
+		"if quality matters, compare the result with that of the job without scale", evidence)}}
 }

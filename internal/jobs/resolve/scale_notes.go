@@ -184,20 +184,21 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	s, why := j.Spec.Scale, ""
 	switch most := j.Spec.Workers.Max; {
 	case most < c.machines:
-		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove it, or plan for %d", most, machines(c.machines), most)}}
+		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove workers.max, or set scale.machines to %d", most, machines(c.machines), most)}}
 	case c.adjusted != nil && s.Machines == 1:
 		return nil
 	case c.adjusted != nil:
-		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: %s",
+		why = fmt.Sprintf("the settings that you fixed in the job limit the speed-up; with %s, "+
+			"%s would be an estimated %.1f times as fast as the one-machine job%s: %s",
 			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.compare().Speedup(), c.adjusted.caveat(), remedy.Adjust(s.Machines))
 	case c.machines < s.Machines && survey.Uneven(speedsOf(*c.base.Spec.Scale)[:c.machines+1]):
-		why = "the others are too slow to repay their communication"
+		why = "the other machines are too slow to make up for the extra communication"
 	case c.machines < s.Machines && c.machines != roundMachines(s.Machines):
-		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
+		why = fmt.Sprintf("for more machines, the network links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
 	default:
 		return nil
 	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("the plan uses %d of %s; %s", c.machines, machines(s.Machines), why)}}
 }
 
 // preferWarnings reports that the job asks for more workers than its plan is for, which makes the plan's estimate untrue.
@@ -208,7 +209,7 @@ func (c *choice) preferWarnings(j *Fitted) []dataset.Warning {
 		return nil
 	}
 	return []dataset.Warning{{Field: "workers.prefer", Message: fmt.Sprintf(
-		"is %d, but the plan is for %s, so the job may take longer than estimated; remove it, or plan for %d with %s",
+		"is %d, but the plan is for %s, so the job may take longer than estimated; remove workers.prefer, or plan for %d with %s",
 		s.Workers.Prefer, machines(c.machines), used, remedy.Set("workers.min", used))}}
 }
 
@@ -225,11 +226,11 @@ func (c *choice) batchLimit() string {
 			"and doubling it would halve this plan's %d steps", batch, fewest, steps)
 	}
 	if slices.Contains(c.named, "global_batch") {
-		return fmt.Sprintf("at the batch of %d that the job names, and adjusting that would gain little", batch)
+		return fmt.Sprintf("at the batch of %d that the job sets, and changing the batch size would gain little", batch)
 	}
 
 	steps, _ = c.base.Length()
-	return fmt.Sprintf("or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time", steps, base.GlobalBatch)
+	return fmt.Sprintf("or the dataset is too small: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time", steps, base.GlobalBatch)
 }
 
 func machines(n int) string {

@@ -20,7 +20,7 @@ func TestTheNotesOfAPlanExplainIt(t *testing.T) {
 		},
 		{
 			[]string{slowEight, "scale.adjust=[]", "epochs=null", "steps=300"},
-			[]string{"scale keeps your global_batch, steps, so its choice of", "--adjust or"},
+			[]string{"keeps your global_batch, steps", "--adjust"},
 		},
 	} {
 		j := resolved(t, root, tuningJob(), c.sets...)

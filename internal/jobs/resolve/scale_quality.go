@@ -151,7 +151,7 @@ func (c *choice) qualityRisk() string {
 	if markOf(c.base.Spec).Version.Table().PlansCounters || fewest != minTuningSteps && steps >= fewest {
 		return ""
 	}
-	return fmt.Sprintf("it raises global_batch from %d to %d and leaves %d steps, without the limits of version 0.9", from, to, steps)
+	return fmt.Sprintf("the plan raises global_batch from %d to %d and leaves %d steps, without the safety limits that version 0.9 introduced", from, to, steps)
 }
 
 // qualityWarnings returns a warning if the plan may harm the model's quality.
@@ -159,6 +159,7 @@ func (c *choice) qualityWarnings() []dataset.Warning {
 	if c.qualityRisk() == "" {
 		return nil
 	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: %s; to keep the batch, use %s and leave it out of scale.adjust",
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("the model may lose quality, because %s; to keep the batch size, "+
+		"use %s and leave it out of scale.adjust",
 		c.qualityRisk(), remedy.Set("global_batch", c.base.Spec.GlobalBatch))}}
 }

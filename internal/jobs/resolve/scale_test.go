@@ -180,9 +180,9 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 	root := scaleRoot(t)
 	for want, set := range map[string][]string{
-		"the data are too few":              {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2", "version=0.8"},
-		"only if at least 4000 steps":       {eight, adjustAll, "epochs=2", "version=0.9"},
-		"that the job names, and adjusting": {eight, "scale.network=1Mbit", "scale.latency=1s"},
+		"the dataset is too small":    {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2", "version=0.8"},
+		"only if at least 4000 steps": {eight, adjustAll, "epochs=2", "version=0.9"},
+		"that the job sets":           {eight, "scale.network=1Mbit", "scale.latency=1s"},
 		"with `--set 'scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]'`, 8 machines": {eight},
 	} {
 		j := resolveScaled(t, root, decode(t, tunedLayers, set...))

@@ -173,10 +173,10 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 		return true, false, nil
 	}
 
-	cause, advice := "rows have been removed, changed or reordered since", "Append the new rows to the model's unchanged table"
+	cause, advice := "rows have been removed, changed or reordered since then", "Append the new rows to the model's unchanged table"
 	switch {
 	case begins && old.Data.Refit:
-		cause, advice = "data.refit left none of them out", "Continue from a model without refit"
+		cause, advice = "data.refit trained it on all of them", "Continue from a model without refit"
 	case begins && InTrainingFile(old.Data.Test):
 		cause, advice = "the job splits the table differently", "Keep the model's split with "+remedy.Set("data.test", old.Value("data.test"))
 	case begins:

@@ -145,7 +145,7 @@ func (r *resolver) forKeptInputs(warnings []dataset.Warning) (adapted []dataset.
 			w.Message += ", but only for a new model, because the start model reads this column"
 		}
 		if w.Kind == finding.Empty {
-			w.Message = "has no value in any training row, but the start model reads it; fill it in, or train a new model without this column"
+			w.Message = "has no value in any training row, but the start model reads it; fill in the column, or train a new model without this column"
 		}
 		if w.Kind != finding.Constant {
 			adapted = append(adapted, w)

@@ -100,7 +100,7 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	if len(d.Pretrained) > 0 || !d.Has("epochs") && !d.Has("steps") {
 		d.SetLength(r.usual, r.batch, r.records())
 	} else if r.choseBatchForOwnLayers() && !d.Has("schedule") && !leavesMuonOpen(r.spec) {
-		d.Note("the length is named, so the job does not get the default schedule; " + remedy.Set("schedule", "cosine") + " lets the rate fall")
+		d.Note("the job sets epochs or steps itself, so it does not get the default schedule; " + remedy.Set("schedule", "cosine") + " makes the learning rate decay")
 	}
 	return d.Apply()
 }

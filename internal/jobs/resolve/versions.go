@@ -161,8 +161,8 @@ func (r *resolver) noteOldNumerics() *job.Spec {
 	}
 
 	if j, err := r.fitInEdition(edition.OutlierChannels.Since()); err == nil && j.Plan.HasOutlierChannels() {
-		d.Note("the job keeps the int8 products of release 0.7, which round outlier channels too, and are less accurate for pretrained weights; " +
-			"for today's, and another hash, use " + remedy.Set("version", defaults.Newest.Release()))
+		d.Note("the job uses the int8 arithmetic of release 0.7, which also quantizes outlier channels and is less accurate for pretrained weights; " +
+			"to use the current arithmetic, which changes the model's hash, use " + remedy.Set("version", defaults.Newest.Release()))
 	}
 	return d.Spec
 }

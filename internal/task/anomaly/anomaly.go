@@ -17,7 +17,7 @@ type (
 // Task returns the hooks for jobs that train an autoencoder on a table without a target.
 func Task() task.Task {
 	return task.Task{Is: (*job.Spec).FindsAnomalies, Complete: complete, Study: study, Decoder: decoder, Layout: layout, Place: answer.Line,
-		Unexplained: "scores rows; predict names the columns that make each unusual",
+		Unexplained: "is an anomaly detector, whose scores cannot be explained this way; `lockstep predict` lists the columns that make each row unusual",
 		Comments: map[string]string{
 			"recipe":       "Without a target, the model scores how unusual each row is.",
 			"data.missing": "fills in missing values",

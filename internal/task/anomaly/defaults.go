@@ -18,14 +18,16 @@ import (
 // only briefly. bench/anomalies.py measures the result.
 func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || a.Net.Recipe.Kind == "variational_autoencoder" {
-		return nn.Error{Path: "model", Msg: "the default model for anomalies has no encoder and is not variational; remove that, or list the layers"}
+		return nn.Error{Path: "model", Msg: "the default model for anomaly detection supports neither a pretrained encoder nor the recipe " +
+			"variational_autoencoder; remove that setting, or list the layers in model"}
 	}
 	if _, err := a.Profile(ctx); err != nil {
 		return err
 	}
 	columns := chooseScored(a)
 	if columns == 0 {
-		msg := "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date, list or vector"
+		msg := "no column is usable for anomaly detection, because all are constant, identifiers, texts or images; " +
+			"give at least one column the type number, category, date, list or vector"
 		for _, w := range a.Table.Warnings {
 			if w.Column == "" { // Include warnings about the whole file, which may have been misread.
 				msg += "\n" + w.Message

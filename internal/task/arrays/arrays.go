@@ -15,7 +15,7 @@ import (
 // Task returns the hooks for jobs whose data format is "arrays".
 func Task() task.Task {
 	return task.Task{Is: is, Claim: check, Describe: describe, Decoder: decoder, Layout: layout, Reads: task.Arrays, Columns: columns,
-		Unexplained: "reads arrays, whose predictions cannot be explained"}
+		Unexplained: "was trained on data of format arrays, and predictions for that format cannot be explained"}
 }
 
 // columns describes each of the model's input arrays as a column with a name and a shape.
@@ -43,7 +43,8 @@ func check(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
 
 	for _, n := range spec.Augment {
 		if n.Kind == "colour" {
-			return nil, spec.Explain(nn.Error{Path: n.Path, Msg: "colour needs the values of black and white, which arrays do not state; remove it, or use format images"})
+			return nil, spec.Explain(nn.Error{Path: n.Path, Msg: "the colour augmentation needs to know the range of pixel values, " +
+				"which format arrays does not provide; remove the augmentation, or use format images"})
 		}
 	}
 	return spec, nil

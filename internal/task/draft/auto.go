@@ -83,7 +83,7 @@ func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profi
 	}
 	for _, name := range names {
 		a.Table.Warnings = append(a.Table.Warnings, profile.Warning{Column: name,
-			Message: fmt.Sprintf("its %d values count as classes; use %s to predict a number", a.Table.Column(name).Distinct, remedy.Column(name, "number"))})
+			Message: fmt.Sprintf("this target's %d distinct values are treated as classes; use %s to predict a number", a.Table.Column(name).Distinct, remedy.Column(name, "number"))})
 	}
 	return targets, nil
 }
@@ -92,7 +92,7 @@ func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profi
 // Otherwise it returns an empty string.
 func asClasses(c *profile.Column, rows int64) string {
 	if c.Distinct == 1 && c.Missing > 0 {
-		return "; if an empty cell means no, use " + remedy.Set("data.missing_words", []string{}) + ", which makes it a class"
+		return "; if an empty cell means \"no\", use " + remedy.Set("data.missing_words", []string{}) + ", which makes empty cells a class"
 	}
 	if c.Distinct < 2 || 2*c.Distinct > rows-c.Missing {
 		return ""
@@ -301,7 +301,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		a.Because("optimizer."+kind+".lr", "%s", size.RateReason(rate))
 		a.Because("optimizer."+kind+".ema", "the model averages a tenth of the steps, and at most 100")
 	} else {
-		a.Note(fmt.Sprintf("optimizer is %s, so the job does not get the default %s and its %s; to change only the rate, use %s instead",
+		a.Note(fmt.Sprintf("optimizer is set to %s, so the job does not get the default %s and its %s; to change only the learning rate, use %s instead",
 			a.Net.Optimizer.Kind, kind, strings.Join(slices.Sorted(maps.Keys(t.Optimizer)), ", "), remedy.Set("lr", remedy.Verbatim("RATE"))))
 	}
 	a.SetWhole("schedule", object{"cosine": schedule})

@@ -89,7 +89,7 @@ func (d *Draft) NoteReplaced(path string, usual any) {
 		}
 	}
 	if lost != nil {
-		d.Note(fmt.Sprintf("%s is named, so it does not get the default of %s; to keep that, use %s",
+		d.Note(fmt.Sprintf("the job sets %s, so it does not get the default values of %s; to keep those, use %s",
 			path, strings.Join(lost, ", "), strings.Join(settings, " and ")))
 	}
 }

@@ -79,9 +79,9 @@ func (d *Draft) noteLimits(s, unlimited Size) {
 		d.Note(note + ", which changes the model's hash")
 		return
 	}
-	note += fmt.Sprintf(", and global_batch from %d to %d, which the defaults of lr and epochs follow", unlimited.Batch, s.Batch)
+	note += fmt.Sprintf(", and global_batch from %d to %d, which also changes the defaults of lr and epochs", unlimited.Batch, s.Batch)
 	if s.Lanes <= unlimited.Batch {
-		note += "; " + remedy.Set("global_batch", unlimited.Batch) + " keeps those"
+		note += "; " + remedy.Set("global_batch", unlimited.Batch) + " keeps the earlier values"
 	}
 	d.Note(note)
 }

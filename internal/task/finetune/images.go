@@ -35,7 +35,8 @@ func imageData(p *Pinner, e *Entry) error {
 	}
 	switch {
 	case !ok && first:
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images, or name an input with an image column in from", p.Data.Format, e.Model)}
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images, "+
+			"or set the model's from to an input that has an image column", p.Data.Format, e.Model)}
 	case !ok:
 		return nil
 	}
@@ -52,7 +53,7 @@ func imageData(p *Pinner, e *Entry) error {
 	case first && p.Has(section+"size") && side > 0 && (images.Height != side || images.Width != side):
 		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}
 	case first && p.Has(section+"grey") && images.Grey != fields["grey"]:
-		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("is %t, but %s reads another number of channels; remove grey", images.Grey, e.Model)}
+		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("is %t, but %s expects a different number of color channels; remove grey", images.Grey, e.Model)}
 	case images.Normalise:
 		delete(fields, "mean")
 		delete(fields, "std")
@@ -60,7 +61,7 @@ func imageData(p *Pinner, e *Entry) error {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		path, value := section+name, fields[name]
 		if slices.ContainsFunc(p.Settings, func(s job.Setting) bool { return s.Path == path && !reflect.DeepEqual(s.Value, value) }) {
-			return fmt.Errorf("%s needs %s: %v, but an earlier model needs another value; choose one in the job", e.Model, path, value)
+			return fmt.Errorf("%s needs %s: %v, but an earlier model in the job needs a different value; set this field in the job to choose one", e.Model, path, value)
 		}
 		p.Set(path, value)
 	}

@@ -103,11 +103,11 @@ func Within(names, others []string) bool {
 // mismatch returns the error for a target whose classes or columns do not match the head's labels.
 func (h head) mismatch(what string, names []string) error {
 	first := func(names []string) string { return strings.Join(names[:min(len(names), 12)], ", ") }
-	advice := "use those or their numbers from 0"
+	advice := "use the model's labels, or their indices counted from 0"
 	if what == "columns" {
-		advice = "name a column for each"
+		advice = "name one target column for each label"
 	}
-	return nn.Error{Path: "data.target", Msg: fmt.Sprintf("has the %s %s, but %s has the labels %s; %s, or train a new head with %s",
+	return nn.Error{Path: "data.target", Msg: fmt.Sprintf("the target has the %s %s, but %s has the labels %s; %s, or train a new head with %s",
 		what, first(names), h.model, first(h.labels), advice, remedy.Set("model.output", "head"))}
 }
 
@@ -119,12 +119,14 @@ func TargetWarnings(spec *job.Spec, fit *shard.Fit) (warnings []dataset.Warning)
 	regression := len(fit.Target) == 1 && slices.Contains([]string{"mse", "mae", "huber"}, loss)
 	switch {
 	case regression && fit.Target[0].Type == profile.List:
-		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("is %s, so the labels of %q get scores, not probabilities; use %s", loss, table.Target, draft.BinaryLoss)})
+		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("%s is a regression loss, so the model predicts unbounded "+
+			"scores instead of probabilities for the labels of %q; use %s", loss, table.Target, draft.BinaryLoss)})
 	case regression && keepsHead && h.givesLogits() && fit.Target[0].Low >= 0 && len(fit.Columns) == 2:
-		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("is %s, but %s scores pairs with a logit, which a regression on %q moves to another scale; "+
-			"use %s with labels from 0 to 1", loss, h.model, table.Target, draft.BinaryLoss)})
+		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("with %s, the scores of %s will no longer be logits, "+
+			"because a regression on %q changes their scale; use %s with labels from 0 to 1", loss, h.model, table.Target, draft.BinaryLoss)})
 	case keepsHead && len(h.labels) == 1 && len(fit.Classes) == 2 && table.Positive == "" && fit.Classes[1] != h.labels[0] && !meansYes(fit.Classes[1]):
-		warnings = append(warnings, dataset.Warning{Field: "data.positive", Message: fmt.Sprintf("is not set, so a high score of %s counts as %q; set it to the class that is meant", h.model, fit.Classes[1])})
+		warnings = append(warnings, dataset.Warning{Field: "data.positive", Message: fmt.Sprintf("is not set, so a high score from %s is taken to mean "+
+			"the class %q; if that is wrong, set data.positive to the positive class", h.model, fit.Classes[1])})
 	}
 	return warnings
 }

@@ -88,7 +88,7 @@ func PromptWarnings(spec *job.Spec, p job.Pretrained) (all []dataset.Warning) {
 	embeds := spec.Contrastive() || p.Last && p.Output == pretrained.Embedding
 	if table, ok := spec.Data.Options.(*dataset.CSV); ok && !embeds && table.Prompts["query"]+table.Prompts["document"] != "" {
 		all = append(all, dataset.Warning{Field: "data.prompts", Message: fmt.Sprintf(
-			"query and document are for embeddings, and %s does not read them; name the prompt of a job with a target default", p.Model)})
+			"the prompts query and document apply only to embeddings, so %s does not use them; in a job with a target, put the prompt in data.prompts.default", p.Model)})
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func TextOptions(ctx context.Context, p *Pinner, e *Entry) {
 // input.
 func textData(p *Pinner, e *Entry) error {
 	if e.Network.Kind == pretrained.LanguageModel && e.Output == pretrained.Tokens {
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but output: tokens needs format language", p.Data.Format)}
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but output: tokens needs data.format: language", p.Data.Format)}
 	}
 	table, ok := p.Data.Options.(*dataset.CSV)
 	if !ok {
@@ -80,7 +80,7 @@ func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
 	case slices.Contains(texts, e.From):
 		return e.From, nil
 	}
-	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("must name one of data.inputs with one or two columns of type text; there are %v", texts)}
+	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("must name one of data.inputs with one or two columns of type text; the inputs that qualify are %v", texts)}
 }
 
 // addTextInput adds an input to data.inputs for a pretrained text model, and returns its name. The input consists of
@@ -92,8 +92,8 @@ func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 		case kind == "text":
 			texts = append(texts, name)
 		case kind != "ignore" && name != table.Target && name != table.Weight && !slices.Contains(table.Targets, name):
-			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("is neither text, which the pretrained model reads, nor the target %q; "+
-				"set it to ignore, or name it in data.inputs and add layers that read it", table.Target)}
+			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("the pretrained model reads only text, "+
+				"and this column is neither text nor the target %q; set its type to ignore, or name it in data.inputs and add layers that read it", table.Target)}
 		}
 	}
 	input := cmp.Or(e.From, "tokens")
@@ -101,7 +101,7 @@ func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 		texts = []string{e.From}
 	}
 	if len(texts) == 0 || len(texts) > 2 {
-		return "", nn.Error{Path: "data.columns", Msg: fmt.Sprintf("has %d columns of type text, but %s reads one or a pair; name each with %s",
+		return "", nn.Error{Path: "data.columns", Msg: fmt.Sprintf("the table has %d columns of type text, but %s reads one or two; mark each text column with %s",
 			len(texts), e.Model, remedy.Column("NAME", "text"))}
 	}
 	if p.inputs == nil {
@@ -123,7 +123,7 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 		if other := other.(map[string]any); other["input"] == input && other["model"] == e.Tokenizer {
 			return nil
 		} else if other["input"] == input {
-			return fmt.Errorf("%s reads the input %s too, with another tokenizer; give each model a column of its own", other["model"], input)
+			return fmt.Errorf("%s already reads the input %s with a different tokenizer; give each model its own column", other["model"], input)
 		}
 	}
 	t, err := p.Data.Decoding.Tokenizers.Load(e.TokenizerFiles)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
@@ -64,7 +65,8 @@ func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 	first, last := f.setHorizon()
 	heldOut := f.holdOut(last - first + 1)
 	if longest := slices.Max(f.series.Lengths); longest-heldOut <= last {
-		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; give a shorter horizon, or more rows",
+		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; "+
+			"use a shorter horizon, or provide more rows",
 			last, longest, min(heldOut, longest))}
 	}
 	if f.series.Irregular {
@@ -136,7 +138,9 @@ func (f *forecaster) profileCombined(ctx context.Context) error {
 			f.Table.Columns[i].Invalid, f.Table.Columns[i].Missing, f.Table.Columns[i].Reason = 0, c.Missing-c.Invalid, "counted"
 			f.Table.Warnings = slices.DeleteFunc(f.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
 		case c.Invalid > 0 && c.Numbers == nil && types[c.Name] != nil:
-			return nn.Error{Path: "data.combine", Msg: fmt.Sprintf("%q has no numbers to combine, but values such as %q; count them with --combine %[1]s=count, or take the last", c.Name, c.InvalidExample)}
+			return nn.Error{Path: "data.combine", Msg: fmt.Sprintf("the values of column %q cannot be combined as numbers, "+
+				"because it has values such as %q; set data.combine to count or last for this column%s", c.Name, c.InvalidExample,
+				remedy.OnCommandLine("use --combine "+c.Name+"=count"))}
 		}
 	}
 	return nil

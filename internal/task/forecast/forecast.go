@@ -43,7 +43,7 @@ func columns(m task.Model) []shard.Column {
 
 func onnx(m task.Model) (warning string, _ error) {
 	if optionsOf(m).Smoothing {
-		warning = "the input ends with rows of exponential smoothing, which the graph does not compute; " +
+		warning = "the model's input ends with rows of exponential smoothing, which the ONNX graph does not compute, so you must supply them; " +
 			"for a graph that reads only the window, train with " + remedy.Set("data.smoothing", false)
 	}
 	return warning, nil

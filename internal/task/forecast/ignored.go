@@ -26,6 +26,6 @@ func (f *forecaster) warnIgnored(c profile.Column) {
 		advice = "give it the type category"
 	}
 	f.Table.Warnings = append(f.Table.Warnings, profile.Warning{Column: c.Name,
-		Message: fmt.Sprintf("is ignored, as a forecast reads numbers and small categories; %s if it matters, or else use %s",
+		Message: fmt.Sprintf("this column is ignored, because a forecast reads only numbers and categories with few values; %s if it matters, or else use %s",
 			advice, remedy.Column(c.Name, "ignore"))})
 }

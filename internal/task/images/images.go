@@ -84,8 +84,8 @@ func checkClasses(ctx context.Context, a *draft.AutoJob) error {
 	if !inventory.MostlySplits(folders) {
 		return nil
 	}
-	return nn.Error{Path: "data.train", Msg: fmt.Sprintf("has the subfolders %s, which look like splits instead of classes; name the folder of each split "+
-		"in data.train and data.test. If these folders are the classes, use %s", strings.Join(folders, ", "), remedy.Set("data.train.under", "."))}
+	return nn.Error{Path: "data.train", Msg: fmt.Sprintf("the folder has the subfolders %s, which look like splits instead of classes; "+
+		"name the folder of each split in data.train and data.test. If these folders are the classes, use %s", strings.Join(folders, ", "), remedy.Set("data.train.under", "."))}
 }
 
 // countImages estimates the number of images in the training files.

@@ -76,7 +76,8 @@ func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
 
 func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Last && e.Output != pretrained.Tokens {
-		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is %s, but the data are text to predict; use tokens, or format csv with a target", e.Output)}
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is %s, but data of format language train a model to predict tokens; "+
+			"set output to tokens, or use format csv with a target", e.Output)}
 	}
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)
@@ -125,7 +126,8 @@ func checkEndToken(spec *job.Spec, train *shard.Manifest, p job.Pretrained, fold
 		return nil
 	}
 	token, _ := prompter.Tokenizer().Token(end)
-	return []dataset.Warning{{Field: p.Path + ".mode", Message: fmt.Sprintf("the end token %s was not trained in %s: its row in the head nearly equals %d others, and LoRA cannot change it, "+
-		"so the model will not learn to stop; use %s, an instruction-tuned model, or a data.template with another end token",
+	return []dataset.Warning{{Field: p.Path + ".mode", Message: fmt.Sprintf("the end token %s was not trained in %s: "+
+		"its output weights nearly equal those of %d other tokens, and LoRA cannot change them, so the model will not learn to stop; "+
+		"use %s, an instruction-tuned model, or a data.template with another end token",
 		token, p.Model, twins, remedy.Set("model.mode", "full"))}}
 }

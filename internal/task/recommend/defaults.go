@@ -19,7 +19,7 @@ const (
 // complete chooses the model and the training settings for a recommender job with "model: auto".
 func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" {
-		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; leave out the encoder"}
+		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; remove the text or image encoder"}
 	}
 	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
 	a.SetRefit()

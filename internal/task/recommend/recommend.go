@@ -22,7 +22,7 @@ type (
 func Task() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "interactions" },
 		Complete: complete, Describe: describe, Decoder: decoder, Layout: layout, Place: answer.Line, Optional: optional, ONNX: onnx,
-		Unexplained: "is a recommender, whose lists cannot be explained; `lockstep predict` gives them with their scores"}
+		Unexplained: "is a recommender, whose recommendations cannot be explained; `lockstep predict` lists them with their scores"}
 }
 
 // optional returns the columns with which a prediction request can add interactions to its user's history.
@@ -35,5 +35,6 @@ func onnx(m task.Model) (string, error) {
 	if !m.Outputs()[0].Recommends {
 		return "", nil
 	}
-	return "", fmt.Errorf("%s is a recommender, which needs the histories of its users that a graph cannot hold; use `lockstep serve` or package model", m.Name())
+	return "", fmt.Errorf("%s is a recommender and cannot be exported to ONNX, because an ONNX graph cannot hold the users' histories; "+
+		"run it with `lockstep serve` or the Go package model", m.Name())
 }

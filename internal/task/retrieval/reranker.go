@@ -28,11 +28,12 @@ func labelPairs(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) 
 	d := &draft.Draft{Spec: spec}
 	inputs, columns, err := pairInputs(d)
 	if err != nil || len(inputs) < 3 {
-		return nil, spec.Explain(nn.Error{Path: "data", Msg: "has no target; name the column with the label in target or, for a reranker, list only " +
-			"the queries, their positives and their negatives: " + remedy.Set("data.columns", remedy.Verbatim("{query: text, pos: text, neg: text}"))})
+		return nil, spec.Explain(nn.Error{Path: "data", Msg: "no target is set; name the column with the label in data.target. " +
+			"To train a reranker without labels, list only the columns of queries, positives and negatives: " + remedy.Set("data.columns", remedy.Verbatim("{query: text, pos: text, neg: text}"))})
 	}
 	if spec.Data.Options.(*dataset.CSV).Columns[relevance] != "" {
-		return nil, spec.Explain(nn.Error{Path: "data.columns." + relevance, Msg: "has the name of the label that the pairs of a reranker get; rename the column"})
+		return nil, spec.Explain(nn.Error{Path: "data.columns." + relevance, Msg: "this column name is reserved for the label that lockstep gives to a " +
+			"reranker's pairs; rename the column"})
 	}
 	var negatives []string
 	for _, input := range inputs[2:] {

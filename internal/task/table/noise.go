@@ -50,7 +50,7 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	for _, name := range noise {
 		c := a.Table.Column(name)
 		a.Table.Warnings = append(a.Table.Warnings, profile.Warning{Column: name, Message: fmt.Sprintf(
-			"is ignored: its %d values are rare, and tell nothing about the target beyond the other columns; use %s to use it",
+			"this column is ignored, because its %d values are rare and add no information about the target; to keep it, use %s",
 			c.Distinct, remedy.Column(name, c.Type))})
 		c.Type, c.Reason, c.HighCardinality = profile.Ignore, "rare values, unrelated to the target", false
 	}

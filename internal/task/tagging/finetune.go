@@ -88,8 +88,9 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 // complete chooses the model and the test split for a token classification job with "model: auto".
 func complete(_ context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder == "" || a.Auto.ImageEncoder != "" {
-		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder alone; " +
-			"name one, as in --model hf://google-bert/bert-base-cased, or in a job file as model"}
+		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder and no image " +
+			"encoder; set the model to an encoder such as hf://google-bert/bert-base-cased" +
+			remedy.OnCommandLine("name it with --model")}
 	}
 	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
 	a.Replace("model", []any{object{"pretrained": object{"model": a.Auto.TextEncoder}}})
@@ -114,7 +115,8 @@ func taggingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) 
 
 func taggingData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Output == pretrained.Labels && !finetune.HasHead(e.Folder.Config, tokenClassifier) {
-		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is labels, but %s was not published with a head for token classification; use head", e.Model)}
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is labels, but %s was not published with a head for token classification; "+
+			"set output to head to train a new one", e.Model)}
 	}
 	if e.Output == pretrained.Labels {
 		p.Set("data.tags", finetune.OutputNames(e.Folder.Config))

@@ -53,7 +53,7 @@ func Of(spec *job.Spec) (t task.Task) {
 	}
 	if t.Complete == nil {
 		t.Complete = func(context.Context, *draft.AutoJob) error {
-			return nn.Error{Path: "model", Msg: "this kind of job has no default model; list the layers"}
+			return nn.Error{Path: "model", Msg: "this kind of job has no default model; list the layers in model"}
 		}
 	}
 	if t.Finetune == nil {

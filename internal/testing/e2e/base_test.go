@@ -122,7 +122,7 @@ func TestJobsShareTheirBase(t *testing.T) {
 	if size := d.size("start.safetensors"); size > d.baseSize/10 || c.finish("tiny-1").GetWeightsSha256() != d.sum("whole.safetensors") {
 		t.Errorf("the model has %d bytes without its base of %d, or is not that of train", size, d.baseSize)
 	}
-	if d.fails("download tiny-1 --without-base -o "+baseFile+c.flag(), "is the base of the model"); d.sum(baseFile) != d.baseSum {
+	if d.fails("download tiny-1 --without-base -o "+baseFile+c.flag(), "holds the frozen base weights"); d.sum(baseFile) != d.baseSum {
 		t.Fatal("the base was overwritten")
 	}
 	if about, err := c.client.Describe(c.context(), "tiny-2"); err != nil || len(about.GetExamination()) == 0 {
@@ -166,7 +166,7 @@ func TestModelWithoutItsBase(t *testing.T) {
 	d := newLoRADesk(t)
 	d.fails("train job.yaml --without-base -o "+baseFile, "is an input (the pretrained model")
 	d.run("train job.yaml -o start.safetensors")
-	d.fails("train more.yaml --without-base -o start.safetensors", "is the base of the model")
+	d.fails("train more.yaml --without-base -o start.safetensors", "holds the frozen base weights")
 	d.run("train more.yaml")
 	want, more := d.sum("start.safetensors"), d.sum("more.safetensors")
 	const generate = "generate start.safetensors --prompt w5 --length 4 --temperature 0"

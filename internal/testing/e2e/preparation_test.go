@@ -76,7 +76,7 @@ func TestNoJobEndsACoordinator(t *testing.T) {
 		}
 	}
 	const chat = "name: chat\nmodel: ./\ndata: {format: language, train: chats.jsonl, template: '{{ messages[0].content * 1000000000000 }}'}"
-	refused(request(chat), "data.template: chat template: exceeds its limits") // without workers
+	refused(request(chat), "data.template: chat template: the template exceeds its limits") // without workers
 
 	for _, id := range []string{"w1", "w2"} {
 		c.start(id, program("faulty"), nil, append([]string{"worker"}, c.workerArgs(id)...)...)

@@ -61,7 +61,7 @@ func TestArraysAsListsAndTensors(t *testing.T) {
 		{"/predict", "x\n1\n", "send a JSON array", http.StatusUnsupportedMediaType},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3]`), "has 3 elements", http.StatusBadRequest},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3, "4"]`), "not a number", http.StatusBadRequest},
-		{infer, `{"inputs": [{"name": "x", "datatype": "FP32", "shape": [2, 2], "data": [1, 2, 3, 4]}]}`, "and then [1 1 2 2]", http.StatusBadRequest},
+		{infer, `{"inputs": [{"name": "x", "datatype": "FP32", "shape": [2, 2], "data": [1, 2, 3, 4]}]}`, "followed by [1 1 2 2]", http.StatusBadRequest},
 		{"/v2/models/m", "", `"shape":[-1,1,1,2,2]`, http.StatusOK},
 	} {
 		if w := send(s, c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
@@ -75,7 +75,7 @@ func TestUndefinedClassIsAnErrorOfItsRecord(t *testing.T) {
 	for target, layers := range map[string]string{"y": "dense: 5", "x": "dense: 20, reshape: [1, 1, 2, 2, 5]"} {
 		s := start(t, arraysModel(t, "data.target="+target, "data.classes=5", "loss=cross_entropy", "model=[flatten, sqrt, "+layers+"]"))
 		body := send(s, "/predict", `[[1, 2, 3, 4], [1, -1, 3, 4]]`).Body.String()
-		if !strings.Contains(body, "record 1: the probabilities of its classes are NaN") || strings.Contains(body, "record 0:") {
+		if !strings.Contains(body, "record 1: the predicted class probabilities for this record are NaN") || strings.Contains(body, "record 0:") {
 			t.Errorf("%s: %s", target, body)
 		}
 	}

@@ -97,7 +97,7 @@ func (n *network) takeMatrices(tensors []nn.Tensor) (others []nn.Tensor) {
 // stored in n.err.
 func (n *network) read(m *nn.Tensor, each func(piece []float32, first, rows int)) {
 	if m.Stream == nil {
-		n.err = fmt.Errorf("the file of %s has no random access; copy the model to a folder", m.Name)
+		n.err = fmt.Errorf("the weights file of %s does not support random access; copy the model to a local folder", m.Name)
 	}
 	if n.err != nil {
 		return

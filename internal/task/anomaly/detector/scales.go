@@ -34,10 +34,10 @@ func (s *Scales) unseen() float64 { return 0.5 / float64(max(s.Rows, 100)+1) }
 // defaults.
 func (d *Detector) SetScales(s Scales) error {
 	if len(s.Features) != d.width || !(s.Error > 0 && slices.Min(s.Features) > 0) {
-		return errors.New("the scales of its anomaly scores do not fit its columns")
+		return errors.New("the stored scales for anomaly scores do not match the model's columns")
 	}
 	if s.Sample != nil && !s.Sample.fits(d.width) {
-		return errors.New("the sample of its anomaly scores does not fit its columns")
+		return errors.New("the stored sample for anomaly scores does not match the model's columns")
 	}
 	d.scales = s
 	return nil
