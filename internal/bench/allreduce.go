@@ -50,19 +50,19 @@ func AllReduceSizes() []int64 {
 func (o AllReduceOptions) Validate() error {
 	var errs []error
 	if o.World < 2 || o.World > 64 {
-		errs = append(errs, fmt.Errorf("world %d: must be 2 to 64", o.World))
+		errs = append(errs, fmt.Errorf("the number of ranks must be 2 to 64, but it is %d", o.World))
 	}
 	if o.Bytes < 0 || o.Bytes%4 != 0 || o.Bytes > 4<<30 {
-		errs = append(errs, fmt.Errorf("bytes %d: must be a multiple of 4, at most 4 GiB", o.Bytes))
+		errs = append(errs, fmt.Errorf("the message size must be a multiple of 4 bytes and at most 4 GiB, but it is %d bytes", o.Bytes))
 	}
 	if o.Runs < 0 || o.Runs > 10_000 {
-		errs = append(errs, fmt.Errorf("runs %d: must be 1 to 10000", o.Runs))
+		errs = append(errs, fmt.Errorf("the number of runs must be 1 to 10000, but it is %d", o.Runs))
 	}
 	if len(o.Hosts) > 0 && len(o.Hosts) < o.World {
-		errs = append(errs, fmt.Errorf("%d hosts for %d ranks: each needs its own", len(o.Hosts), o.World))
+		errs = append(errs, fmt.Errorf("there are only %d hosts for %d ranks, but each rank needs its own host", len(o.Hosts), o.World))
 	}
 	if o.Link != (netem.Link{}) && o.Peer != nil {
-		errs = append(errs, errors.New("the links of another library cannot be slowed"))
+		errs = append(errs, errors.New("a slow network cannot be simulated when comparing with another library"))
 	}
 	return errors.Join(append(errs, o.Link.Validate())...)
 }

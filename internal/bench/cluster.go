@@ -69,13 +69,13 @@ type ClusterResult struct {
 func (o ClusterOptions) Validate() error {
 	errs := []error{o.Cluster.Validate()}
 	if o.Jobs < 1 || o.Workers < o.Jobs {
-		errs = append(errs, fmt.Errorf("workers %d, jobs %d: expected at least one job, and a worker for each", o.Workers, o.Jobs))
+		errs = append(errs, fmt.Errorf("cannot measure %d workers with %d jobs: the benchmark needs at least one job, and a worker for each job", o.Workers, o.Jobs))
 	}
 	if o.Kills < 0 || o.Kills > 0 && o.Cluster.Coordinators < 3 {
-		errs = append(errs, fmt.Errorf("kills %d with %d coordinators: at least 3 are needed, so that others can lead", o.Kills, o.Cluster.Coordinators))
+		errs = append(errs, fmt.Errorf("cannot kill the leader %d times with %d coordinators: the number of kills must not be negative, and electing a new leader needs at least 3 coordinators", o.Kills, o.Cluster.Coordinators))
 	}
 	if o.Measure < time.Second {
-		errs = append(errs, fmt.Errorf("measure %s: expected at least 1s", o.Measure))
+		errs = append(errs, fmt.Errorf("the measuring time must be at least 1s, but it is %s", o.Measure))
 	}
 	return errors.Join(errs...)
 }
@@ -192,7 +192,7 @@ func until(ctx context.Context, ready func() error) error {
 func (t *clusterBench) sessions(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.absent(); n > 0 {
-			return fmt.Errorf("%d of %d workers have no session", n, t.options.Workers)
+			return fmt.Errorf("%d of %d workers are not connected to the leader", n, t.options.Workers)
 		}
 		return nil
 	})

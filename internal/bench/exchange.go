@@ -15,10 +15,10 @@ var gradientBits = map[string]int{"int32": 0, "int16": 16, "int8": 8, "int4": 4}
 func checkExchange(gradients string, localSteps int) error {
 	var errs []error
 	if _, ok := gradientBits[gradients]; !ok && gradients != "" {
-		errs = append(errs, fmt.Errorf("gradients %q: must be int32, int16, int8 or int4", gradients))
+		errs = append(errs, fmt.Errorf("the gradient type must be int32, int16, int8 or int4, but it is %q", gradients))
 	}
 	if localSteps < 0 {
-		errs = append(errs, fmt.Errorf("local steps %d: must not be negative", localSteps))
+		errs = append(errs, fmt.Errorf("the number of local steps must not be negative, but it is %d", localSteps))
 	}
 	return errors.Join(errs...)
 }

@@ -13,7 +13,7 @@ import (
 
 func TestClusterRefuses(t *testing.T) {
 	err := ClusterOptions{Workers: 2, Jobs: 3, Kills: 1, Cluster: localcluster.Config{Coordinators: 1}}.Validate()
-	for _, want := range []string{"workers 2, jobs 3", "kills 1 with 1 coordinators", "measure 0s"} {
+	for _, want := range []string{"2 workers with 3 jobs", "at least 3 coordinators", "at least 1s"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not mention %q", err, want)
 		}

@@ -49,11 +49,11 @@ func (o GemmOptions) Validate() error {
 	var errs []error
 	for _, t := range o.Threads {
 		if t < 1 || t > 1024 {
-			errs = append(errs, fmt.Errorf("threads %d: must be 1 to 1024", t))
+			errs = append(errs, fmt.Errorf("the number of threads must be 1 to 1024, but it is %d", t))
 		}
 	}
 	if o.Runs < 0 || o.Runs > 10_000 {
-		errs = append(errs, fmt.Errorf("runs %d: must be 1 to 10000", o.Runs))
+		errs = append(errs, fmt.Errorf("the number of runs must be 1 to 10000, but it is %d", o.Runs))
 	}
 	return errors.Join(errs...)
 }

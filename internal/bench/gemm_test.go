@@ -26,7 +26,7 @@ func TestGemm(t *testing.T) {
 
 func TestGemmRefuses(t *testing.T) {
 	err := Gemm(context.Background(), GemmOptions{Threads: []int{0}, Runs: -1}, nil)
-	for _, want := range []string{"threads 0", "runs -1"} {
+	for _, want := range []string{"number of threads", "number of runs"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %s", err, want)
 		}

@@ -75,13 +75,13 @@ func (o PredictOptions) Validate() error {
 	errs := []error{TrainOptions{Models: o.Models, Arithmetic: o.Arithmetic, Runs: o.Runs}.Validate(), o.Link.Validate(), checkExchange(o.Gradients, o.LocalSteps)}
 	for _, n := range o.Workers {
 		if n < 1 || n > 4096 {
-			errs = append(errs, fmt.Errorf("workers %d: must be 1 to 4096", n))
+			errs = append(errs, fmt.Errorf("the number of workers must be 1 to 4096, but it is %d", n))
 		}
 		if o.Lanes > 0 && n > o.Lanes {
-			errs = append(errs, fmt.Errorf("workers %d: must be at most the number of lanes, %d", n, o.Lanes))
+			errs = append(errs, fmt.Errorf("%d workers are too many: each worker needs a lane, and there are only %d lanes", n, o.Lanes))
 		}
 		if o.GlobalBatch > 0 && max(n, o.Lanes) > o.GlobalBatch {
-			errs = append(errs, fmt.Errorf("global batch %d: must have a record for each of %d lanes", o.GlobalBatch, max(n, o.Lanes)))
+			errs = append(errs, fmt.Errorf("a global batch of %d is too small: it needs at least one record for each of the %d lanes", o.GlobalBatch, max(n, o.Lanes)))
 		}
 	}
 	if o.Computing < 0 || o.Threads < 0 || o.GlobalBatch < 0 || o.Lanes < 0 {

@@ -108,7 +108,7 @@ type simulatedRank struct {
 
 func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
 	if r.Job.Plan.LocalSteps() > 0 || r.Job.FeatureCache() > 0 || r.Workers > r.Job.Spec.Lanes {
-		return errors.New("a simulated job needs a lane for each worker, and can have neither local steps nor cached features")
+		return errors.New("this job cannot be simulated: it must have at least as many lanes as workers, and must not use local steps or cached features")
 	}
 	j, err := r.Job.WithWeights()
 	if err != nil {

@@ -151,7 +151,7 @@ func checkPatternSum[T int32 | float32](v []T, world int) error {
 	}
 	for i, x := range v {
 		if x != want[i%period] {
-			return fmt.Errorf("wrong sum: element %d is %v, want %v", i, x, want[i%period])
+			return fmt.Errorf("the all-reduce gave a wrong sum: element %d is %v instead of %v", i, x, want[i%period])
 		}
 	}
 	return nil

@@ -63,18 +63,18 @@ func summary(seconds []float64) Times {
 func (o RecoveryOptions) Validate() error {
 	errs := []error{o.Cluster.Validate()}
 	if o.Kills < 0 {
-		errs = append(errs, fmt.Errorf("kills %d: must not be negative", o.Kills))
+		errs = append(errs, fmt.Errorf("the number of kills must not be negative, but it is %d", o.Kills))
 	}
 	for _, k := range o.Killed {
 		if k != "worker" && k != "leader" {
-			errs = append(errs, fmt.Errorf("killed %q: must be worker or leader", k))
+			errs = append(errs, fmt.Errorf("the process to kill must be worker or leader, but it is %q", k))
 		}
 	}
 	if o.Cluster.Workers < 2 {
-		errs = append(errs, fmt.Errorf("workers %d: at least 2 are needed, so that one remains", o.Cluster.Workers))
+		errs = append(errs, fmt.Errorf("the benchmark needs at least 2 workers, so that one survives a kill, but it has %d", o.Cluster.Workers))
 	}
 	if o.kills("leader") && o.Cluster.Coordinators < 3 {
-		errs = append(errs, fmt.Errorf("coordinators %d: at least 3 are needed, so that others can lead", o.Cluster.Coordinators))
+		errs = append(errs, fmt.Errorf("killing the leader needs at least 3 coordinators, so that the others can elect a new one, but the benchmark has %d", o.Cluster.Coordinators))
 	}
 	return errors.Join(errs...)
 }

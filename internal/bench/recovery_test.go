@@ -24,7 +24,7 @@ func TestSummary(t *testing.T) {
 
 func TestRecoveryRefuses(t *testing.T) {
 	err := RecoveryOptions{Kills: -1, Killed: []string{"cat", "leader"}, Cluster: localcluster.Config{Coordinators: 1, Workers: 1}}.Validate()
-	for _, want := range []string{"kills -1", `killed "cat"`, "workers 1: at least 2", "coordinators 1: at least 3"} {
+	for _, want := range []string{"number of kills", `"cat"`, "at least 2 workers", "at least 3 coordinators"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not mention %q", err, want)
 		}

@@ -84,11 +84,11 @@ func (o ScaleOptions) Validate() error {
 	errs := []error{TrainOptions{Models: o.Models, Arithmetic: o.Arithmetic, Runs: o.Runs}.Validate(), checkExchange(o.Gradients, o.LocalSteps)}
 	for _, n := range o.Workers {
 		if n < 1 || n > 64 {
-			errs = append(errs, fmt.Errorf("workers %d: must be 1 to 64", n))
+			errs = append(errs, fmt.Errorf("the number of workers must be 1 to 64, but it is %d", n))
 		}
 	}
 	if o.Threads < 0 {
-		errs = append(errs, fmt.Errorf("threads %d: must not be negative", o.Threads))
+		errs = append(errs, fmt.Errorf("the number of threads must not be negative, but it is %d", o.Threads))
 	}
 	return errors.Join(append(errs, o.Link.Validate())...)
 }

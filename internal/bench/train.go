@@ -87,17 +87,17 @@ func (o TrainOptions) Validate() error {
 	var errs []error
 	for _, m := range o.Models {
 		if !slices.Contains(TrainModels(), m) {
-			errs = append(errs, fmt.Errorf("model %q: must be one of %v", m, TrainModels()))
+			errs = append(errs, fmt.Errorf("unknown model %q; expected one of %v", m, TrainModels()))
 		}
 	}
 	if o.Arithmetic != "" && o.Arithmetic != "exact" && o.Arithmetic != "fast" {
-		errs = append(errs, fmt.Errorf("arithmetic %q: must be exact or fast", o.Arithmetic))
+		errs = append(errs, fmt.Errorf("the arithmetic must be exact or fast, but it is %q", o.Arithmetic))
 	}
 	if o.Lanes < 0 || o.Lanes > 1024 {
-		errs = append(errs, fmt.Errorf("lanes %d: must be 1 to 1024", o.Lanes))
+		errs = append(errs, fmt.Errorf("the number of lanes must be 1 to 1024, but it is %d", o.Lanes))
 	}
 	if o.Runs < 0 || o.Runs > 10_000 {
-		errs = append(errs, fmt.Errorf("runs %d: must be 1 to 10000", o.Runs))
+		errs = append(errs, fmt.Errorf("the number of runs must be 1 to 10000, but it is %d", o.Runs))
 	}
 	return errors.Join(errs...)
 }

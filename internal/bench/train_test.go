@@ -92,7 +92,7 @@ func TestRoundAllocatesNothing(t *testing.T) {
 
 func TestTrainRefuses(t *testing.T) {
 	err := Train(context.Background(), TrainOptions{Models: []string{"vgg"}, Arithmetic: "slow", Lanes: -1}, nil)
-	for _, want := range []string{`model "vgg"`, `arithmetic "slow"`, "lanes -1"} {
+	for _, want := range []string{`model "vgg"`, `"slow"`, "number of lanes"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %s", err, want)
 		}

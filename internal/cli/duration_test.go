@@ -58,7 +58,7 @@ func TestValidatePredictsThePlannedCluster(t *testing.T) {
 			t.Errorf("want %d rows with %s: %v\n%s", rows, latency, err, out)
 		}
 	}
-	if _, err := typed(t, "validate", file, "--machines", "4", "--network", "100"); err == nil || !strings.Contains(err.Error(), "add a unit") {
+	if _, err := typed(t, "validate", file, "--machines", "4", "--network", "100"); err == nil || !strings.Contains(err.Error(), "needs a unit") {
 		t.Errorf("a rate without a unit: %v", err)
 	}
 }

@@ -78,7 +78,7 @@ func TestVariablesForOthersAreIgnored(t *testing.T) {
 		}
 	}
 	t.Setenv("LOCKSTEP_COORDINATORS", "2") // as in the first version
-	if _, err := typed(t, "up"); err == nil || !strings.Contains(err.Error(), "expected an odd number") {
+	if _, err := typed(t, "up"); err == nil || !strings.Contains(err.Error(), "must be odd") {
 		t.Errorf("two coordinators: %v", err)
 	}
 }

@@ -59,7 +59,7 @@ func TestExampleKeepsChanges(t *testing.T) {
 	if err := os.WriteFile(file, []byte("name: mine\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := typed(t, "example", "digits", "mine"); err == nil || !strings.Contains(err.Error(), file+" exists and differs") {
+	if _, err := typed(t, "example", "digits", "mine"); err == nil || !strings.Contains(err.Error(), file+" already exists") {
 		t.Errorf("error %v", err)
 	}
 	if text, _ := os.ReadFile(file); string(text) != "name: mine\n" {

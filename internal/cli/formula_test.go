@@ -14,7 +14,7 @@ func TestPredictEscapesFormulas(t *testing.T) {
 	write(t, table, "x,=c,side\n"+strings.Repeat("-1,@a,=l\n-2.5,@b,=r\n", 2))
 	args := []string{"predict", begin(t, job), "--job", job, "--records", table, "--keep", "x,=c", "--format", "csv"}
 	out, err := typed(t, args...)
-	escaped, _, warned := strings.Cut(out, "lockstep: warning: put ' before 9 cells")
+	escaped, _, warned := strings.Cut(out, "lockstep: warning: added a leading ' to 9 cells")
 	if err != nil || !warned || !strings.HasPrefix(escaped, "line,x,'=c,class,probability,error\n2,-1,'@a,'=") {
 		t.Errorf("got %q, %v", escaped, err)
 	}

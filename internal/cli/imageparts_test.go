@@ -56,7 +56,7 @@ func TestImagePartsAreNotMisreadSilently(t *testing.T) {
 		{"data hub", "their own splits: cropped, full", true},
 		{"data inner --target id", "leave out the target", true},
 		{"data inner/*.tar --target id", "leave out the target", true},
-		{"train inner/0.tar inner/1.tar", "pattern in quotes", true},
+		{"train inner/0.tar inner/1.tar", "quoted pattern", true},
 		{"data job.yaml --set data.train=[a,b]", "name their folder", true},
 		{"data job.yaml --set data.train=bright.tar --json", `"data.train"`, false},
 		{"eval m.safetensors --records hub/cropped", "read as one split", false},

@@ -59,7 +59,7 @@ func TestUsageErrors(t *testing.T) {
 		{"train absent.yaml", "absent.yaml"},
 		{"train " + bad, `did you mean "name"?`},
 		{"validate " + bad, ":1:1"},
-		{"up --coordinators 2", "expected an odd number"},
+		{"up --coordinators 2", "must be odd"},
 		{"join h:1 lks_user_abc", "lockstep join HOST:PORT --token TOKEN"},
 		{"join h:1 token.txt", "lockstep join HOST:PORT --token TOKEN"},
 		{"join lks_worker_abc", "lockstep join HOST:PORT --token TOKEN"},
@@ -81,7 +81,7 @@ func TestUsageErrors(t *testing.T) {
 func TestFlagThatReplacesAnOverrideWarns(t *testing.T) {
 	for set, warns := range map[string]bool{"lr=0.2": true, "optimizer.sgd.lr=0.2": true, "epochs=2": false} {
 		out, _ := typed(t, "validate", "absent.yaml", "--lr", "0.1", "--set", set)
-		if strings.Contains(out, "--lr 0.1 replaces the setting "+set) != warns {
+		if strings.Contains(out, "--lr 0.1 overrides the setting "+set) != warns {
 			t.Errorf("--set %s: %q", set, out)
 		}
 	}
@@ -248,7 +248,7 @@ func TestCertsMakesFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	for _, first := range []bool{true, false} { // the second time keeps the authority
 		out, err := typed(t, "certs", "--dir", dir, "c1=10.0.0.1,c1.lan", "me")
-		if err != nil || strings.Contains(out, "new authority") != first {
+		if err != nil || strings.Contains(out, "new certificate authority") != first {
 			t.Fatalf("first time %t: %v, %s", first, err, out)
 		}
 	}
@@ -281,7 +281,7 @@ func TestCertsKeepRoles(t *testing.T) {
 	if role, err := secure.RoleIn(filepath.Join(dir, "c1.pem")); err != nil || role != secure.Machine {
 		t.Errorf("c1 has the role %s, %v", role, err)
 	}
-	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "users have no hosts") {
+	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "cannot list hosts") {
 		t.Errorf("a user with hosts: %v", err)
 	}
 	if err := os.WriteFile(vera, nil, 0o600); err != nil {

@@ -167,7 +167,7 @@ func TestBadModels(t *testing.T) {
 		{"longer", bad("longer", string(whole)+"x"), job, "bytes follow the last tensor"},
 		{"missing", filepath.Join(dir, "none"), job, oserr.NotExist()},
 		{"directory", dir, job, oserr.ReadDirectory(t)},
-		{"of another job", path, other, "is it the model of another job file?"},
+		{"of another job", path, other, "trained with this job file"},
 	}
 	for n := 0; n < len(whole); n += 7 {
 		cases = append(cases, struct{ name, model, job, want string }{
@@ -188,7 +188,7 @@ func TestModelOfOtherData(t *testing.T) {
 	dir, job, path := untrained(t)
 	write(t, filepath.Join(dir, "prices.csv"), pricesCSV(2))
 	_, err := typed(t, "predict", path, "--job", job, "--data", "train")
-	if err == nil || !strings.Contains(err.Error(), "was trained on other data") {
+	if err == nil || !strings.Contains(err.Error(), "was not trained on the data") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -60,7 +60,7 @@ func TestImportToAFolder(t *testing.T) {
 	if _, err := typed(t, "export", model, "--job", job, "--onnx", file); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := typed(t, "import", file, "--out", t.TempDir()+"/"); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "name the files in it") {
+	if _, err := typed(t, "import", file, "--out", t.TempDir()+"/"); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "is a folder") {
 		t.Errorf("error %v", err)
 	}
 }

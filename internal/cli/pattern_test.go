@@ -12,7 +12,7 @@ func TestPatternWithoutATarget(t *testing.T) {
 
 	for _, pattern := range []string{"pets/*/train", "*.csv"} {
 		out, err := typed(t, "validate", pattern, "--test", "pets/*/test")
-		if said := fmt.Sprint(out, err); !strings.Contains(said, pattern+" is a pattern") || strings.Contains(said, "ignored") {
+		if said := fmt.Sprint(out, err); !strings.Contains(said, pattern+" is a wildcard pattern") || strings.Contains(said, "ignored") {
 			t.Errorf("%s: %s", pattern, said)
 		}
 	}

@@ -128,7 +128,7 @@ func TestPredictNewRecords(t *testing.T) {
 	}
 	write(t, "bad.csv", "area\nbig\n")
 	for args, want := range map[string]string{
-		"--records new.csv --data train": "both name records",
+		"--records new.csv --data train": "both select the input records",
 		"--records=":                     "--records is empty",
 		"--records none.csv":             "none.csv: " + oserr.MissingData,
 		"--records bad.csv":              `no record could be predicted; the first error: bad.csv: line 2: column "area": "big" is not a number`,
@@ -144,7 +144,7 @@ func TestPredictNewRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged := filepath.Join(dir, "damaged.safetensors")
-	for input, want := range map[string]string{"{": "is damaged", `{"shape":[2],"target":{"kind":"value"}}`: "is it the model of another job file?"} {
+	for input, want := range map[string]string{"{": "is damaged", `{"shape":[2],"target":{"kind":"value"}}`: "trained with this job file"} {
 		if _, err := checkpoint.SaveModel(damaged, tensors, map[string]string{"lockstep.input": input, "lockstep.fit": "{}"}); err != nil {
 			t.Fatal(err)
 		}
@@ -217,8 +217,8 @@ func TestPredictFormats(t *testing.T) {
 		"--keep name":         `new.csv: has no column "name" to keep; its columns are weight, id`,
 		"--top 0":             "--top 0: expected a number of classes",
 		"--format xml":        "--format xml: expected one of text, csv, json, jsonl",
-		"--format csv --json": "--json prints the format jsonl",
-		"--tally --out x.csv": "--tally prints text",
+		"--format csv --json": "--json implies --format jsonl",
+		"--tally --out x.csv": "--tally can only print text",
 	} {
 		_, err := typed(t, append([]string{"predict", path, "--records", filepath.Join(dir, "new.csv")}, strings.Fields(args)...)...)
 		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {

@@ -191,8 +191,8 @@ func TestServeRefusesFlags(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--listen :0":                "needs a token or TLS",
 		"--listen 8080":              "host:port",
-		"--https-key key.pem":        "give both",
-		"--token-file serve_test.go": "one word",
+		"--https-key key.pem":        "must be given together",
+		"--token-file serve_test.go": "no spaces",
 		"--max-queue 0":              "at least 1",
 		"--name a/b":                 "--name",
 	} {

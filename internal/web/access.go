@@ -59,7 +59,7 @@ func ReadToken(path string) (string, error) {
 	}
 	token := strings.TrimSpace(string(text))
 	if len(token) < minToken || strings.ContainsAny(token, " \t\r\n") {
-		return "", fmt.Errorf("%s: expected a word of at least %d characters; delete the file to get a random one", path, minToken)
+		return "", fmt.Errorf("%s: the token must have at least %d characters and no spaces; delete the file to get a random token", path, minToken)
 	}
 	return token, nil
 }

@@ -101,7 +101,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(job.File) > maxJobFile {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("the job file is larger than %d MiB; if it is a table, choose it as data", maxJobFile>>20))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("the job file is larger than %d MiB; if it is a table, upload it as the data instead", maxJobFile>>20))
 		return
 	}
 

@@ -93,7 +93,7 @@ func (s *server) model(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case examination != nil || run.DataRoot == "":
 		case s.conf.Examine == nil:
-			found["problem"] = "that would take memory from the training; open this run with `lockstep ui`"
+			found["problem"] = "the model is not analyzed while training is running, because that would take memory from it; open this run with `lockstep ui`"
 		case !r.URL.Query().Has("examine"):
 			found["pending"] = true
 		default:
@@ -119,7 +119,7 @@ const maxCompared = 50
 func (s *server) compare(w http.ResponseWriter, r *http.Request) {
 	ids := r.URL.Query()["run"]
 	if len(ids) > maxCompared {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("%d runs: at most %d can be compared", len(ids), maxCompared))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("%d runs were selected, but at most %d can be compared", len(ids), maxCompared))
 		return
 	}
 	var files [][]byte
@@ -220,7 +220,7 @@ func (s *server) remove(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	found, err := s.conf.Runs.Open(id)
 	if err == nil && !found.Ended() {
-		err = fmt.Errorf("run %s goes on: stop its training first", id)
+		err = fmt.Errorf("run %s is still running: stop its training before you delete it", id)
 	}
 	if err == nil {
 		err = s.conf.Runs.Delete(id)

@@ -159,7 +159,7 @@ func (b *batch) nextField() (err error) {
 // brokenOff returns the error for an interrupted upload. It deliberately does not wrap the cause, which may be io.EOF
 // and would then look like the normal end.
 func brokenOff(cause error) error {
-	return errors.New("the upload broke off: " + cause.Error())
+	return errors.New("the upload was interrupted: " + cause.Error())
 }
 
 // bodyOf returns a reader for the body of a request. Reading fails after limit bytes, or if nothing arrives for

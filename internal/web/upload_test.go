@@ -102,7 +102,7 @@ func TestBatchRefusesMistakes(t *testing.T) {
 	for _, c := range [][3]string{
 		{":4:0:4", "", "does not name"}, {":4:0:4", "00:4:0:4", "does not name"}, {":0:4", ":-1:4", "does not name"},
 		{":0:4", ":3:2", "does not name"}, {":0:4", ":0:5", "does not name"}, {":0:4", ":0:4x", "does not name"},
-		{"text", "", "broke off"}, {"text", "te", "broke off"}, {formEnd, "", "broke off"},
+		{"text", "", "interrupted"}, {"text", "te", "interrupted"}, {formEnd, "", "interrupted"},
 	} {
 		store := &memoryFiles{content: map[string][]byte{}}
 		err := store.Send(t.Context(), batchOf(strings.Replace(good, c[0], c[1], 1)).next)

@@ -107,7 +107,7 @@ type Client struct {
 // that conf is invalid.
 func New(conf Config) (*Client, error) {
 	if len(conf.Coordinators) == 0 {
-		return nil, errors.New("no coordinators: give at least one address, host:port")
+		return nil, errors.New("no coordinators are configured: give at least one address, host:port")
 	}
 	options, err := secure.DialOptions(secure.ForTransfers(conf.Security))
 	if err != nil {
@@ -140,7 +140,7 @@ func New(conf Config) (*Client, error) {
 
 func dial(address string, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		return nil, fmt.Errorf("give host:port: %w", err)
+		return nil, fmt.Errorf("expected host:port: %w", err)
 	}
 	return grpc.NewClient(address, append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),

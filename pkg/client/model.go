@@ -97,7 +97,7 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 	})
 	if err == nil && hash == "" {
 		err = &Error{Code: codes.FailedPrecondition, Message: fmt.Sprintf(
-			"the cluster went back to before the end of %s, as in a restore: download its model once it has succeeded again", id)}
+			"the cluster's state was reset to a time before %s finished, for example by a restore: download the model once the job has succeeded again", id)}
 	}
 	return hash, err
 }
@@ -142,7 +142,7 @@ func (d *download) attempt(ctx context.Context, conn *grpc.ClientConn) (worked b
 		return worked, cmp.Or(context.Cause(ctx), err)
 	}
 	if got != total {
-		return true, callerError{fmt.Errorf("download ended after %d of %d bytes", got, total)}
+		return true, callerError{fmt.Errorf("the download ended after only %d of %d bytes", got, total)}
 	}
 	return worked, nil
 }

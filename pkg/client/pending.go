@@ -101,7 +101,7 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 	// If the cluster did not respond to the withdrawal, warn that a detached job may keep running. Other jobs need no
 	// warning, because the cluster drops them once their heartbeats stop.
 	if !answered && detaches && ctx.Err() != nil {
-		err = fmt.Errorf("%w; the job may go on, because %w", err, ErrUnreachable)
+		err = fmt.Errorf("%w; the job may still be running, because %w", err, ErrUnreachable)
 	}
 	return goesOn, cmp.Or(refusal, err)
 }

@@ -45,14 +45,14 @@ func TestBackupOfADamagedStore(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(j.dirs["c1"], "sent", "files", f.SHA256), make([]byte, f.Size), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			wantBackup(t, j.client, nightly, "still has the model", 1)
-			wantBackup(t, j.client, first, "only without its base", 1)
+			wantBackup(t, j.client, nightly, "the backup still has it", 1)
+			wantBackup(t, j.client, first, "without its frozen base weights", 1)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
 		j.group = newGroup(t, 1)
 		c := j.backupClient()
-		if err := backups.Restore(t.Context(), c, io.Discard, first); err == nil || !strings.Contains(err.Error(), "lacks its base") {
+		if err := backups.Restore(t.Context(), c, io.Discard, first); err == nil || !strings.Contains(err.Error(), "lacks the frozen base weights") {
 			t.Errorf("restoring without the base: %v", err)
 		}
 		j.downloads("the delta", j.delta, func(w io.Writer) error { return c.DownloadWithoutBase(t.Context(), j.id, w) })

@@ -28,13 +28,13 @@ func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.T
 		case j.Train == nil && j.Test == nil:
 			return do(j, on, observe)
 		case j.Train == nil || j.Text == "" && j.File == "":
-			return result, errors.New("matrices need Job.Train, and a job in Job.Text or Job.File")
+			return result, errors.New("training on matrices needs both Job.Train and a job in Job.Text or Job.File")
 		case j.DataRoot != "":
-			return result, errors.New("Job.Train replaces Job.DataRoot; remove that, and name other files by absolute paths")
+			return result, errors.New("Job.Train cannot be combined with Job.DataRoot; remove Job.DataRoot, and name other files by absolute paths")
 		}
 		j.DataRoot, err = os.MkdirTemp("", "lockstep-matrices-")
 		if err != nil {
-			return result, fmt.Errorf("directory for the matrices: %w", err)
+			return result, fmt.Errorf("cannot create a temporary directory for the matrices: %w", err)
 		}
 		defer os.RemoveAll(j.DataRoot)
 		set := []string{"data.format=arrays", "data.train=Job.Train"}

@@ -61,7 +61,7 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 		defer os.RemoveAll(cache)
 	}
 	if err != nil {
-		return result, fmt.Errorf("directory for prepared data: %w", err)
+		return result, fmt.Errorf("cannot set up the directory for prepared data: %w", err)
 	}
 	on.Reader = job.Reader{Kinds: o.Kinds, Decoding: dataset.Decoding{Cache: cache}}
 	result, err = do(on, newObserver(on.Reader, o.Progress))

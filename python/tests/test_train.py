@@ -261,7 +261,7 @@ def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch)
 def test_an_uploaded_series_gives_no_false_warning(plain_cluster: Cluster) -> None:
     sales = pd.DataFrame({"day": pd.date_range("2020-01-01", periods=200), "sales": [i % 7 + i / 9 for i in range(200)]})
     model = lockstep.train(sales, "sales", horizon=2, overrides={"epochs": 1}, cluster=plain_cluster.addresses["c1"])
-    assert "no errors by series" not in model.notes
+    assert "errors of each series" not in model.notes
 
 
 def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:

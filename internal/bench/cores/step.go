@@ -27,7 +27,7 @@ type Step struct {
 func Open(ctx context.Context, j *prepare.Job) (*Step, error) {
 	lanes := j.Spec.Lanes
 	if machine.ThreadTime() == 0 {
-		return nil, errors.New("timing the parts of a step needs the CPU time of a thread; run this on Linux or macOS")
+		return nil, errors.New("this benchmark needs per-thread CPU times, which this system does not report; run it on Linux or macOS")
 	}
 	if need, has := j.Memory(lanes), float64(machine.Memory()); has > 0 && need > has {
 		return nil, fmt.Errorf("a step needs about %.1f GB, but this machine has %.1f GB; lower global_batch with --set", need/1e9, has/1e9)

@@ -29,10 +29,10 @@ type Rate = bitrate.Rate
 func (l Link) Validate() error {
 	var errs []error
 	if l.Rate < 0 {
-		errs = append(errs, fmt.Errorf("rate %d: must not be negative", l.Rate))
+		errs = append(errs, fmt.Errorf("the link rate must not be negative, but it is %d", l.Rate))
 	}
 	if l.Latency < 0 || l.Latency > time.Minute {
-		errs = append(errs, fmt.Errorf("latency %s: must be 0 to 1m", l.Latency))
+		errs = append(errs, fmt.Errorf("the link latency must be 0 to 1 minute, but it is %s", l.Latency))
 	}
 	return errors.Join(errs...)
 }

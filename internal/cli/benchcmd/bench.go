@@ -143,7 +143,7 @@ func binarySize(n int64) string {
 func benchProcess(name string) (func(ctx context.Context, _ int) *exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 	}
 	return func(ctx context.Context, _ int) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, program, "bench", name)

@@ -16,7 +16,7 @@ func newBenchCluster() *cobra.Command {
 	o := bench.ClusterOptions{}
 	cmd := benchCommand("cluster", "Measure coordinators with thousands of simulated workers", func(ctx context.Context, emit func(any)) (err error) {
 		if o.Cluster.Program, err = os.Executable(); err != nil {
-			return fmt.Errorf("find this program: %w", err)
+			return fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 		}
 		return bench.Cluster(ctx, o, emit)
 	})

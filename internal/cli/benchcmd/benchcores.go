@@ -77,7 +77,7 @@ func newBenchCores(r job.Reader) *cobra.Command {
 				return err
 			}
 			if r := results[0]; r.Cores == 1 && r.MeasuredSeconds > busyFactor*r.SimulatedSeconds {
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning: other programs slowed the steps down; repeat this on an idle machine")
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: other programs slowed down the measured steps; repeat the benchmark on an idle machine")
 			}
 			return printCores(cmd.OutOrStdout(), results, asJSON)
 		},

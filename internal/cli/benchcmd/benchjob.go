@@ -38,7 +38,7 @@ With --json, one object is printed: trials, hashes_agree, exact, busy.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if b.Steps < 2 || b.Steps > 1000 || b.Wait <= 0 {
-				return usererr.Usage(errors.New("--steps must be from 2 to 1000, and --wait above 0"))
+				return usererr.Usage(errors.New("--steps must be from 2 to 1000, and --wait must be greater than 0"))
 			}
 			file.Path, b.On.Log = args[0], cmd.ErrOrStderr()
 			report, err := b.Run(cmd.Context(), &file)

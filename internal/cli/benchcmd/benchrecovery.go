@@ -16,7 +16,7 @@ func newBenchRecovery() *cobra.Command {
 	o := bench.RecoveryOptions{}
 	cmd := benchCommand("recovery", "Kill workers and leading coordinators, and measure the recovery time", func(ctx context.Context, emit func(any)) (err error) {
 		if o.Cluster.Program, err = os.Executable(); err != nil {
-			return fmt.Errorf("find this program: %w", err)
+			return fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 		}
 		o.Cluster.Ready = runner.Ready
 		return bench.Recovery(ctx, o, emit)

@@ -67,7 +67,7 @@ func scale(flags *pflag.FlagSet) {
 	add := func(name, field, usage string) {
 		flags.Func(name, usage, func(value string) error {
 			if _, err := strconv.ParseFloat(value, 64); err == nil && field != "machines" {
-				return errors.New("add a unit, as in --network 100Mbit or --network-latency 50ms")
+				return errors.New("the number needs a unit, as in --network 100Mbit or --network-latency 50ms")
 			}
 			return set(field, value)
 		})
@@ -175,14 +175,14 @@ func Usage(cmd *cobra.Command, err error) error {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AutoJob(new(jobfile.File), oneLine)
 		if cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
-			return usererr.Usage(usererr.Hint(err, "tune needs a job file, which `lockstep init` writes from the data and flags of train"))
+			return usererr.Usage(usererr.Hint(err, "tune needs a job file; create one with `lockstep init`, which takes the same data and flags as train"))
 		}
 		if meant := cmd.Flags().Lookup(strings.ReplaceAll(shortname.Guess(name), "_", "-")); meant != nil && meant.Value.Type() != "bool" {
 			return usererr.Usage(usererr.Hint(err, "did you mean --"+meant.Name+"?"))
 		}
 		for _, field := range job.Schema() {
 			if field.Name == strings.ReplaceAll(name, "-", "_") {
-				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: %s", field.Name, remedy.Set(settable(field), remedy.Verbatim("VALUE")))))
+				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job, so set it with %s", field.Name, remedy.Set(settable(field), remedy.Verbatim("VALUE")))))
 			}
 		}
 	}
@@ -207,7 +207,7 @@ func settable(field nn.Field) string {
 func OneFile(cmd *cobra.Command, args []string) error {
 	err := cobra.ExactArgs(1)(cmd, args)
 	if len(args) > 1 {
-		return fmt.Errorf("%w; for data in several files, name their folder or a pattern in quotes, such as 'data/train-*'", err)
+		return fmt.Errorf("%w; if the data are in several files, give their folder or a quoted pattern, such as 'data/train-*'", err)
 	}
 	return err
 }

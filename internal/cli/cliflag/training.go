@@ -36,7 +36,7 @@ func Training(f *jobfile.File, cmd *cobra.Command) {
 			switch {
 			case config.OnCommandLine(flags, name):
 				if i := slices.IndexFunc(f.Overrides, func(other string) bool { return sameSetting(other, override) }); i >= 0 && config.OnCommandLine(flags, "set") {
-					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: --%s %s replaces the setting %s\n", name, flag.Value, f.Overrides[i])
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: --%s %s overrides the setting %s\n", name, flag.Value, f.Overrides[i])
 				}
 				f.Overrides = append(f.Overrides, override)
 			case flag.Changed:

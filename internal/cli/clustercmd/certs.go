@@ -49,14 +49,14 @@ until 'lockstep cluster revoke' revokes them.`,
 			now := time.Now()
 			switch err := secure.GenerateCA(dir, now); {
 			case err == nil:
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s has a new authority; machines of an existing cluster need certificates of theirs\n", dir)
+				fmt.Fprintf(cmd.ErrOrStderr(), "created a new certificate authority in %s; to add machines to an existing cluster, use that cluster's authority instead\n", dir)
 			case !errors.Is(err, fs.ErrExist):
 				return err
 			}
 			for _, arg := range args {
 				name, list, _ := strings.Cut(arg, "=")
 				if name == "ca" || strings.HasSuffix(name, "-key") {
-					return usererr.Usage(fmt.Errorf("the certificate of %q would replace the authority or a private key; choose a name other than ca that does not end in -key", name))
+					return usererr.Usage(fmt.Errorf("a certificate named %q would overwrite the certificate authority or a private key; choose a name that is not ca and does not end in -key", name))
 				}
 				var hosts []string
 				if list != "" {
@@ -107,7 +107,7 @@ func issue(dir, name string, hosts []string, role string, now time.Time) error {
 	}
 	may, err := secure.RoleNamed(role)
 	if err == nil && len(hosts) > 0 {
-		err = fmt.Errorf("%s: users have no hosts; for a machine, leave out --role and take a name that no user has", name)
+		err = fmt.Errorf("%s is a user, and a user's certificate cannot list hosts; for a machine's certificate, leave out --role and choose a name that no user has", name)
 	}
 	if err != nil {
 		return usererr.Usage(err)
@@ -126,7 +126,7 @@ func roleFor(dir, name, given string, info io.Writer) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("which role has %s? %w; give it with --role, or delete the file", name, err)
+		return "", fmt.Errorf("cannot read the role of %s from the existing certificate: %w; give the role with --role, or delete the file", name, err)
 	}
 	fmt.Fprintf(info, "%s keeps the role %s; --role changes it\n", name, role)
 	return role.String(), nil

@@ -79,7 +79,7 @@ func adminCommand(use, short, long string, args int, do func(ctx context.Context
 func addCoordinator(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 	id, address, ok := strings.Cut(args[0], "=")
 	if !ok {
-		return usererr.Usage(fmt.Errorf("%q: give the name and the address of the new coordinator, such as c4=10.0.0.4:7400", args[0]))
+		return usererr.Usage(fmt.Errorf("%q is not of the form NAME=HOST:PORT; give the name and the address of the new coordinator, such as c4=10.0.0.4:7400", args[0]))
 	}
 	if err := c.AddCoordinator(ctx, id, address); err != nil {
 		return err
@@ -96,7 +96,7 @@ func removeCoordinator(ctx context.Context, c *client.Client, out io.Writer, arg
 
 	advice := "; stop it if it runs"
 	if unaware {
-		advice = ", but has not learned that within 15 s; stop it now, because it still answers users and gets no revocations"
+		advice = ", but it has not noticed its removal within 15 s; stop it now, because it still answers users and no longer learns of revoked certificates"
 	}
 	_, err = fmt.Fprintf(out, "%s is no longer a coordinator of the cluster%s\n", args[0], advice)
 	return err

@@ -86,7 +86,7 @@ func reportDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, in
 			i := slices.Index(j.GetWarningWorkers(), w.GetId())
 			if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && i >= 0 && i < len(j.GetWarnings()) {
 				warning := j.GetWarnings()[i]
-				return fmt.Errorf("%s: %s\n%s gets no jobs, but switching it off would repeat steps of %[1]s; remove the cause, and run this command again", j.GetId(), warning, w.GetId())
+				return fmt.Errorf("%s: %s\nworker %s gets no new jobs, but if you switch it off now, job %[1]s will have to repeat steps; fix the problem above, and run this command again", j.GetId(), warning, w.GetId())
 			}
 		}
 		fmt.Fprintf(info, "waiting: %s uploads a checkpoint\n", w.GetId())

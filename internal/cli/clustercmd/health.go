@@ -27,7 +27,7 @@ func NewHealth() *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 			defer cancel()
 			if err := secure.CheckHealth(ctx, args[0], service, s.Security); err != nil {
-				return fmt.Errorf("%s: %s", args[0], status.Convert(err).Message())
+				return fmt.Errorf("the health check of %s failed: %s", args[0], status.Convert(err).Message())
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "serving")
 			return err

@@ -55,7 +55,7 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 					return err
 				}
 				if keepsCallback(j) {
-					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %s still waits for its client; to finish it without its callback, cancel it and then resume it\n", j.GetId())
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: job %s is still waiting for the script that submitted it; to finish the job without the script's callback, cancel it and then resume it\n", j.GetId())
 				}
 				if startsOver(j) {
 					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %s has no checkpoint, so it starts again from the beginning\n", j.GetId())
@@ -145,7 +145,7 @@ begins with its last lines before the crash, and with its crash report.`,
 				return nil
 			}
 			if len(args) == 0 {
-				return errors.New("name a job, or a worker or coordinator with --node NAME")
+				return errors.New("specify whose log to print: name a job, or give --node NAME for a worker or coordinator")
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		},
@@ -214,7 +214,7 @@ enough free memory to train the job.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if unfinished && withoutBase {
-				return usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
+				return usererr.Usage(errors.New("--unfinished always writes a self-contained model, so leave out --without-base"))
 			}
 			typed := path != ""
 			if path == "" && unfinished {

@@ -37,7 +37,7 @@ func TestCoordinatorBehind(t *testing.T) {
 	if err := listNodes(&list, nodes); err != nil {
 		t.Fatal(err)
 	}
-	if got := list.String(); !strings.Contains(got, "behind") || !strings.Contains(got, "1.2") || !strings.Contains(got, "c2 takes no part in decisions: it has edition 1") {
+	if got := list.String(); !strings.Contains(got, "behind") || !strings.Contains(got, "1.2") || !strings.Contains(got, "c2 cannot take part in the quorum: it has edition 1") {
 		t.Errorf("lockstep nodes says:\n%s", got)
 	}
 	if got := notReadyReason(nodes, 0); got != "coordinator c2 takes no part: it has edition 1" {
@@ -57,7 +57,7 @@ func TestListLimits(t *testing.T) {
 			t.Errorf("%q: %v, got\n%swant\n%s", only, err, &out, want)
 		}
 	}
-	for name, want := range map[string]string{"anna": "", "": "", "ana": `did you mean "anna"`, "ben": "ben has no limits of their own"} {
+	for name, want := range map[string]string{"anna": "", "": "", "ana": `did you mean "anna"`, "ben": "ben has no individual limits"} {
 		if err := checkHasLimits(users, name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("remove the limits of %q: %v, want %q", name, err, want)
 		}

@@ -48,7 +48,7 @@ Above --max-workers jobs shrink, are suspended or wait. A job above --max-jobs o
 				l.change.User = args[0]
 			}
 			if l.change.Remove && l.sets() {
-				return usererr.Usage(errors.New("--remove forgets all limits: leave out --max-workers, --max-jobs and --max-priority"))
+				return usererr.Usage(errors.New("--remove deletes all limits, so leave out --max-workers, --max-jobs and --max-priority"))
 			}
 			return l.run(cmd)
 		},
@@ -85,7 +85,7 @@ func (l *limits) run(cmd *cobra.Command) error {
 		}
 		// Ignore the error, because Ask has already resolved the session successfully.
 		if own, _ := l.Resolve(); changes && !l.change.Remove && !own.Security.Enabled() {
-			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits do nothing here: this cluster has no certificates, so its jobs have no owners; `lockstep certs` creates some")
+			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits have no effect, because this cluster does not use certificates and so cannot tell users apart; `lockstep certs` creates certificates")
 		}
 		if changes && !l.change.Remove && l.change.User != "" {
 			warnUnknown(ctx, c, l.change.User, cmd.ErrOrStderr())
@@ -127,9 +127,9 @@ func checkHasLimits(users []*pb.UserLimit, name string) error {
 		names = append(names, u.GetUser())
 	}
 	if name == "" {
-		return errors.New("there are no limits for all users: name the user whose limits to remove")
+		return errors.New("no default limits are set, so there are none to remove; to remove one user's limits, name that user")
 	}
-	return fmt.Errorf("%s has no limits of their own%s", name, suggest.DidYouMean(name, names))
+	return fmt.Errorf("user %s has no individual limits to remove%s", name, suggest.DidYouMean(name, names))
 }
 
 // limitFlag is a flag value for an optional limit. The limit stays nil unless the flag is given.
@@ -145,7 +145,7 @@ func (m limitFlag) Set(text string) error {
 	case text == "none":
 		n = cluster.Lifted
 	case err != nil || n < 0:
-		return errors.New("give a whole number from 0, or none to lift the limit")
+		return errors.New("expected a whole number of at least 0, or none to lift the limit")
 	}
 	*m.limit = new(int32(n))
 	return nil

@@ -81,7 +81,7 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 			}
 		}
 		if c.GetTrouble() != "" {
-			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
+			if _, err := fmt.Fprintf(out, "%s cannot take part in the quorum: %s\n", c.GetId(), c.GetTrouble()); err != nil {
 				return err
 			}
 		}
@@ -93,7 +93,7 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 			}
 		}
 		if w.GetAlive() && w.GetUnreachable() != "" {
-			if _, err := fmt.Fprintf(out, "%s is unreachable, and trains over outbound connections: %s\n", w.GetId(), w.GetUnreachable()); err != nil {
+			if _, err := fmt.Fprintf(out, "%s cannot be reached by other machines, so it trains over connections that it opens itself: %s\n", w.GetId(), w.GetUnreachable()); err != nil {
 				return err
 			}
 		}
@@ -118,7 +118,7 @@ func lostModels(nodes *pb.NodesResponse) string {
 		return ""
 	}
 	return "no coordinator has an intact copy of the model of " + suggest.Shortened(nodes.JobsWithoutModel) +
-		": start the workers that had it, bring it back with `lockstep cluster restore`, or give it up with `lockstep delete`"
+		": start the workers that had the model, restore it with `lockstep cluster restore`, or delete the job with `lockstep delete`"
 }
 
 // warnOfExpiry prints a reminder for each node whose certificate expires soon.

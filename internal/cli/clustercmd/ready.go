@@ -103,7 +103,7 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 	if !errors.Is(context.Cause(ctx), progress.ErrStalled) {
 		return ctx.Err()
 	}
-	return fmt.Errorf("not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
+	return fmt.Errorf("the cluster is not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
 }
 
 // printReadyNotes prints the problems that waiting would not solve, and the state of an upgrade in progress.
@@ -117,7 +117,7 @@ func printReadyNotes(info io.Writer, nodes *pb.NodesResponse) {
 		}
 	}
 	if refused := refusedWorkers(nodes); refused != "" {
-		fmt.Fprintln(info, "lockstep: warning: workers are refused for their version:", refused)
+		fmt.Fprintln(info, "lockstep: warning: the cluster refuses these workers because of their lockstep version:", refused)
 	}
 	if upgrade := jobjson.UpgradeOf(nodes); upgrade != nil {
 		fmt.Fprintln(info, upgrade.Summary)
@@ -174,7 +174,7 @@ func notReadyReason(nodes *pb.NodesResponse, workers int) string {
 		case !n.GetAlive():
 			lost = append(lost, "coordinator "+n.GetId()+" is not alive")
 		case n.GetTrouble() != "":
-			lost = append(lost, "coordinator "+n.GetId()+" takes no part: "+n.GetTrouble())
+			lost = append(lost, "coordinator "+n.GetId()+" cannot take part in the quorum: "+n.GetTrouble())
 		}
 	}
 	if full := blockingDisks(nodes.GetCoordinators()); len(full) > 0 {
@@ -190,10 +190,10 @@ func notReadyReason(nodes *pb.NodesResponse, workers int) string {
 		lost = append(lost, fmt.Sprintf("%d of %d workers are alive", alive, workers))
 	}
 	if refused := refusedWorkers(nodes); alive == 0 && refused != "" {
-		lost = append(lost, "every worker is refused for its version: "+refused)
+		lost = append(lost, "every worker is refused because of its lockstep version: "+refused)
 	}
 	if upgrade := jobjson.UpgradeOf(nodes); nodes.GetLogUpgradePending() && (upgrade == nil || !upgrade.Reversible) {
-		lost = append(lost, "the coordinators have yet to raise the log version")
+		lost = append(lost, "the coordinators have not yet upgraded the format of their replicated log")
 	}
 	return strings.Join(lost, ", ")
 }

@@ -58,7 +58,7 @@ func TestReadyAndNodesShowTheUpgrade(t *testing.T) {
 		line, failure string
 	}{
 		{second: c1, workers: []*pb.Worker{w1, {Id: "lost", Version: "0.9"}}},
-		{second: c1, pending: true, failure: "log version"},
+		{second: c1, pending: true, failure: "replicated log"},
 		{second: c1, workers: []*pb.Worker{refused}, line: "2 of 2 coordinators, 0 of 1 workers; left: w2\n", failure: "every worker is refused"},
 		{second: c1, workers: []*pb.Worker{w1, refused}, line: "2 of 2 coordinators, 1 of 2 workers; left: w2\n"},
 		{second: &pb.Coordinator{Id: "c2"}, failure: "c2 is not alive"},

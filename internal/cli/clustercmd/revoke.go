@@ -79,7 +79,7 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 	}
 	// The revocation itself has succeeded, so only warn.
 	if err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: the certificates of %s are revoked; check its tokens with `lockstep token list`: %v\n", done.name, err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: the certificates of %s are revoked, but its tokens may still be valid; check them with `lockstep token list`: %v\n", done.name, err)
 		return nil
 	}
 	out := cmd.OutOrStdout()
@@ -97,7 +97,7 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 // points to the caller's certificate.
 func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	if name == "" || strings.HasSuffix(name, ".pem") {
-		return nil, fmt.Errorf("NAME %q: give the name that the certificate was issued to, such as ben for ben.pem", name)
+		return nil, fmt.Errorf("%q is not a valid NAME; give the name that the certificate was issued to, such as ben for ben.pem", name)
 	}
 	r := &pb.RevokeRequest{Name: name}
 	if keep != "" {

@@ -55,7 +55,7 @@ func NewRun(r job.Reader) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if c.Program, err = os.Executable(); err != nil {
-				return fmt.Errorf("find this program: %w", err)
+				return fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 			}
 			if agent {
 				return launch.RunAgent(cmd.Context(), c.Program, cmd.ErrOrStderr())
@@ -91,7 +91,7 @@ func NewRun(r job.Reader) *cobra.Command {
 // and validates the result.
 func completeLaunch(c *launch.Config, ranks int) (err error) {
 	if outer, _ := launchenv.Inside(); outer != nil {
-		return errors.New("this command is already inside `lockstep run`: leave out the inner one")
+		return errors.New("`lockstep run` cannot be nested, and this command is already running inside one; remove the inner `lockstep run`")
 	}
 	for i, host := range c.Hosts {
 		c.Hosts[i] = strings.TrimSpace(host)
@@ -107,7 +107,7 @@ func completeLaunch(c *launch.Config, ranks int) (err error) {
 	if c.Task.Ranks == 0 {
 		c.Task.Ranks = ranks
 	} else if ranks != 0 && ranks != c.Task.Ranks {
-		return fmt.Errorf("--ranks %d does not start any tasks, and the number of tasks here is %d: start them with a launcher such as srun, or use --hosts", ranks, c.Task.Ranks)
+		return fmt.Errorf("--ranks is %d, but the number of running tasks is %d; --ranks does not start tasks, so start them with a launcher such as srun, or use --hosts", ranks, c.Task.Ranks)
 	}
 	if err := c.Validate(); err != nil {
 		return err

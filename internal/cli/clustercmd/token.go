@@ -120,7 +120,7 @@ valid for as long as the coordinators have it as their --token.`,
 			case offline:
 				return createAhead(cmd, authority, asJSON)
 			case !given("user") && given("role") && r.role != secure.Worker.String():
-				return usererr.Usage(fmt.Errorf("--role %s is for a user: name them with --user", r.role))
+				return usererr.Usage(fmt.Errorf("--role %s is a role for users, so also name the user with --user", r.role))
 			// Ignore a user name from the environment or a file. LOCKSTEP_USER must not turn a worker token into a user
 			// token.
 			case !given("user"):
@@ -149,7 +149,7 @@ valid for as long as the coordinators have it as their --token.`,
 // user passes it to the coordinators with --token.
 func createAhead(cmd *cobra.Command, dir string, asJSON bool) error {
 	if err := secure.GenerateCA(dir, time.Now()); err == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s has a new authority\n", dir)
+		fmt.Fprintf(cmd.ErrOrStderr(), "created a new certificate authority in %s\n", dir)
 	} else if !errors.Is(err, fs.ErrExist) {
 		return err
 	}

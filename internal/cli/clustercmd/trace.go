@@ -70,7 +70,7 @@ about the last thousand steps, also of a job that has ended, until they train an
 // be fetched.
 func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, warn io.Writer) error {
 	if len(j.GetMembers()) == 0 {
-		return fmt.Errorf("job %s has not trained yet", j.GetId())
+		return fmt.Errorf("job %s has not started training yet, so it has no trace", j.GetId())
 	}
 	var workers []workerTrace
 	var errs []error
@@ -86,7 +86,7 @@ func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, w
 		return errors.Join(errs...)
 	}
 	for _, err := range errs {
-		fmt.Fprintln(warn, "lockstep: warning: not in the trace:", err)
+		fmt.Fprintln(warn, "lockstep: warning: the trace is incomplete:", err)
 	}
 	return outfile.Replace(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(traceOf(workers)) })
 }

@@ -62,7 +62,7 @@ func adviseAfterCancel(cmd *cobra.Command, j *pb.Job) {
 		arguments += fmt.Sprintf(" --%s=%s", f.Name, remedy.ShellWord(value))
 	})
 	if len(j.GetCheckpoints()) == 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "it has no checkpoint so far; if its workers are still saving one, `lockstep download %s --unfinished` waits for it\n", arguments)
+		fmt.Fprintf(cmd.ErrOrStderr(), "the job has no checkpoint yet; if its workers are still saving one, `lockstep download %s --unfinished` waits for it\n", arguments)
 		return
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), `to continue it unchanged:

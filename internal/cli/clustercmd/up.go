@@ -121,7 +121,7 @@ func (u *upCommand) configure(listens bool) (err error) {
 	}
 	u.config.Settings, u.config.Ready = u.settings.args, runner.Ready
 	if u.config.Program, err = os.Executable(); err != nil {
-		return fmt.Errorf("find this program: %w", err)
+		return fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 	}
 	return u.config.Validate()
 }
@@ -144,7 +144,7 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	// The directory holds a cluster that was created with --listen and uses TLS. Refuse to start it without TLS, because
 	// every user of this machine would become its administrator.
 	if exists(u.config.Dir, memberFileName) {
-		return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", u.config.Dir))
+		return usererr.Usage(fmt.Errorf("the cluster in %s uses TLS: start it with --listen HOST:PORT, as before, or give another --dir", u.config.Dir))
 	}
 	if err := u.defaultToPrivate(); err != nil {
 		return err
@@ -170,7 +170,7 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 func (u *upCommand) defaultPlainDir() (string, error) {
 	h, err := home.Open()
 	if err != nil {
-		return "", fmt.Errorf("--dir is missing, and has no default: %w", err)
+		return "", fmt.Errorf("--dir is required, because its default cannot be determined: %w", err)
 	}
 
 	first := filepath.Join(h.Nodes(), fmt.Sprintf("up-%d-%d", u.config.Port, u.config.Coordinators))
@@ -200,10 +200,10 @@ func lockDir(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, "lock")
 	lock, err := filelock.TryLock(path)
 	if errors.Is(err, filelock.ErrLocked) {
-		return nil, usererr.Usage(fmt.Errorf("lockstep up already runs in %s (%s): stop it, or give another --dir", dir, filelock.Holder(path, "its machine is not known")))
+		return nil, usererr.Usage(fmt.Errorf("`lockstep up` is already running in %s (%s): stop it, or give another --dir", dir, filelock.Holder(path, "its machine is not known")))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w; --dir names another directory", dir, err)
+		return nil, fmt.Errorf("cannot lock %s: %w; choose another directory with --dir", dir, err)
 	}
 	filelock.SetHolder(path, "lockstep up")
 	return lock, nil

@@ -34,7 +34,7 @@ func (u *upCommand) findAddresses(ctx context.Context) error {
 	// Refuse a host name that resolves to a loopback address, because other machines could not connect to it. Debian's
 	// /etc/hosts maps the machine's own name that way.
 	if own := l.Addr().String(); secure.Loopback(own) && !secure.Loopback(u.listen) {
-		return fmt.Errorf("--listen %s: on this machine that is %s, which no other can reach; give --listen :%s --advertise %[1]s", u.listen, own, port)
+		return fmt.Errorf("--listen %s: this name resolves to the loopback address %s, which other machines cannot reach; use --listen :%s --advertise %[1]s", u.listen, own, port)
 	}
 	if join.Unspecified(host) {
 		if host, err = u.ownHost(ctx); err != nil {
@@ -55,7 +55,7 @@ func (u *upCommand) ownHost(ctx context.Context) (string, error) {
 		ip = join.OwnAddress(ctx, []string{u.join})
 	case warning == "" || !u.chosen:
 	case u.unattended: // During boot the network may not be up yet, so fail instead of guessing an address.
-		return "", errors.New("this machine has no default route: try again when its network is up, or give --advertise")
+		return "", errors.New("cannot determine this machine's address, because it has no default route: try again when its network is up, or give the address with --advertise")
 	default:
 		fmt.Fprintln(u.info, "lockstep: warning:", warning)
 	}

@@ -122,7 +122,7 @@ func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(c
 
 // complete checks the flags, and fills in their defaults.
 func (u *upCommand) complete(cmd *cobra.Command) error {
-	const single = "--listen runs one coordinator, on its own port; start others on their machines with --join"
+	const single = "--listen runs a single coordinator, on the port in that address; start further coordinators on their own machines with --join"
 	flags := cmd.Flags()
 	err := errors.Join(u.settings.check(true, u.info), config.Refuse(flags.Lookup("port"), single, u.info))
 	if u.config.Coordinators != 1 {
@@ -266,7 +266,7 @@ func (u *upCommand) saveAdminIn(h home.Home, m member, nodes *pb.NodesResponse) 
 		return err
 	}
 	if known != nil && (known.Record().TokenID != "" || h.ForeignUser() && !known.Security(secure.Config{}).Trusts(authority.Fingerprint())) {
-		return fmt.Errorf("you have joined %s as %s; `lockstep leave user` forgets that", known.Record().Coordinators[0], known.Record().Name)
+		return fmt.Errorf("you have already joined the cluster at %s as %s; run `lockstep leave user` to leave it", known.Record().Coordinators[0], known.Record().Name)
 	}
 	var all []string
 	for _, c := range nodes.Coordinators {

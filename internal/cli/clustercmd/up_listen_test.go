@@ -13,7 +13,7 @@ import (
 // A refusal leaves the directory fit for up without --listen.
 func TestListenRefusesOtherGroups(t *testing.T) {
 	dir := t.TempDir()
-	for _, c := range []struct{ coordinator, join, want string }{{"c1", "h:1", "a cluster of its own"}, {"c3", "", "several coordinators"}} {
+	for _, c := range []struct{ coordinator, join, want string }{{"c1", "h:1", "already holds a cluster"}, {"c3", "", "several coordinators"}} {
 		if err := os.Mkdir(filepath.Join(dir, c.coordinator), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestClusterNeedsItsOwnAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := u.member(t.Context())
-	if m, _ := readMember(u.config.Dir); err == nil || !strings.Contains(err.Error(), "needs its authority") || m.Authority != "right" {
+	if m, _ := readMember(u.config.Dir); err == nil || !strings.Contains(err.Error(), "needs its certificate authority") || m.Authority != "right" {
 		t.Errorf("%v, and it remembers %+v", err, m)
 	}
 }

@@ -110,8 +110,8 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 		return m, err
 	}
 	if _, err := secure.OpenAuthority(m.Authority); m.ID != "" && errors.Is(err, fs.ErrNotExist) {
-		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its authority, which is not in %s: name its place with --authority, "+
-			"or copy ca.pem and ca-key.pem there, from another coordinator or your own copy", u.config.Dir, m.Authority))
+		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its certificate authority, which is not in %s: give the authority's directory with --authority, "+
+			"or copy ca.pem and ca-key.pem there from another coordinator or from your backup", u.config.Dir, m.Authority))
 	}
 	// This coordinator once bootstrapped a cluster, but its data directory is gone. It will bootstrap again, so forget
 	// the old cluster's id and treat the cluster as new.
@@ -120,9 +120,9 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 	}
 	switch {
 	case m.ID == "" && u.join == "" && exists(u.config.Dir, "c3"):
-		err = usererr.Usage(fmt.Errorf("%s has several coordinators, and --listen runs one: leave out --listen, or give another --dir", u.config.Dir))
+		err = usererr.Usage(fmt.Errorf("the cluster in %s has several coordinators, but --listen runs only one: leave out --listen, or give another --dir", u.config.Dir))
 	case m.ID == "" && u.join != "" && exists(u.config.Dir, "c1"):
-		err = usererr.Usage(fmt.Errorf("%s has a cluster of its own: leave out --join, or give another --dir", u.config.Dir))
+		err = usererr.Usage(fmt.Errorf("%s already holds a cluster, which cannot join another one: leave out --join, or give another --dir", u.config.Dir))
 	// Bootstrap a new cluster. `lockstep up` without --listen also names its first coordinator c1, so the jobs of such
 	// an earlier cluster in this directory are preserved.
 	case m.ID == "" && u.join == "":
@@ -170,7 +170,7 @@ func (u *upCommand) joinAt() []string { return strings.Split(u.join, ",") }
 func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error {
 	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", at)
 	if errors.Is(err, fs.ErrNotExist) {
-		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of any coordinator "+
+		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's certificate authority: copy the authority directory from any coordinator "+
 			"(its --authority, by default ~/.lockstep/cluster/authority) to %s, or name the copy with --authority", m.Authority))
 	} else if err != nil {
 		return err
@@ -273,12 +273,12 @@ func (u *upCommand) enterGroup(ctx context.Context, m *member, admin connect.Ses
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
 		// The coordinator has received no state from the group yet. Remove the membership file, so that the next
 		// attempt starts from scratch.
-		return errors.Join(usererr.Hint(err, "correct that, and run this command again; the coordinators must reach "+u.advertise), os.Remove(u.memberFile()))
+		return errors.Join(usererr.Hint(err, "fix this problem and run the command again; the other coordinators must be able to reach "+u.advertise), os.Remove(u.memberFile()))
 	} else if err != nil {
 		return err
 	}
 	if len(m.Peers)%2 == 0 {
-		fmt.Fprintf(u.info, "lockstep: warning: %d coordinators survive no more failures than %d: add one more\n", len(m.Peers), len(m.Peers)-1)
+		fmt.Fprintf(u.info, "lockstep: warning: a cluster of %d coordinators tolerates no more failures than a cluster of %d; add one more coordinator\n", len(m.Peers), len(m.Peers)-1)
 	}
 	return u.save(*m)
 }

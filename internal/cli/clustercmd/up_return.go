@@ -58,9 +58,9 @@ func (u *upCommand) locateGroup(ctx context.Context, m *member) error {
 		case err == nil:
 			m.Peers = peers
 		case len(m.Peers) == 0:
-			return usererr.Usage(fmt.Errorf("%s has the first coordinator of a cluster: leave out --join, or give another --dir (%w)", u.config.Dir, err))
+			return usererr.Usage(fmt.Errorf("%s holds the first coordinator of a cluster, which cannot join another cluster: leave out --join, or give another --dir (%w)", u.config.Dir, err))
 		default:
-			fmt.Fprintf(u.info, "lockstep: warning: --join %v; calling the coordinators at their known addresses\n", err)
+			fmt.Fprintf(u.info, "lockstep: warning: --join %v; using the saved addresses of the coordinators instead\n", err)
 		}
 	}
 	if len(m.Peers) > 0 {
@@ -82,7 +82,7 @@ func (u *upCommand) askAddresses(ctx context.Context, m member) (map[string]stri
 		case failure != nil:
 			err = fmt.Errorf("%s does not answer: %s", at, status.Convert(failure).Message())
 		case state.Id == m.ID || state.Addresses[m.ID] == "" || state.ClusterId != m.Cluster && (m.Cluster != "" || len(m.Peers) == 0):
-			err = fmt.Errorf("%s is not in a group with %s", at, m.ID)
+			err = fmt.Errorf("%s is not another coordinator of the cluster that %s belongs to", at, m.ID)
 		default:
 			return state.Addresses, nil
 		}

@@ -31,7 +31,7 @@ func (u *upCommand) install(cmd *cobra.Command) error {
 		return err
 	}
 	if !u.listens() {
-		return usererr.Usage(errors.New("--service needs --listen: 0.0.0.0 for a cluster that others join, or 127.0.0.1 for this machine alone"))
+		return usererr.Usage(errors.New("--service needs --listen: use 0.0.0.0 for a cluster that other machines can join, or 127.0.0.1 for this machine alone"))
 	}
 	var m member
 	return s.Install(cmd.Context(), func() (err error) {

@@ -31,14 +31,14 @@ type upSettings struct {
 // depends on whether --listen is set.
 func inapplicable(listens bool) map[string]string {
 	const (
-		ownTLS    = "up issues its certificates itself; with --listen it takes an --authority"
-		forTrain  = "it is for lockstep train"
+		ownTLS    = "`lockstep up` issues its own certificates; to use an existing certificate authority, give --listen and --authority"
+		forTrain  = "it is only for `lockstep train`"
 		needsOpen = "it needs --listen"
 	)
 	why := map[string]string{
-		"data-dir": "the data directories are below --dir", "peers": "further coordinators run up with --listen and --join",
+		"data-dir": "`lockstep up` keeps all data in --dir", "peers": "to add a coordinator, run `lockstep up` with --listen and --join on its machine",
 		"forget-others": "run `lockstep coordinator --forget-others` with the coordinator's directory as --data-dir",
-		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "save-last": forTrain, "continue-from": forTrain, "continue-job": forTrain, "base-in-place": forTrain,
+		"until-eof":     "`lockstep up` stops on Ctrl-C or SIGTERM", "save-to": forTrain, "save-last": forTrain, "continue-from": forTrain, "continue-job": forTrain, "base-in-place": forTrain,
 		"tls-ca": ownTLS, "tls-cert": ownTLS, "tls-key": ownTLS,
 	}
 	if listens {
@@ -82,7 +82,7 @@ func (s upSettings) check(listens bool, warn io.Writer) error {
 	var errs []error
 	for _, name := range []string{"listen", "advertise", "join"} {
 		if f := s.flags.Lookup(name); config.OriginOf(f).Borrowed {
-			errs = append(errs, config.Refuse(f, "it is for the daemons; up reads "+config.Setting(f)+" or "+config.Env(config.Setting(f)), warn))
+			errs = append(errs, config.Refuse(f, "it is for `lockstep coordinator` and `lockstep worker`; `lockstep up` reads "+config.Setting(f)+" or "+config.Env(config.Setting(f)), warn))
 		}
 	}
 	why := inapplicable(listens)

@@ -82,12 +82,12 @@ func TestSettingsThatCannotApplyAreNamed(t *testing.T) {
 		args, file, variable string
 		refused, warned      string
 	}{
-		{args: "--listen :1 --data-dir d", refused: "--data-dir does not apply: the data directories are below --dir"},
+		{args: "--listen :1 --data-dir d", refused: "--data-dir does not apply"},
 		{args: "--listen :1 --insecure", refused: "--insecure does not apply"},
 		{args: "--join h:1", refused: "--join does not apply: it needs --listen"},
 		{args: "--listen :1", file: "\npeers: {c1: 'h:1'}", warned: "up.yaml:2:1: peers does not apply"},
 		{args: "--listen :1", file: "data-dir: d\ninsecure: true", warned: "data-dir does not apply"},
-		{args: "--continue-job j", refused: "it is for lockstep train"},
+		{args: "--continue-job j", refused: "`lockstep train`"},
 		{args: "--listen :1", file: "tls-ca: ca.pem", warned: "tls-ca does not apply"},
 		{args: "--listen :1", variable: "LOCKSTEP_DATA_DIR", warned: "LOCKSTEP_DATA_DIR does not apply"},
 		{args: "--listen :1", variable: "LOCKSTEP_JOIN", warned: "up reads join-address"},

@@ -58,7 +58,7 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON b
 // regression, that `lockstep train` would choose for it.
 func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profile.Table, error) {
 	if dataset.IsCoNLL(spec.Data.Train.Path) && len(f.Overrides) == 0 {
-		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Data.Train.Path, remedy.ShellWord(f.Path))
+		return nil, fmt.Errorf("%s is a CoNLL file, not a table; to inspect it, name a text encoder: `lockstep data %s --model MODEL`", spec.Data.Train.Path, remedy.ShellWord(f.Path))
 	}
 	t, err := dataset.Profile(ctx, spec.Data, f.DataRoot)
 	if err != nil {

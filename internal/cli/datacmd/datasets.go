@@ -57,7 +57,7 @@ them again makes the next version. A job uses the newest, unless its file names 
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.MayAddData(ctx, name); err != nil {
-					return fmt.Errorf("add %s: %w", name, err)
+					return fmt.Errorf("cannot add dataset %s: %w", name, err)
 				}
 				files, err := gather(ctx, args[1:], cmd.ErrOrStderr())
 				if err != nil {
@@ -93,7 +93,7 @@ func addData(ctx context.Context, c *client.Client, name string, required []stri
 	}
 	t.End()
 	if err != nil {
-		return fmt.Errorf("add %s: %w", name, err)
+		return fmt.Errorf("cannot add dataset %s: %w", name, err)
 	}
 
 	v := answer.GetVersion()
@@ -132,14 +132,14 @@ func gather(ctx context.Context, names []string, info io.Writer) (map[string]str
 			return nil, usererr.Usage(err)
 		}
 		if len(found) == 0 {
-			return nil, usererr.Usage(fmt.Errorf("%s has no files", name))
+			return nil, usererr.Usage(fmt.Errorf("%s contains no files to add", name))
 		}
 		for within, file := range found {
 			if len(names) > 1 || within == "" {
 				within = path.Join(own, within)
 			}
 			if other, twice := files[within]; twice {
-				return nil, usererr.Usage(fmt.Errorf("%s and %s have the same name: put them into a folder and add that", other, file))
+				return nil, usererr.Usage(fmt.Errorf("%s and %s would have the same name in the dataset: put them into one folder under different paths, and add that folder", other, file))
 			}
 			files[within] = file
 		}
@@ -150,7 +150,7 @@ func gather(ctx context.Context, names []string, info io.Writer) (map[string]str
 func copyRemote(ctx context.Context, address string, info io.Writer) (string, error) {
 	dir, err := remote.DefaultDir()
 	if err != nil {
-		return "", fmt.Errorf("folder for copies of remote files: %w", err)
+		return "", fmt.Errorf("cannot find a folder in which to cache remote files: %w", err)
 	}
 	t := display.NewTransfer(info, "fetching "+pathscope.RedactURL(address))
 	defer t.End()
@@ -188,7 +188,7 @@ func filesBelow(ctx context.Context, place string) (map[string]string, error) {
 			return err
 		}
 		if !to.Mode().IsRegular() {
-			return fmt.Errorf("%s is neither a file nor a link to one; remove it, or add what it leads to by name", file)
+			return fmt.Errorf("%s is neither a regular file nor a link to one; remove it, or add the link's target explicitly", file)
 		}
 		files[f.Name] = file
 		return nil

@@ -33,7 +33,7 @@ func TestGather(t *testing.T) {
 		{"a/train.csv", "train.csv", ""},
 		{"a/pictures b/train.csv", "pictures/1.png train.csv", ""},
 		{"a/train.csv b/train.csv", "", "have the same name"},
-		{"empty", "", "has no files"},
+		{"empty", "", "no files"},
 		{"absent", "", "absent"},
 	} {
 		var paths []string
@@ -64,7 +64,7 @@ func TestGather(t *testing.T) {
 func TestGatherRefusesALinkToAFolder(t *testing.T) {
 	dir := t.TempDir()
 	tier.Symlink(t, t.TempDir(), filepath.Join(dir, "link"))
-	if _, err := gather(t.Context(), []string{dir}, io.Discard); err == nil || !strings.Contains(err.Error(), "link is neither a file nor a link to one") {
+	if _, err := gather(t.Context(), []string{dir}, io.Discard); err == nil || !strings.Contains(err.Error(), "link is neither a regular file") {
 		t.Error(err)
 	}
 }

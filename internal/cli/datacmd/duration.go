@@ -134,7 +134,7 @@ func clusterNotes(ctx context.Context, f *jobfile.File, c *jobfile.Checked, addr
 	if workers == nil && addressed {
 		var err error
 		if workers, err = f.Survey(ctx, c.Given); err != nil {
-			fmt.Fprintln(f.Warnings(), "lockstep: warning: no estimate for the cluster:", err)
+			fmt.Fprintln(f.Warnings(), "lockstep: warning: cannot estimate the training time on the cluster:", err)
 		}
 	}
 	return resolve.ClusterNotes(c.Job, c.Given, workers)

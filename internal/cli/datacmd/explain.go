@@ -66,7 +66,7 @@ func spellingNote(spec *job.Spec) string {
 	if v.Table().NormalForm {
 		return ""
 	}
-	return fmt.Sprintf("the job has version %s, whose hashes depend on the order and spelling of fields; %s ends that",
+	return fmt.Sprintf("the job has version %s, whose hashes depend on the order and spelling of fields; %s removes that dependence",
 		v.Release(), remedy.Set("version", defaults.Newest.Release()))
 }
 

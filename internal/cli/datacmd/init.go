@@ -75,7 +75,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 		return err
 	}
 	if !f.Completed && !f.IsData() {
-		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or texts, or model: auto", f.Path))
+		return usererr.Usage(fmt.Errorf("%s already defines a model; `lockstep init` needs a table, a folder of images or texts, or a job file with `model: auto`", f.Path))
 	}
 	if err := checkData(cmd.Context(), spec, root); err != nil {
 		return usererr.Usage(spec.Explain(err))

@@ -33,7 +33,7 @@ explain all fields of that entry.`,
 				all := entries
 				entries = named(all, args[0])
 				if len(entries) == 0 {
-					return usererr.Usage(usererr.Hint(fmt.Errorf("nothing is named %q%s", args[0], suggest.DidYouMean(args[0], names(all))),
+					return usererr.Usage(usererr.Hint(fmt.Errorf("no layer or other job component is named %q%s", args[0], suggest.DidYouMean(args[0], names(all))),
 						"`lockstep layers` lists all names"))
 
 				}

@@ -376,7 +376,7 @@ func printExport(c *jobfile.Checked, out io.Writer) {
 	}
 	switch note, err := model.CheckHuggingFace(model.Parts{Job: c.Spec, Data: c.Train, Plan: c.Plan}, model.HuggingFaceOptions{}); {
 	case err != nil:
-		fmt.Fprintf(out, "\nno export --hf: %v\n", err)
+		fmt.Fprintf(out, "\nthe model cannot be exported with --hf: %v\n", err)
 	case note != "":
 		fmt.Fprintf(out, "\nexport --hf: %s\n", note)
 	}

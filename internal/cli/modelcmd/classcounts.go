@@ -31,10 +31,10 @@ type classCount struct {
 // exactly one class per record.
 func newClassCounts(m *model.Model) (*classCounts, error) {
 	if n := len(m.Outputs()); n > 1 {
-		return nil, usererr.Usage(fmt.Errorf("--tally counts the classes of one output, but %s has %d; use --format csv instead", m.Name(), n))
+		return nil, usererr.Usage(fmt.Errorf("--tally counts the classes of one output, but %s has %d outputs; use --format csv instead", m.Name(), n))
 	}
 	if !m.Classifies() {
-		return nil, usererr.Usage(fmt.Errorf("--tally counts classes, but %s does not predict one per record", m.Name()))
+		return nil, usererr.Usage(fmt.Errorf("--tally counts classes, but %s does not predict one class per record", m.Name()))
 	}
 	t := &classCounts{}
 	for _, class := range m.Classes() {

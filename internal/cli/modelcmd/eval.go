@@ -80,7 +80,7 @@ func NewEval(r job.Reader) *cobra.Command {
 				return err
 			}
 			if u.labels != "" && u.records == "" {
-				return usererr.Usage(errors.New("--labels names the labels of --records, which is missing"))
+				return usererr.Usage(errors.New("--labels gives the labels for the records in --records, so it needs --records too"))
 			}
 			if err := list.check(asJSON, corpus.Dir); err != nil {
 				return err
@@ -111,7 +111,7 @@ func NewEval(r job.Reader) *cobra.Command {
 // eval evaluates the model on labelled records, and prints the results.
 func (u *modelUse) eval(cmd *cobra.Command, scoring model.Scoring, list *errorList, asJSON bool) error {
 	if scoring.Records < 0 || scoring.MaxTokens < 0 {
-		return usererr.Usage(errors.New("--answers and --length are numbers of records and tokens; expected at least 0"))
+		return usererr.Usage(errors.New("--answers (a number of records) and --length (a number of tokens) must not be negative"))
 	}
 	m, err := u.open(cmd.Context())
 	if err != nil {
@@ -140,7 +140,7 @@ func (u *modelUse) eval(cmd *cobra.Command, scoring model.Scoring, list *errorLi
 		if cmd.Flags().Changed("answers") || cmd.Context().Err() != nil {
 			return badData(err)
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: the answers are not scored:", err)
+		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: the generated answers could not be scored:", err)
 		answers = nil
 	}
 	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, wrong, asJSON)

@@ -32,7 +32,7 @@ func (o *opened) scoreAnswers(ctx context.Context, s model.Scoring) (*model.Answ
 			// Only warn if the model from before training cannot be opened. The trained model's scores are useful even
 			// without that comparison.
 			if err != nil && ctx.Err() == nil {
-				fmt.Fprintln(o.use.stderr(), "lockstep: warning: the start model is left out:", err)
+				fmt.Fprintln(o.use.stderr(), "lockstep: warning: the scores are not compared with those of the model before training:", err)
 				return nil, nil
 			}
 			return start, err
@@ -51,7 +51,7 @@ func (o *opened) openStart(ctx context.Context) (*model.Model, error) {
 	case spec != nil && spec.StartsAsPublished() && hub.IsRef(spec.Pretrained[0].Model):
 		u.path, u.job.Overrides = spec.Pretrained[0].Model, nil
 	default:
-		return nil, fmt.Errorf("%s does not say where it is; add --job FILE", u.path)
+		return nil, fmt.Errorf("%s does not record where its initial model is; give its job file with --job FILE", u.path)
 	}
 	start, err := u.open(ctx)
 	if err != nil {

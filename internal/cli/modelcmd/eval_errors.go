@@ -49,15 +49,15 @@ func (l *errorList) check(asJSON bool, corpus string) error {
 	}
 	switch {
 	case l.n < 0:
-		return usererr.Usage(fmt.Errorf("--errors %d: expected the number of mistakes to list", l.n))
+		return usererr.Usage(fmt.Errorf("--errors %d: the number of mistakes to list must not be negative", l.n))
 	case l.n > 0 && corpus != "":
 		return usererr.Usage(errors.New("--errors lists the mistakes of a classifier or a regression, and --corpus evaluates a search; use one of them"))
 	case l.format == "":
 		return nil
 	case l.n == 0:
-		return usererr.Usage(errors.New("--format and --out are for the list of mistakes; add --errors 20, or use --json for the metrics"))
+		return usererr.Usage(errors.New("--format and --out only apply to the list of mistakes; add --errors 20, or use --json for the metrics"))
 	case !slices.Contains([]string{formatCSV, formatJSON, formatLines}, l.format):
-		return usererr.Usage(fmt.Errorf("the mistakes cannot be written as %q; give --format, or the ending of --out, as csv, json or jsonl", l.format))
+		return usererr.Usage(fmt.Errorf("the mistakes cannot be written as %q; choose csv, json or jsonl, with --format or the file extension of --out", l.format))
 	case asJSON && l.out == "":
 		return usererr.Usage(errors.New("--json prints the report with the mistakes, and --format prints only the mistakes; use one of them"))
 	}

@@ -101,7 +101,7 @@ test data when the values of a column are shuffled.`,
 
 func (e *explaining) check() error {
 	if e.limit < 0 || e.top < 0 {
-		return usererr.Usage(errors.New("--limit and --top: expected a number, or 0 for all"))
+		return usererr.Usage(errors.New("--limit and --top must be positive numbers, or 0 for all"))
 	}
 	return nil
 }
@@ -146,9 +146,9 @@ type effectMap struct {
 func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened) error {
 	_, err := m.Picture()
 	if pictures := err == nil; pictures && e.out == "" && !e.asJSON {
-		return usererr.Usage(usererr.Hint(errors.New("--out is missing: explanations of images are heat maps"), "give a file: --out why.png"))
+		return usererr.Usage(usererr.Hint(errors.New("--out is missing: the explanation of an image is a heat map, which must be written to a file"), "for example, add --out why.png"))
 	} else if !pictures && e.out != "" {
-		return usererr.Usage(fmt.Errorf("--out writes images, but %s works on other records", m.Name()))
+		return usererr.Usage(fmt.Errorf("--out writes heat maps of images, but the input of %s is not an image; leave out --out", m.Name()))
 	}
 	stream, err := m.stream()
 	if err != nil {

@@ -55,13 +55,13 @@ func NewExport(r job.Reader) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case toGGUF == "" && ggufType != "":
-				return usererr.Usage(errors.New("--gguf-type is for --gguf FILE, which is missing"))
+				return usererr.Usage(errors.New("--gguf-type can only be used together with --gguf FILE"))
 			case toONNX == "" && raw:
-				return usererr.Usage(errors.New("--raw is for --onnx FILE, which is missing"))
+				return usererr.Usage(errors.New("--raw can only be used together with --onnx FILE"))
 			case toONNX+toSafetensors+toFolder+toGGUF == "":
 				return usererr.Usage(errors.New("nothing to write: give --onnx FILE or --safetensors FILE, or --hf DIR, or --gguf FILE"))
 			case toFolder == "" && (options.Adapter || options.Base != "" || u.records != ""):
-				return usererr.Usage(errors.New("--adapter, --base and --records are for --hf DIR, which is missing"))
+				return usererr.Usage(errors.New("--adapter, --base and --records can only be used together with --hf DIR"))
 			}
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
 			u.outputs = []outfile.Output{{Flag: "--gguf", Path: toGGUF}, {Flag: "--onnx", Path: toONNX}, {Flag: "--safetensors", Path: toSafetensors, Successor: true}}

@@ -123,7 +123,7 @@ func (g *generating) check() error {
 	case !(g.choice.RepetitionPenalty > 0) || math.IsInf(g.choice.RepetitionPenalty, 0):
 		return usererr.Usage(fmt.Errorf("--repetition-penalty %v: expected a number above 0, where 1 is no penalty", g.choice.RepetitionPenalty))
 	case slices.Contains(g.stops, ""):
-		return usererr.Usage(errors.New("--stop is empty; give the string before which the text ends"))
+		return usererr.Usage(errors.New("--stop is empty; give a string at which generation should stop"))
 	case g.raw && g.tools != "":
 		return usererr.Usage(errors.New("--tools needs the chat template, which --raw bypasses; use one of them"))
 	case g.raw && g.system != "":
@@ -164,7 +164,7 @@ func (g *generating) start(m *opened) (*model.Continuation, error) {
 		return m.Complete(g.prompt, g.choice)
 	}
 	if g.prompt == "" {
-		return nil, errors.New("--prompt is missing: a chat model needs a message to answer; --raw lets it write without one")
+		return nil, errors.New("--prompt is missing: a chat model needs a message to answer; add --raw to generate text without a message")
 	}
 	var messages []model.Message
 	if g.system != "" {

@@ -64,7 +64,7 @@ func parseGrid(text string) (columns, rows int, err error) {
 	var rest string
 	n, _ := fmt.Sscanf(text+" .", "%dx%d %s", &columns, &rows, &rest)
 	if n != 3 || rest != "." || columns < 1 || rows < 1 || columns > maxTiles || rows > maxTiles/columns {
-		return 0, 0, usererr.Usage(fmt.Errorf("--grid %q: expected columns and rows, such as 8x6, for at most %d images", text, maxTiles))
+		return 0, 0, usererr.Usage(fmt.Errorf("--grid %q: expected COLUMNSxROWS, such as 8x6, with at most %d images in total", text, maxTiles))
 	}
 	return columns, rows, nil
 }

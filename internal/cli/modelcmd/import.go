@@ -60,7 +60,7 @@ If the network accepts images or texts of any size, give the size of a record wi
 			case i.to == "":
 				i.to = strings.TrimSuffix(filepath.Base(args[0]), ".onnx")
 			case os.IsPathSeparator(i.to[len(i.to)-1]):
-				return usererr.Usage(fmt.Errorf("--out %s names a folder; name the files in it: %[1]sNAME", i.to))
+				return usererr.Usage(fmt.Errorf("--out %s is a folder; add a base name for the output files, as in %[1]sNAME", i.to))
 			}
 			var err error
 			if i.input, err = parseShape(input); err != nil {
@@ -116,7 +116,7 @@ func (i *importing) read(path string) (*importer.Network, error) {
 	case err != nil && len(m.Tensors()) == 0:
 		return nil, usererr.Usage(fmt.Errorf("%s: %w", path, err))
 	case err != nil:
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s: %w", path, err), "a job can start from the weights of the file without its network: see start in docs/reference/job/fields.md"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s: %w", path, err), "a job that defines the network itself can still load the weights from this file: see the field start in docs/reference/job/fields.md"))
 	}
 	return n, nil
 }

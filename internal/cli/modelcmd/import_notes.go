@@ -30,18 +30,18 @@ func exportNotes(d importer.Differences) string {
 	}
 	switch {
 	case d.FoldedBatchNorm:
-		notes = append(notes, "warning: the export has folded batch normalization into the weights; the job trains without it, and its weights do not fit the module")
+		notes = append(notes, "warning: the ONNX export has folded batch normalization into the weights, so the job trains without it, and the trained weights cannot be loaded into the PyTorch module")
 	case d.GuessedNames:
 		notes = append(notes, "note: the export has folded constants; some parameters are now fixed or named after their layers, and are no longer tied if they were")
 	}
 	if len(d.Missing) > 0 && !d.FoldedBatchNorm {
-		notes = append(notes, fmt.Sprintf("warning: the weights lack %s of the module's state_dict: tied to another name, unused, or changed by the export", firstNames(d.Missing)))
+		notes = append(notes, fmt.Sprintf("warning: the imported weights lack %s from the module's state_dict; such tensors are tied to another name, unused, or were changed by the export", firstNames(d.Missing)))
 	}
 	if len(d.Extra) > 0 && !d.FoldedBatchNorm {
-		notes = append(notes, fmt.Sprintf("warning: the weights have %s, which the module's state_dict lacks", firstNames(d.Extra)))
+		notes = append(notes, fmt.Sprintf("warning: the imported weights include %s, which the module's state_dict lacks", firstNames(d.Extra)))
 	}
 	if len(d.Trained) > 0 {
-		notes = append(notes, fmt.Sprintf("warning: the job trains %s, which the module does not; to prevent that, add a group with lr_factor: 0", firstNames(d.Trained)))
+		notes = append(notes, fmt.Sprintf("warning: the job trains %s, which the PyTorch module does not train; to prevent that, add a parameter group with lr_factor: 0", firstNames(d.Trained)))
 	}
 	if notes == nil {
 		return ""

@@ -53,7 +53,7 @@ func (r *records) describe(n *importer.Network) (map[string]string, error) {
 		return nil, err
 	}
 	if data == "" && r.classes != "" {
-		return nil, usererr.Usage(errors.New("--classes is for predict, which must also know the records: give --columns for a table, or --mean, --std or --scale for images"))
+		return nil, usererr.Usage(errors.New("--classes also needs a description of the input, so that predict can read records: give --columns for a table, or --mean, --std or --scale for images"))
 	}
 	if data == "" {
 		return nil, nil
@@ -66,7 +66,7 @@ func (r *records) describe(n *importer.Network) (map[string]string, error) {
 	}
 	target, loss := targetOf(n, names)
 	if r.classes != "" && target.Classes != len(names) {
-		return nil, usererr.Usage(fmt.Errorf("--classes %s: has %s, but the network does not give one of that many classes: its output is %s, by %s",
+		return nil, usererr.Usage(fmt.Errorf("--classes %s lists %s, but the network is not a classifier with that many classes: its output has the shape %s, and its last layer is %s",
 			r.classes, display.Plural(len(names), "name"), batchShape(n.Output), n.Model[len(n.Model)-1].Kind))
 
 	}
@@ -113,7 +113,7 @@ func (r *records) section(in nn.Value) (string, error) {
 	case len(r.columns) > 0 && (in.Tokens > 0 || !slices.Equal(s, []int{len(r.columns)})):
 		return "", usererr.Usage(fmt.Errorf("--columns names %s, but the network reads %s%s", display.Plural(len(r.columns), "column"), batchShape(s), tokensOf(in.Tokens)))
 	case given && !(fits(r.mean) && fits(r.std)):
-		return "", usererr.Usage(fmt.Errorf("--mean and --std: expected one number, or one for each of %s", display.Plural(s[0], "channel")))
+		return "", usererr.Usage(fmt.Errorf("--mean and --std: expected one number, or one per channel (the input has %s)", display.Plural(s[0], "channel")))
 	case given:
 		scale := r.scale
 		if scale == "" {
@@ -190,7 +190,7 @@ func readNames(path string) ([]string, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, errors.New(path + " names no classes")
+		return nil, errors.New(path + " contains no class names")
 	}
 	return names, nil
 }

@@ -114,7 +114,7 @@ func (u *modelUse) takeArgs(cmd *cobra.Command, args []string) error {
 	case len(args) < 2:
 		return nil
 	case u.records != "" && u.records != args[1]:
-		return usererr.Usage(fmt.Errorf("%s and --records %s both name records; give one of them", args[1], u.records))
+		return usererr.Usage(fmt.Errorf("%s and --records %s both specify the input records; give only one of them", args[1], u.records))
 	}
 	return cmd.Flags().Set("records", args[1])
 }
@@ -127,9 +127,9 @@ func (u *modelUse) checkRecords(cmd *cobra.Command) error {
 	case u.records == "" && len(u.published.Text) > 0:
 		return usererr.Usage(errors.New("--text names a column of new records; give their file with --records"))
 	case u.records == "" && u.prompt != "":
-		return usererr.Usage(errors.New("--prompt is for new records; give their file with --records"))
+		return usererr.Usage(errors.New("--prompt only applies to new records; give their file with --records"))
 	case u.records != "" && flags.Changed("data"):
-		return usererr.Usage(errors.New("--records and --data both name records; use one of them"))
+		return usererr.Usage(errors.New("--records and --data both select the input records; use only one of them"))
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	}
 	if o.Model, err = model.New(parts, options); err != nil {
 		if errors.Is(err, model.ErrMisfit) {
-			err = usererr.Hint(fmt.Errorf("%s does not fit %s: %w", u.path, u.jobName(), err), "is it the model of another job file?")
+			err = usererr.Hint(fmt.Errorf("the model %s does not fit %s: %w", u.path, u.jobName(), err), "check that the model was trained with this job file")
 		}
 		return nil, usererr.Usage(err)
 	}
@@ -219,10 +219,10 @@ func (o *opened) warnIfLearned() {
 	files := map[string]dataset.Files{"test": o.checked.Spec.Data.Test, "validation": o.checked.Spec.Data.Validation}[o.use.split]
 	switch learned := o.HeldOut(); {
 	case learned.Refitted && files.Path == "":
-		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the model was refitted on the %s records (data.refit), so it looks too good on them; "+
-			"`train` printed the errors from before that, and --records takes new rows\n", o.use.split)
+		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the model was refitted on the %s records (data.refit), so its metrics on them are too optimistic; "+
+			"use the metrics that `lockstep train` printed before the refit, or evaluate on new rows with --records\n", o.use.split)
 	case learned.Intervals != nil:
-		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the intervals were calibrated on the %s records, so their coverage there is no check\n", o.use.split)
+		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the intervals were calibrated on the %s records, so their coverage on those records is too optimistic\n", o.use.split)
 	}
 }
 
@@ -240,7 +240,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 		}
 		return spec, err
 	}
-	missing := usererr.Usage(errors.New("--job is missing: the job file that the model was trained with"))
+	missing := usererr.Usage(errors.New("--job is missing: give the job file that the model was trained with"))
 	if f == nil {
 		return nil, missing
 	}
@@ -251,7 +251,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	case err != nil:
 		return nil, usererr.Usage(err)
 	case u.split != "" && u.records == "":
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s does not say where its data is", u.path), "--records FILE names new records, --job FILE a job with its data"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s does not record where its data is", u.path), "give new records with --records FILE, or a job file that names the data with --job FILE"))
 	}
 	return spec, nil
 }
@@ -260,7 +260,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 // data, and the network.
 func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (*jobfile.Checked, error) {
 	if u.job.Path == "" {
-		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path))
+		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not record how its data was encoded, so give the job file that names its training data", u.path))
 	}
 	spec, request, err := asTrained(u.job, p.Provenance).Read(ctx)
 	if err != nil {
@@ -308,7 +308,7 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 // jobName returns the name of the job for messages.
 func (u *modelUse) jobName() string {
 	if u.job.Path == "" {
-		return "the job in it"
+		return "the job stored in it"
 	}
 	return u.job.Path
 }
@@ -317,7 +317,7 @@ func (u *modelUse) unreadable(err error) error {
 	if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
 		err = usererr.Hint(err, "`lockstep import` converts ONNX files")
 	} else if strings.EqualFold(filepath.Ext(u.path), ".gguf") && errors.Is(err, safetensors.ErrFormat) {
-		err = usererr.Hint(err, "lockstep writes GGUF, but does not read it; name the model that it was made from")
+		err = usererr.Hint(err, "lockstep writes GGUF files but does not read them; use the model that this file was exported from")
 	}
 	return usererr.Usage(err)
 }
@@ -325,8 +325,8 @@ func (u *modelUse) unreadable(err error) error {
 // otherData returns the error for a model that was trained on different data than the job has. The argument describes
 // the difference.
 func (u *modelUse) otherData(why error) error {
-	return usererr.Usage(usererr.Hint(fmt.Errorf("%s was trained on other data than that of %s: %w", u.path, u.jobName(), why),
-		"use the job file, data and --set that it was trained with; predict --records FILE reads new records"))
+	return usererr.Usage(usererr.Hint(fmt.Errorf("%s was not trained on the data of %s: %w", u.path, u.jobName(), why),
+		"use the job file, data and --set that it was trained with; to apply it to new data, use `lockstep predict --records FILE`"))
 
 }
 

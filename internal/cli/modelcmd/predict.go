@@ -179,7 +179,7 @@ func (p *predicting) check() error {
 	}
 	switch {
 	case p.json && p.format != "" && p.format != formatLines:
-		return usererr.Usage(fmt.Errorf("--json prints the format jsonl, but --format is %s; use one of them", p.format))
+		return usererr.Usage(fmt.Errorf("--json implies --format jsonl, but --format is %s; use one of them", p.format))
 	case p.json:
 		p.format = formatLines
 	case p.format == "" && p.out == "":
@@ -187,13 +187,13 @@ func (p *predicting) check() error {
 	case p.format == "":
 		p.format = strings.TrimPrefix(ending, ".")
 		if !slices.Contains(formats(), p.format) {
-			return usererr.Usage(usererr.Hint(fmt.Errorf("--out %s: the ending does not name a format", p.out),
+			return usererr.Usage(usererr.Hint(fmt.Errorf("--out %s: cannot tell the output format from the file extension", p.out),
 				"give a name that ends in .csv, .json, .jsonl or .parquet, or in .png for the images of an autoencoder; or set --format"))
 
 		}
 	}
 	if p.tally && !slices.Contains([]string{formatText, formatLines}, p.format) {
-		return usererr.Usage(errors.New("--tally prints text, or with --json one object; leave out --format and --out"))
+		return usererr.Usage(errors.New("--tally can only print text or, with --json, one JSON object; leave out --format and --out"))
 	}
 	if !slices.Contains(formats(), p.format) {
 		return usererr.Usage(fmt.Errorf("--format %s: expected one of %s", p.format, strings.Join(formats(), ", ")))
@@ -210,13 +210,13 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	case w.lacksLogits():
 		return usererr.Usage(dataset.ErrGenerates)
 	case w.request.Top > 0 && w.layout.MaxTop == 0:
-		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
+		return usererr.Usage(fmt.Errorf("--top lists the most likely classes, but %s does not predict one class per record", m.Name()))
 	case w.request.Top > w.layout.MaxTop:
 		return usererr.Usage(fmt.Errorf("--top %s: %s gives at most %d items; expected 1 to %[3]d", p.top, w.layout.Noun, w.layout.MaxTop))
 	case p.format == formatArray && w.layout.Array == nil:
-		return usererr.Usage(errors.New("npy needs a model of format arrays with one output; write .csv, .jsonl or .parquet"))
+		return usererr.Usage(errors.New("predictions can be written as .npy only if the model has data.format arrays and a single output; write .csv, .jsonl or .parquet instead"))
 	case p.out == "" && (p.format == formatParquet || p.format == formatArray) && display.IsTerminal(out):
-		return usererr.Usage(fmt.Errorf("--format %s is binary; add --out FILE", p.format))
+		return usererr.Usage(fmt.Errorf("--format %s is binary and cannot be printed to a terminal; add --out FILE", p.format))
 	}
 
 	var c failures

@@ -46,10 +46,10 @@ func (o *FoldPredictions) Check() error {
 		return err
 	}
 	if o.predict.columns > 0 {
-		return usererr.Usage(fmt.Errorf("--out %s: expected a table, such as predictions.csv", o.predict.out))
+		return usererr.Usage(fmt.Errorf("--out %s: expected the name of a table file, such as predictions.csv", o.predict.out))
 	}
 	if slices.Contains(o.predict.keep, foldColumn) {
-		return usererr.Usage(errors.New("--keep fold: the predictions have a column of that name; leave it out, or rename it in the table"))
+		return usererr.Usage(errors.New("--keep fold: the predictions already have a column named fold; remove it from --keep, or rename the column in your table"))
 	}
 	return outfile.Check(o.predict.out)
 }

@@ -157,7 +157,7 @@ func (w *predictionWriter) close(warn io.Writer) error {
 		_, err = fmt.Fprintln(warn, "lockstep: warning: the ids of the records are left out, because the first record has none; --format jsonl keeps them")
 	}
 	if err == nil && w.escaped > 0 {
-		_, err = fmt.Fprintf(warn, "lockstep: warning: put ' before %s that a spreadsheet would evaluate; --verbatim or --format jsonl gives the exact text\n",
+		_, err = fmt.Fprintf(warn, "lockstep: warning: added a leading ' to %s that a spreadsheet would otherwise run as a formula; --verbatim or --format jsonl gives the exact text\n",
 			display.Plural(w.escaped, "cell"))
 	}
 	return err

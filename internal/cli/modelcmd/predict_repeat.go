@@ -35,7 +35,7 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 		for decoder := json.NewDecoder(in); ctx.Err() == nil; {
 			var r predictRequest
 			if err := decoder.Decode(&r); err != nil {
-				stop(fmt.Errorf("--repeat: read a request: %w", err))
+				stop(fmt.Errorf("--repeat: cannot read the next request: %w", err))
 				return
 			}
 			select {
@@ -65,7 +65,7 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 
 func (p *predicting) runRequest(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
 	if r.Records == "" || r.Records == "-" {
-		return usererr.Usage(errors.New("records: expected a file"))
+		return usererr.Usage(errors.New("the field records of a --repeat request must name a file"))
 	}
 
 	m.use.records, p.top, p.keep = r.Records, r.Top, r.Keep

@@ -53,7 +53,7 @@ func (u *modelUse) isPublished() bool {
 // openPublished opens a pretrained model for use without training.
 func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	if u.job.Path != "" || u.split != "" && u.records == "" {
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pretrained model, which has no job", u.path), "--records FILE names the records to apply it to"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pretrained model, so it has no job file or data splits", u.path), "give the input records with --records FILE"))
 	}
 	use := u.published
 	d, end := display.Downloads(u.stderr())
@@ -87,9 +87,9 @@ func (u *modelUse) explainColumns(err error, embeds bool) error {
 	case !errors.Is(err, finding.NoColumn):
 		return err
 	case u.isPublished():
-		return usererr.Hint(err, "--text names the column with the text, and eval's --target that with the label")
+		return usererr.Hint(err, "name the text column with --text and, for eval, the label column with --target")
 	case embeds:
-		return usererr.Hint(err, "--text names the column with the text")
+		return usererr.Hint(err, "name the text column with --text")
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 		var bad *model.RecordError
 		switch {
 		case errors.Is(err, model.ErrNoAutoencoder):
-			return usererr.Usage(usererr.Hint(err, "without --out, predict prints the predictions"))
+			return usererr.Usage(usererr.Hint(err, "leave out --out to print the predictions instead"))
 		case err != nil && !errors.As(err, &bad):
 			return badData(err)
 		}

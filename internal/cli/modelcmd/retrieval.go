@@ -54,7 +54,7 @@ func (o *opened) rank(ctx context.Context) (*runner.RetrievalReport, error) {
 // evalCorpus implements `lockstep eval --corpus`, which measures retrieval on a corpus of documents and queries.
 func (u *modelUse) evalCorpus(cmd *cobra.Command, c *cliflag.Corpus, asJSON bool) error {
 	if u.records != "" || cmd.Flags().Changed("data") {
-		return usererr.Usage(errors.New("--corpus names the texts to evaluate on; remove --records and --data"))
+		return usererr.Usage(errors.New("--corpus already gives the texts to evaluate on, so leave out --records and --data"))
 	}
 	u.split = ""
 	if u.isPublished() {

@@ -79,8 +79,8 @@ func (s *sampling) check() error {
 		s.count = s.columns * s.rows
 		return err
 	case ending != "" && ending != ".idx" && !strings.HasSuffix(ending, "-ubyte"):
-		return usererr.Usage(usererr.Hint(fmt.Errorf("--out %s: images are written as .png or IDX", s.out),
-			"give a name that ends in .png, or for IDX in .idx or -ubyte, or has no ending"))
+		return usererr.Usage(usererr.Hint(fmt.Errorf("--out %s: images can only be written as PNG or IDX", s.out),
+			"for PNG, end the name in .png; for IDX, end it in .idx or -ubyte, or use no extension"))
 
 	case s.count < 1 || s.count > maxTiles:
 		return usererr.Usage(fmt.Errorf("--count %d: expected 1 to %d", s.count, maxTiles))
@@ -125,7 +125,7 @@ func (s *sampling) each(m *opened, f func(i int, p model.Picture) error) error {
 	for first := 0; first < s.count; first += sampleBatchSize {
 		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampleBatchSize))
 		if errors.Is(err, model.ErrMakesNothing) {
-			err = usererr.Hint(err, "an autoencoder is applied to records: lockstep predict --out pictures.png")
+			err = usererr.Hint(err, "to see what an autoencoder reconstructs from records, run lockstep predict --out pictures.png")
 		}
 		if err != nil {
 			return usererr.Usage(err)

@@ -114,19 +114,19 @@ func (s *serving) configure() error {
 	case badAddress != nil:
 		return fmt.Errorf("--listen %s: expected host:port, such as 127.0.0.1:8080", s.listen)
 	case min(c.Threads, c.Records, c.Queue, s.bodyMiB) < 1 || s.bodyMiB > 1024:
-		return errors.New("--threads, --max-records and --max-queue must be at least 1, and --max-body-mib 1 to 1024")
+		return errors.New("--threads, --max-records and --max-queue must be at least 1, and --max-body-mib must be from 1 to 1024")
 	case strings.Trim(c.Name, ".") == "" || strings.Contains(c.Name, "/"):
-		return fmt.Errorf("the name %q cannot be part of a URL; give another with --name", c.Name)
+		return fmt.Errorf("the model name %q cannot be part of a URL; give another with --name", c.Name)
 	case (s.cert == "") != (s.key == ""):
-		return errors.New("--https-cert and --https-key go together; give both")
+		return errors.New("--https-cert and --https-key must be given together")
 	case s.cert == "" && s.tokenFile == "" && !secure.Loopback(s.listen):
-		return usererr.Hint(fmt.Errorf("--listen %s is open to other machines, so it needs a token or TLS", s.listen), "give --token-file, or --https-cert and --https-key, or best both")
+		return usererr.Hint(fmt.Errorf("--listen %s is open to other machines, so it needs a token or TLS", s.listen), "give --token-file, or --https-cert and --https-key, or preferably all three")
 	}
 	if s.tokenFile != "" {
 		text, err := os.ReadFile(s.tokenFile)
 		c.Token = strings.TrimSpace(string(text))
 		if err == nil && (len(c.Token) < minTokenLength || len(strings.Fields(c.Token)) > 1) {
-			err = fmt.Errorf("expected one word of at least %d characters", minTokenLength)
+			err = fmt.Errorf("the token must have at least %d characters and no spaces", minTokenLength)
 		}
 		if err != nil {
 			return usererr.Hint(fmt.Errorf("--token-file: %w", err), "`openssl rand -hex 16 > "+s.tokenFile+"` writes a token")
@@ -167,14 +167,14 @@ func (s *serving) run(cmd *cobra.Command) error {
 	defer server.Close()
 	l, err := net.Listen("tcp", s.listen)
 	if err != nil {
-		return usererr.Usage(usererr.Hint(err, "--listen names another address; port 0 picks a free one"))
+		return usererr.Usage(usererr.Hint(err, "choose another address with --listen; port 0 picks a free one"))
 	}
 	scheme := "http"
 	if s.conf.TLS != nil {
 		scheme = "https"
 	}
 	if !secure.Loopback(s.listen) && s.conf.Token == "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: everybody who reaches this address may use the model; --token-file restricts that")
+		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: anyone who can reach this address can use the model; require a token with --token-file")
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "serving %s at %s://%s\n", s.conf.Name, scheme, l.Addr())
 	ctx, stop := context.WithCancel(cmd.Context())
@@ -204,7 +204,7 @@ func (s *serving) openJob(ctx context.Context) (*model.Model, error) {
 	id, use := s.use.path, s.use
 	use.path = filepath.Join(dir, id+".safetensors")
 	if err := s.cluster.Follow(ctx, func(ctx context.Context, c *client.Client) error { return outfile.Download(ctx, c, id, use.path) }); err != nil {
-		return nil, fmt.Errorf("%s is not a file, so it was taken for a job: %w", id, err)
+		return nil, fmt.Errorf("%s is not a file, and downloading the model of a job with that ID failed: %w", id, err)
 	}
 	return use.openModel(ctx)
 }

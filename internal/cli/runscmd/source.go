@@ -45,7 +45,7 @@ func (k *runsFlags) reading(cmd *cobra.Command, want func(args []string) *pb.Run
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		flags := cmd.Flags()
 		if config.OnCommandLine(flags, "coordinators") && config.OnCommandLine(flags, "runs") {
-			return usererr.Usage(errors.New("--runs reads a folder, and --coordinators a cluster: leave out one of them"))
+			return usererr.Usage(errors.New("--runs and --coordinators cannot be combined: use --runs to read a local folder, or --coordinators to read a cluster's runs"))
 		}
 		if !k.onCluster(cmd, args) {
 			s, err := k.store()

@@ -143,7 +143,7 @@ func serveRuns(f runlog.Folder, ctx context.Context, out io.Writer, text string)
 		l, err = listenUI(0)
 	}
 	if err != nil {
-		fmt.Fprintln(out, "lockstep: warning: no web UI:", err)
+		fmt.Fprintln(out, "lockstep: warning: could not start the web UI:", err)
 		return func() {}
 	}
 	private := privateUI()

@@ -78,14 +78,14 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	if t.parent.steps != "" {
 		t.Steps = &pb.StepCallbacks{}
 		if err := protojson.Unmarshal([]byte(t.parent.steps), t.Steps); err != nil {
-			return fmt.Errorf("--step-callbacks: %w; use a Python package and a program of the same release", err)
+			return fmt.Errorf("--step-callbacks: %w; the Python package and the lockstep executable must be of the same release", err)
 		}
 	}
 
 	if t.parent.follows != "" {
 		t.Linked = func(l training.Link) { _ = t.parent.pipe.Send(pipe.Event{Link: l}) }
 		if err := json.Unmarshal([]byte(t.parent.follows), &t.Follows); err != nil {
-			return fmt.Errorf("--follows: %w; use a Python package and a program of the same release", err)
+			return fmt.Errorf("--follows: %w; the Python package and the lockstep executable must be of the same release", err)
 		}
 	}
 

@@ -176,7 +176,7 @@ func unpack(folder string, files fs.FS) error {
 		case err != nil:
 			return err
 		case !bytes.Equal(old, text):
-			return usererr.Hint(fmt.Errorf("%s exists and differs", to), "name another folder, or remove the file")
+			return usererr.Hint(fmt.Errorf("%s already exists, and differs from the example's file", to), "name another folder, or remove the file")
 		}
 		return nil
 	})

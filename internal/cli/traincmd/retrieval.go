@@ -36,9 +36,9 @@ func (t *trainCommand) openCorpus(ctx context.Context, spec *job.Spec) error {
 	switch c := &t.corpus; {
 	case c.Dir == "" || spec.TakesStartModel():
 	case !mayRank(spec):
-		return usererr.Usage(errors.New("--corpus is for jobs of text embeddings and of rerankers, which have two or more columns of type text"))
+		return usererr.Usage(errors.New("--corpus only applies to jobs that train text embeddings or a reranker; such jobs have two or more columns of type text"))
 	case spec.Contrastive() == (c.RetrieverName != ""):
-		return usererr.Usage(errors.New("a reranker needs --retriever to find its candidates in --corpus, and a model of embeddings takes none"))
+		return usererr.Usage(errors.New("--retriever is required for a reranker, to find its candidates in --corpus, and is not allowed for an embedding model"))
 	}
 	return t.corpus.Open(ctx, model.Options{}, t.On.Log)
 }
@@ -52,7 +52,7 @@ func (t *trainCommand) measureRetrieval(ctx context.Context, spec *job.Spec, roo
 	}
 	after, before, err := t.rank(ctx, spec, root)
 	if err != nil {
-		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: retrieval was not measured in full: ", err))
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: some retrieval metrics could not be computed: ", err))
 	}
 	return runner.NewRetrievalReport(after, before)
 }

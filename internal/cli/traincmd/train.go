@@ -104,13 +104,13 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
-			return usererr.Usage(usererr.Hint(err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"))
+			return usererr.Usage(usererr.Hint(err, "train starts its own local cluster; to use a running cluster, run `lockstep submit FILE --watch -c HOST:PORT`"))
 		}
 		if err.Error() == "unknown flag: --hosts" {
 			return usererr.Usage(usererr.Hint(err, "put the hosts before the command, as in `lockstep run --hosts a,b,c -- lockstep train FILE`"))
 		}
 		if err.Error() == "unknown flag: --precision" {
-			return usererr.Usage(usererr.Hint(err, "the precision of a training is a field of its job: "+remedy.Set("precision", "mixed")+", or int8"))
+			return usererr.Usage(usererr.Hint(err, "the training precision is a field of the job, so use "+remedy.Set("precision", "mixed")+", or int8"))
 		}
 		return cliflag.Usage(cmd, err)
 	})
@@ -237,7 +237,7 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if readable {
 		recorded = t.provenance()
 	} else if t.Out != os.DevNull {
-		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and metrics of retrieval are not shown; name a regular file for them")
+		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and retrieval metrics are not shown; to see them, write the model to a regular file")
 	}
 
 	r.BatchesSHA256 = recorded.BatchesSHA256
@@ -270,7 +270,7 @@ func (t *trainCommand) printJSON(stdout io.Writer, result any) error {
 
 func (t *trainCommand) writeTrace(ctx context.Context, c *client.Client, j *pb.Job) {
 	if err := clustercmd.WriteTrace(ctx, c, j, t.trace, t.On.Log); err != nil {
-		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: there is no trace: ", err))
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not write the trace: ", err))
 	}
 }
 
@@ -333,7 +333,7 @@ func (t *trainCommand) measureSeries(ctx context.Context, spec *job.Spec, root s
 		r.BeforeRefit(m)
 	}
 	if err != nil {
-		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: there are no errors by series: ", err))
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not compute the forecast errors of each series: ", err))
 	}
 	return r
 }

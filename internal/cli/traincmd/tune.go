@@ -89,7 +89,7 @@ func NewTune(r job.Reader) *cobra.Command {
 				return cliflag.OneFile(cmd, args)
 			}
 			if len(args) > 0 {
-				return errors.New("--attach takes no job file: the cluster has it")
+				return errors.New("--attach follows a search that the cluster already has, so leave out the job file")
 			}
 			return nil
 		},
@@ -141,11 +141,11 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 		r, err := t.AttachTo(cmd.Context(), t.attach)
 		return t.print(stdout, r, err)
 	case jobfile.IsTable(t.File.Path):
-		return usererr.Usage(usererr.Hint(fmt.Errorf("tune needs a job file, but %s is data", t.File.Path),
+		return usererr.Usage(usererr.Hint(fmt.Errorf("tune needs a job file, but %s is a data file", t.File.Path),
 			"`lockstep init` writes the job file; it takes the same data and flags as train"))
 	case t.On.Remote && t.On.Launch == nil:
 		for _, name := range localFlags(flags) {
-			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine", name))
+			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect when the search runs on a cluster; leave out --coordinators to search on this machine", name))
 		}
 	case t.Detach && config.OnCommandLine(flags, "detach"):
 		return usererr.Usage(errors.New("--detach needs a cluster that continues the search: give --coordinators"))

@@ -22,7 +22,7 @@ const maxShownSettings = 20
 func compareModels(cmd *cobra.Command, r job.Reader, a, b string, asJSON bool) error {
 	for _, flag := range []string{"show", "data-only", "set", "base"} {
 		if cmd.Flags().Changed(flag) {
-			return usererr.Usage(fmt.Errorf("--%s is for one model; remove it to compare two", flag))
+			return usererr.Usage(fmt.Errorf("--%s only applies when verifying one model; remove it to compare two models", flag))
 		}
 	}
 

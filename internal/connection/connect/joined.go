@@ -55,7 +55,7 @@ func (s Session) Resolve() (Session, error) {
 	}
 	switch {
 	case id == nil && named:
-		return s, usererr.Usage(errors.New(cmp.Or(s.workerHint(), "you have not joined a cluster: run `lockstep join` with a user's token, or give addresses")))
+		return s, usererr.Usage(errors.New(cmp.Or(s.workerHint(), "you have not joined a cluster: run `lockstep join` with a user's token, or give the addresses of the coordinators")))
 	case id == nil:
 		return s, nil
 	case !addressed:

@@ -158,7 +158,7 @@ func explain(err error) error {
 		return usererr.Hint(err, reachHint(err))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return usererr.Hint(errors.New("the cluster did not answer in time"), "it may have lost the quorum of its coordinators; the log of each says what keeps it from the others")
+		return usererr.Hint(errors.New("the cluster did not answer in time"), "its coordinators may have lost their quorum; each coordinator's log says why it cannot reach the others")
 	}
 	var refusal *client.Error
 	if !errors.As(err, &refusal) {
@@ -182,7 +182,7 @@ func explain(err error) error {
 func reachHint(err error) string {
 	switch text := err.Error(); {
 	case leaderless(err):
-		return "start the coordinators that are down; the log of each says what keeps it from the others"
+		return "start the coordinators that are down; each coordinator's log says why it cannot reach the others"
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
 	case strings.Contains(text, secure.NotYetValid):
@@ -194,7 +194,7 @@ func reachHint(err error) string {
 	case strings.Contains(text, "authentication handshake failed"):
 		return "do --tls-ca and the certificates belong to this cluster, and are they valid for these addresses? `lockstep certs` creates them"
 	}
-	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
+	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators selects another one"
 }
 
 // leaderless reports whether err means that a coordinator responded, but its group has no leader.

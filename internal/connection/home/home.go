@@ -165,7 +165,7 @@ func (h Home) Joined() string {
 func (h Home) Claim(kind string) (string, error) {
 	dir := h.Find(kind)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("%w; LOCKSTEP_HOME names another place than %s", err, h.Dir)
+		return "", fmt.Errorf("%w; set LOCKSTEP_HOME to use a directory other than %s", err, h.Dir)
 	}
 	// A directory with this machine's suffix needs no owner file, because no other machine uses that name.
 	if filepath.Base(dir) != kind {
@@ -194,7 +194,7 @@ func (h Home) Foreign(kind string) string {
 	if _, err := os.Stat(dir); dir == first || err == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s belongs to another machine, so this one uses %s. If it is this machine's, under a former name, write %q into %s and remove the new folder",
+	return fmt.Sprintf("%s belongs to another machine, so this one uses %s. If this machine has only been renamed, write %q into %s and remove the new folder",
 		first, dir, h.Machine, filepath.Join(first, ownerFile))
 }
 

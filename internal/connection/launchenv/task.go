@@ -148,7 +148,7 @@ func (v *variables) join(names ...string) string {
 func (v *variables) number(name string) int {
 	n, err := strconv.Atoi(v.getenv(name))
 	if (err != nil || n < 0) && v.err == nil {
-		v.err = fmt.Errorf("the environment variable %s is %q: expected a number from 0 on; unset it if no launcher has set it", name, v.getenv(name))
+		v.err = fmt.Errorf("the environment variable %s is %q: expected a whole number of at least 0; unset it unless a launcher such as srun or mpirun has set it", name, v.getenv(name))
 	}
 	return n
 }

@@ -163,7 +163,7 @@ func (s search) explain(ctx context.Context, m *misfit) *Unreadable {
 	case len(m.missing) == 0 && len(m.extra) > 0 && s.retry(ctx, m.attempt, ignoring(m.spec, m.extra)).exact:
 		return only("has the new %s; apart from that, its records are the recorded ones", columnList(m.extra))
 	case len(m.missing) == 0:
-		return only("has the columns of the job, but cannot be read: %s", cause(m.err))
+		return only("has the columns that the job expects, but cannot be read: %s", cause(m.err))
 	case len(m.extra) == 0:
 		return only("lacks the %s", columnList(m.missing))
 	case len(m.missing) == len(m.extra) && s.retry(ctx, m.attempt, renaming(m.spec, m.missing, m.extra)...).exact:

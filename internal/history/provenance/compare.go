@@ -45,7 +45,7 @@ func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 		case got != want:
 			lines = append(lines, s.countLine(j))
 		case s.split != shard.Train && len(lines) > 0 && !now.Same(*fit):
-			lines = append(lines, fmt.Sprintf("data.%s is encoded as data.train is, so it cannot be compared", s.split))
+			lines = append(lines, fmt.Sprintf("data.%s cannot be compared, because its encoding depends on data.train, which has changed", s.split))
 		// Some of the records are unchanged, so the difference can be narrowed down to splits or shards.
 		case len(differing) < len(s.parts) || slices.ContainsFunc(differing, part.hasRecordedShards):
 			for _, p := range differing {
@@ -109,7 +109,7 @@ func (s source) countLine(j *prepare.Job) string {
 	got, want := s.records()
 	line := fmt.Sprintf("data.%s has %d records, expected %d", s.split, got, want)
 	if len(s.parts) > 1 {
-		line += ", with those that are held out"
+		line += ", including the held-out ones"
 	}
 	if got > want {
 		return fmt.Sprintf("%s: %d added", line, got-want)
@@ -149,7 +149,7 @@ func (p part) locate(source shard.Split) string {
 	case p.got.Records != p.want.Records:
 		return fmt.Sprintf("%s has %d records, expected %d: rows have moved between the splits", name, p.got.Records, p.want.Records)
 	case len(changed) == 0 || !p.hasRecordedShards():
-		return name + " has changed values, or some of its records have changed places"
+		return name + " has changed values, or some of its records are in a different order"
 	case p.manifest.Preshuffled:
 		// After shuffling, a shard contains records from all over the files, so its position means nothing to the user.
 		return fmt.Sprintf("%s differs in %d of its %d shards", name, len(changed), len(p.got.Shards))

@@ -120,14 +120,14 @@ func TestChangesOfATableWithHeldOutRows(t *testing.T) {
 		want   string
 	}{
 		{"none", rows, ""},
-		{"rows added", newTable(0, 210), "data.train has 210 records, expected 200, with those that are held out: 10 added"},
-		{"rows removed", rows[:194], "data.train has 193 records, expected 200, with those that are held out: 7 removed"},
+		{"rows added", newTable(0, 210), "data.train has 210 records, expected 200, including the held-out ones: 10 added"},
+		{"rows removed", rows[:194], "data.train has 193 records, expected 200, including the held-out ones: 7 removed"},
 		{"rows sorted", rows.sorted(), `data.train has as many records as expected, but its training rows have other statistics in the columns "a", "b", "c": the rows are in another order`},
 		{"one number", rows.with(2, 1, "300"), `data.train probably has changed values in the column "b"`},
 		{"one category", rows.with(2, 3, "Ulm"), "data.train has changed values, or"},
 		{"a new class", rows.with(2, 5, "maybe"), `data.train has changed values: its target now has "maybe"`},
 		{"another unit", inGrams, `data.train has changed values: the column "b" goes from`},
-		{"a word among numbers", rows.with(2, 1, "soon"), `data.train has the columns of the job, but cannot be read: data.train: renamed.csv: line 3: column "b"`},
+		{"a word among numbers", rows.with(2, 1, "soon"), `data.train has the columns that the job expects, but cannot be read: data.train: renamed.csv: line 3: column "b"`},
 		{"an ignored value", rows.with(2, 4, "other"), ""},
 		{"an ignored column removed", rows.without(4), ""},
 		{"an input removed", rows.without(1), `data.train lacks the column "b"`},

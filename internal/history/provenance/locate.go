@@ -147,7 +147,7 @@ func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (atte
 
 	err = notFound(s.split, append(fields, "data."+string(s.split))[0], s.root)
 	if len(failed) > 0 && tableOptions(spec) == nil {
-		err = fmt.Errorf("%w\nthe likeliest file cannot be read: %s", err, cause(failed[0].err))
+		err = fmt.Errorf("%w\nthe file that matches best cannot be read: %s", err, cause(failed[0].err))
 	}
 	return attempt{}, err
 }

@@ -70,7 +70,7 @@ func (s Sources) missingFile(p job.Problem) string {
 			continue
 		}
 
-		message := "--set " + text + ": found no file"
+		message := "--set " + text + ": there is no such file"
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(s.Root, path)
 			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))
@@ -103,8 +103,8 @@ func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 		open = slices.Delete(open, i, i+1)
 	}
 	if spec.Data.Format == "arrays" && from.Base == "" && slices.Contains(open, "start.weights") {
-		return nil, errors.New("the job started from a local model (start.weights): name it with --base. " +
-			"lockstep.torch.fit keeps neither that file nor its data: run the seeded script again and compare the hashes, or train a job of lockstep.torch.save")
+		return nil, errors.New("the job started from a local model (start.weights): name that file with --base. " +
+			"If lockstep.torch.fit trained the model, neither that file nor the data were kept: run the script again with the same seed and compare the hashes, or train a job that lockstep.torch.save has written")
 	}
 	if settings, err = from.addStarts(settings, open); err != nil {
 		return nil, err

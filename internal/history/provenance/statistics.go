@@ -67,7 +67,7 @@ func hasRange(c shard.Column) bool { return c.Type == "number" && c.Low < c.High
 const changedValues = "data.train has changed values: "
 
 func otherRange(low, high float64, want shard.Column) string {
-	return fmt.Sprintf(changedValues+"the column %q goes from %.12g to %.12g, but went from %.12g to %.12g in training", want.Name, low, high, want.Low, want.High)
+	return fmt.Sprintf(changedValues+"the column %q ranges from %.12g to %.12g, but ranged from %.12g to %.12g in training", want.Name, low, high, want.Low, want.High)
 }
 
 // evidence is the result of comparing each column's current statistics with the statistics that the model recorded
@@ -109,7 +109,7 @@ func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
 	case len(s.parts[0].got.Shards) >= manyShards:
 		return []string{prefix + "and its columns have the recorded statistics, but every shard differs: the rows are probably in another order"}
 	}
-	return []string{prefix + "and its columns have the recorded statistics: the rows are in another order, or a value has changed that these do not show, such as a class"}
+	return []string{prefix + "and its columns have the recorded statistics: the rows are in another order, or a value has changed that the statistics do not cover, such as a class label"}
 }
 
 // gather compares the statistics of each column with those that the model recorded. The last argument is true if a
@@ -154,7 +154,7 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 func categoryChanges(got, want []string) string {
 	switch missing, added := without(want, got), without(got, want); {
 	case len(missing) > 0 && len(added) > 0:
-		return fmt.Sprintf("has %s, and no longer %s", quoted(added), quoted(missing))
+		return fmt.Sprintf("now has %s, and no longer has %s", quoted(added), quoted(missing))
 	case len(missing) > 0:
 		return "no longer has " + quoted(missing)
 	case len(added) > 0:

@@ -87,22 +87,22 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 		return fmt.Errorf("the recipe %s may depend on %s", recipe, changed[0])
 	case at.Epoch >= oldEpochs || at.Step > min(perEpoch, oldSteps-at.Epoch*perEpoch):
 		// The checkpoint is past the regular epochs. A refit on all data counts as an extension of the last epoch.
-		return errors.New("its epochs have ended")
+		return errors.New("the interrupted training has already finished all of its epochs")
 	case done > steps || done == steps && at.Step == 0 && next.Refit != nil:
-		return fmt.Errorf("it has done %d steps, and the job now ends after %d", done, steps)
+		return fmt.Errorf("the interrupted training has done %d steps, but the job now ends after %d", done, steps)
 	case done == oldSteps && steps != done && old.Plan.LocalSteps() > 0:
-		return errors.New("its last round of local steps was cut short")
+		return errors.New("the last round of local steps was shortened to fit the old length of the job")
 	case patience(next.Spec) < patience(old.Spec):
-		return errors.New("with less patience it may have stopped already")
+		return errors.New("with the lower patience, early stopping might already have ended the training")
 	case slices.Contains(changed, "schedule") && (old.Spec.Net.Schedule.Kind == "plateau" || next.Spec.Net.Schedule.Kind == "plateau"):
-		return errors.New("the schedule plateau follows the finished epochs")
+		return errors.New("a plateau schedule depends on the finished epochs, so it cannot be changed midway")
 	case (steps != oldSteps || slices.Contains(changed, "schedule")) && (schedulesMore(old.Spec.Net) || schedulesMore(next.Spec.Net)):
-		return errors.New("the momentum or the schedule of a group may now differ in the finished steps")
+		return errors.New("the change may alter the momentum, or a parameter group's schedule, in steps that are already finished")
 	}
 	// A schedule may depend on the length of the job, so check that every finished step keeps its learning rate.
 	for update := range done {
 		if old.Plan.RateFactor(update) != next.Plan.RateFactor(update) {
-			return fmt.Errorf("the schedule now gives step %d another learning rate, and %d steps are done", update+1, done)
+			return fmt.Errorf("the schedule now gives step %d a different learning rate, but %d steps are already done", update+1, done)
 		}
 	}
 	return nil

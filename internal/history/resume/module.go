@@ -48,11 +48,11 @@ func (s Store) mentionModule(n *Successor) {
 func moduleAdvice(t *Training, old, now *job.Spec) string {
 	switch {
 	case t.ofOtherRelease():
-		return "another release began it, which reads loaders or modules differently; to keep that work, press Ctrl-C, and finish it with that release"
+		return "that training was started by another lockstep release, which reads data loaders or modules differently; to keep that work, press Ctrl-C, and finish it with that release"
 	case old.Seed != now.Seed && now.Start.Optimizer:
 		return "that is expected if the script has loaded a checkpoint of its own"
 	case old.Seed != now.Seed:
-		return "a script continues only with the same start weights, so call torch.manual_seed before you create the module"
+		return "a script continues only with the same initial weights, so call torch.manual_seed before you create the module"
 	}
-	return "a script continues only with the same settings and batches, so seed every generator that its data use"
+	return "a script continues only with the same settings and batches, so seed every random number generator that its data use"
 }

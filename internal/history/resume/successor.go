@@ -181,7 +181,7 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 			err = n.takeOver(ctx, t, func() error { return t.recover(ctx) })
 		}
 		if err == nil && t.Checkpoint() != "" {
-			s.Say(n.Job.changes(old) + ", which leaves the finished steps as they are")
+			s.Say(n.Job.changes(old) + ", but that does not affect the finished steps")
 			s.noteDifferences(t)
 			if n.Job.Source != t.path(jobFile) {
 				t.Job.Source = n.Job.Source
@@ -226,7 +226,7 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 		}
 		switch {
 		case !maps.Equal(t.Job.Files, n.Job.Files) || os.WriteFile(t.path(jobFile), t.jobText(), 0o600) != nil:
-			advice = "with the job and its files as they were, train continues it, and --unfinished writes its model so far, which start.weights takes"
+			advice = "restore the job and its files, then run train to continue it, or add --unfinished to write its current model for use in start.weights"
 		default:
 			advice = ways(t.path(jobFile))
 		}

@@ -149,7 +149,7 @@ func (t *Training) read() error {
 		err = json.Unmarshal(text, &t.Record)
 	}
 	if err == nil && t.Version != recordVersion {
-		err = fmt.Errorf("%s: unknown version %d", t.path(recordFile), t.Version)
+		err = fmt.Errorf("%s has format version %d, which this release of lockstep cannot read", t.path(recordFile), t.Version)
 	}
 	return err
 }
@@ -217,7 +217,7 @@ func (t *Training) awaitWorkers(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the interrupted training still runs (%s): end that process", worker)
+			return fmt.Errorf("a worker of the interrupted training is still running (%s): stop that process first", worker)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

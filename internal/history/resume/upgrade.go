@@ -34,7 +34,7 @@ func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number 
 // It checks that the job and its data match the checkpoint's digest. The workers make the same check, but on a mismatch
 // they would start from scratch and overwrite the checkpoint.
 func (n *Successor) inherit(ctx context.Context, t *Training) error {
-	cause := errors.New("this release resolves its job or encodes its data differently")
+	cause := errors.New("this release interprets the job or encodes its data differently")
 	for text := range n.storedJobs(ctx, t) {
 		j, err := n.resolveStored(ctx, t, text)
 		if err != nil {
@@ -57,7 +57,7 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 		}
 	}
 
-	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
+	return fmt.Errorf("it was started by another lockstep release (numerics edition %d): %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
 }
 
 // migrateRecommender updates the data digest in a recommender's checkpoint from release 0.4, so that the workers accept
@@ -171,9 +171,9 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 		return nil, errors.Join(fmt.Errorf("%s: %w", t.dir, err), t.lock.Close())
 	}
 
-	note := "another release began the interrupted training, which keeps the settings that it had then"
+	note := "the interrupted training was started by another lockstep release, and keeps its original settings"
 	if old, err := n.decode(t, t.Job.Spec); err != nil || len(changedFields(old, n.Spec)) > 0 {
-		note += "; for a new one, " + n.Job.changes(t.Job)
+		note += "; compared with a new training, " + n.Job.changes(t.Job)
 	}
 	s.Say(note)
 	s.noteDifferences(t)
@@ -204,10 +204,10 @@ func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training)
 		err = n.takeOver(ctx, t, func() error { return nil })
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: it began with another version: %w\n  undo the change of version, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
+		return nil, errors.Join(fmt.Errorf("%s: the interrupted training was started with another value of the job field version: %w\n  restore that value, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
 	}
 
-	s.Say("the version has changed, which leaves the finished steps as they are")
+	s.Say("the job's version has changed, but that does not affect the finished steps")
 	s.noteDifferences(t)
 	return t, nil
 }

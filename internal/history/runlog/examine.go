@@ -68,7 +68,7 @@ func examine(ctx context.Context, store runs.Store, reader job.Reader, run *runs
 	}
 	defer file.Close() // The file is only read, so the error from Close does not matter.
 	if file.SHA256 != run.Job.WeightsSHA256 {
-		return nil, fmt.Errorf("%s is no longer the model of this run", run.Model)
+		return nil, fmt.Errorf("%s has been overwritten, and no longer holds the model of this run", run.Model)
 	}
 	p, err := file.Provenance()
 	if err != nil {

@@ -64,7 +64,7 @@ func (f Folder) Keep(name, file string, settings []string, warn io.Writer) *Log 
 		k.Recorder, err = s.Begin(runs.Run{ID: name + time.Now().Format("-20060102-150405"), File: file, Settings: pathscope.RedactAll(settings), Machine: runs.ThisMachine()})
 	}
 	if err != nil {
-		fmt.Fprintf(warn, "lockstep: warning: this run is not kept: %v\n", err)
+		fmt.Fprintf(warn, "lockstep: warning: this run cannot be recorded, so `lockstep runs` will not list it: %v\n", err)
 	}
 	return k
 }

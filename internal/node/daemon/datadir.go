@@ -29,7 +29,7 @@ import (
 func nodesDir() (string, error) {
 	h, err := home.Open()
 	if err != nil {
-		return "", fmt.Errorf("--data-dir is missing, and has no default: %w", err)
+		return "", fmt.Errorf("--data-dir is required, because its default cannot be determined: %w", err)
 	}
 
 	dir := h.Nodes()

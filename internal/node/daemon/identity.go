@@ -164,7 +164,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		case noToken != nil:
 			return err
 		}
-		log.Warn("joining again", zap.Error(err))
+		log.Warn("the worker's saved identity cannot be used, so it joins the cluster again", zap.Error(err))
 		r.Coordinators = slices.Concat(unknown(id.Record(), given), id.Record().Coordinators)
 	} else if noToken != nil {
 		return noToken
@@ -172,7 +172,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 	r.Retry = retrying(w.patience, func(err error) { log.Warn("cannot join yet; will keep trying", zap.Error(err)) })
 	joined, err := join.Join(ctx, r)
 	if err != nil && mayWait {
-		log.Warn("cannot join the cluster that answers; waiting for the former one, or the restore of its backup", zap.Error(err))
+		log.Warn("a different cluster now answers at this address, and this worker cannot join it; waiting for the original cluster to return, or to be restored from its backup", zap.Error(err))
 		return nil
 	} else if err != nil {
 		return err

@@ -56,7 +56,7 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 			}
 			err := w.join(cmd, as)
 			if errors.Is(err, join.ErrUnreachable) && !errors.Is(err, join.ErrOtherCluster) {
-				return usererr.Hint(err, "is that the address of `lockstep up --listen`, usually with port 7400? Does it run, and does its firewall let this machine in?")
+				return usererr.Hint(err, "check that `lockstep up --listen` is running at that address (the port is usually 7400), and that its firewall lets this machine in")
 			}
 			return err
 		},
@@ -90,7 +90,7 @@ func securityFlags() []string { return []string{"tls-ca", "tls-cert", "tls-key",
 // flags and the token.
 func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	for _, name := range securityFlags() {
-		if err := config.Refuse(cmd.Flag(name), "join gets its certificate from the cluster; `lockstep worker` takes others", cmd.ErrOrStderr()); err != nil {
+		if err := config.Refuse(cmd.Flag(name), "`lockstep join` gets its certificate from the cluster; to use your own TLS settings, run `lockstep worker`", cmd.ErrOrStderr()); err != nil {
 			return usererr.Usage(err)
 		}
 	}
@@ -118,7 +118,7 @@ func (w *workerNode) join(cmd *cobra.Command, as string) error {
 // them may be a secret token.
 func joinArgs(_ *cobra.Command, args []string) error {
 	if len(args) > 1 || len(args) == 1 && join.Redact(args[0]) != args[0] {
-		return errors.New("the only argument is the address, and a token needs its flag: lockstep join HOST:PORT --token TOKEN")
+		return errors.New("join takes only an address as its argument, and the token must follow --token: lockstep join HOST:PORT --token TOKEN")
 	}
 	return nil
 }

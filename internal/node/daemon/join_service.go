@@ -16,7 +16,7 @@ import (
 // token need not be stored in the service's settings.
 func (w *workerNode) install(cmd *cobra.Command, as string) error {
 	if as != "" && as != join.Kind(true) {
-		return usererr.Usage(errors.New("--service runs a worker: leave out --as"))
+		return usererr.Usage(errors.New("--service can only run a worker, so leave out --as"))
 	}
 	s, err := service.Open(cmd, service.Worker)
 	if err != nil {

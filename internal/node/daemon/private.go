@@ -90,7 +90,7 @@ func (p *privacy) listenIfPrivate(log *zap.Logger, address string, security secu
 	case !secure.Loopback(address):
 		return nil, fmt.Errorf("--private keeps other machines out, but --listen %s is not a loopback address: leave out one of them", address)
 	case byToken && p.group != "":
-		return nil, errors.New("--private-group needs a system that reveals the user of a connection, as Linux does; share the cluster with `lockstep up --listen` instead")
+		return nil, errors.New("--private-group needs an operating system that can identify the user behind a local connection, such as Linux; share the cluster with `lockstep up --listen` instead")
 	case byToken && security.Enabled():
 		return nil, errors.New("on this system, --private cannot be combined with TLS, which already keeps other users out: leave out --private")
 	}

@@ -108,16 +108,16 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	if c.Coordinators < 1 || c.Coordinators%2 == 0 {
-		errs = append(errs, fmt.Errorf("coordinators %d: expected an odd number, such as 1 or 3", c.Coordinators))
+		errs = append(errs, fmt.Errorf("the number of coordinators must be odd, such as 1 or 3, but it is %d", c.Coordinators))
 	}
 	if c.Workers < 0 || c.Workers >= workerPort || c.Coordinators >= workerPort {
-		errs = append(errs, fmt.Errorf("coordinators %d, workers %d: expected fewer than %d of each", c.Coordinators, c.Workers, workerPort))
+		errs = append(errs, fmt.Errorf("cannot run %d coordinators and %d workers on one machine: each number must be below %d, and not negative", c.Coordinators, c.Workers, workerPort))
 	}
 	if c.Threads < 0 {
-		errs = append(errs, fmt.Errorf("threads %d: expected 0 or more", c.Threads))
+		errs = append(errs, fmt.Errorf("the number of threads must not be negative, but it is %d", c.Threads))
 	}
 	if c.Port < 0 || c.Port+2*workerPort > 65535 {
-		errs = append(errs, fmt.Errorf("port %d: expected 0 to %d", c.Port, 65535-2*workerPort))
+		errs = append(errs, fmt.Errorf("port %d is out of range: expected 0 to %d", c.Port, 65535-2*workerPort))
 	}
 	return errors.Join(errs...)
 }
@@ -155,11 +155,11 @@ func (c *Cluster) makeDir() (err error) {
 	if c.config.Dir == "" {
 		c.temporary = true
 		if c.config.Dir, err = os.MkdirTemp("", tempPrefix); err != nil {
-			return fmt.Errorf("directory of the cluster: %w", err)
+			return fmt.Errorf("cannot set up the directory of the local cluster: %w", err)
 		}
 	}
 	if c.config.Dir, err = filepath.Abs(c.config.Dir); err != nil {
-		return fmt.Errorf("directory of the cluster: %w", err)
+		return fmt.Errorf("cannot set up the directory of the local cluster: %w", err)
 	}
 	return os.MkdirAll(filepath.Join(c.config.Dir, "logs"), 0o755)
 }
@@ -168,7 +168,7 @@ func (c *Cluster) start(ctx context.Context) (err error) {
 	if c.config.Security != nil {
 		c.security = *c.config.Security
 	} else if c.security, err = secure.Private(c.config.Dir, time.Now()); err != nil {
-		return fmt.Errorf("key of the cluster: %w", err)
+		return fmt.Errorf("cannot set up the private key of the local cluster: %w", err)
 	}
 	if c.config.InProcess {
 		return c.startInProcess(ctx)

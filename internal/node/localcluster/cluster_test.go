@@ -247,7 +247,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 
 func TestValidate(t *testing.T) {
 	err := Config{Coordinators: 2, Workers: 1000, Threads: -1, Port: 70000}.Validate()
-	for _, want := range []string{"coordinators 2: expected an odd", "workers 1000", "threads -1", "port 70000"} {
+	for _, want := range []string{"must be odd", "1000 workers", "number of threads", "port 70000"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not mention %q", err, want)
 		}

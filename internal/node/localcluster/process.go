@@ -46,7 +46,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	p.cmd.SysProcAttr = ownGroup()
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
-		return fmt.Errorf("log of %s: %w", name, err)
+		return fmt.Errorf("cannot open the log file of %s: %w", name, err)
 	}
 	defer log.Close() // The child process has its own descriptor for the file.
 	p.cmd.Stdout, p.cmd.Stderr = log, log
@@ -85,7 +85,7 @@ func (c Config) settings(process string) []string {
 func (c *Cluster) Restart(name string) error {
 	p := c.Process(name)
 	if p == nil {
-		return fmt.Errorf("no process %s", name)
+		return fmt.Errorf("the local cluster has no process named %s", name)
 	}
 	<-p.done
 	return c.launch(name, p.Address, p.args, p.env)

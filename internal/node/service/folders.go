@@ -25,7 +25,7 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	case s.system && (dir == "" || dir == usual):
 		dir, err = usual, s.adopt(ctx, usual)
 	case s.system && !isEmpty(dir) && !hasData(dir) && s.loaded[flag] == nil:
-		err = usererr.Usage(fmt.Errorf("--%s %s has other files, and would belong to the user %s: give an empty directory", flag, dir, account))
+		err = usererr.Usage(fmt.Errorf("--%s %s already contains other files, and the service would make the user %s its owner: give an empty directory", flag, dir, account))
 	case dir == "" && s.kind == Worker && s.value("token") == "":
 		dir = s.home.Joined()
 	case !s.system:
@@ -68,7 +68,7 @@ func (s *Service) inspectDir(ctx context.Context) (err error) {
 	for _, e := range entries {
 		written := slices.Contains([]string{"lock", "admin", "identity"}, e.Name()) || strings.HasSuffix(e.Name(), atomicfile.TempSuffix)
 		if written && e.Type() == fs.ModeSymlink {
-			return fmt.Errorf("%s is a link, through which root does not write: remove it", filepath.Join(s.dir(), e.Name()))
+			return fmt.Errorf("%s is a symbolic link, and lockstep does not write through links as root: remove it", filepath.Join(s.dir(), e.Name()))
 		}
 	}
 	s.formerOwner, err = s.run(ctx, "stat", "--dereference", "--format=%u:%g", s.dir())
@@ -180,7 +180,7 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 func lockData(dir string) (io.Closer, error) {
 	lock, err := filelock.TryLock(filepath.Join(dir, "lock"))
 	if errors.Is(err, filelock.ErrLocked) {
-		return nil, usererr.Usage(fmt.Errorf("lockstep runs in %s: stop it, so that the service can take over its data", dir))
+		return nil, usererr.Usage(fmt.Errorf("lockstep is still running in %s: stop it, so that the service can take over its data", dir))
 	}
 	return lock, err
 }

@@ -296,7 +296,7 @@ func TestRootWritesThroughNoLinkInTheData(t *testing.T) {
 		if err := os.Symlink(h.path("other"), filepath.Join(h.mustInstall(Up).dir(), name)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), name+" is a link") {
+		if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), name+" is a symbolic link") {
 			t.Error(name, err)
 		}
 	}

@@ -146,7 +146,7 @@ func (s *Service) start(ctx context.Context, ready func(context.Context) error) 
 	_ = ctxtime.Sleep(ctx, pollEvery) // Give the journal time to receive the service's last lines.
 	// Ignore the error: the user may not be allowed to read the journal.
 	log, _ := s.run(ctx, append(s.journal(), "--quiet", "--output=cat", "--lines=12", fmt.Sprintf("--since=@%d", began.Unix()))...)
-	return fmt.Errorf("%s does not start; from `%s`:\n  %s", s.name, strings.Join(s.journal(), " "), strings.ReplaceAll(log, "\n", "\n  "))
+	return fmt.Errorf("the service %s failed to start; `%s` shows:\n  %s", s.name, strings.Join(s.journal(), " "), strings.ReplaceAll(log, "\n", "\n  "))
 }
 
 // running reports whether the service is running and has not been restarted by systemd.

@@ -105,7 +105,7 @@ func hostCondition(h home.Home) string {
 func (s *Service) placeProgram() (string, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find this program: %w", err)
+		return "", fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 	}
 	dir := s.path("usr/local/lib/lockstep")
 	if !s.system {

@@ -63,7 +63,7 @@ func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Wor
 	case c.Lanes >= machines && uneven > tolerable:
 		return "lanes", "a step waits for its longest lane; with more lanes, workers even out the lengths of records"
 	}
-	return "lanes", fmt.Sprintf("the job has %d lanes, and each worker takes whole ones; raise lanes to a multiple of the machines", c.Lanes)
+	return "lanes", fmt.Sprintf("the job has %d lanes, and a lane cannot be split between workers; raise lanes to a multiple of the number of machines", c.Lanes)
 }
 
 // overheadLimit returns the setting to change, with advice, for a job that spends most of its time in the all-reduce or

@@ -112,7 +112,7 @@ func (f *Feeder) Put(step int64, file []byte) {
 			err = f.enqueue(step, batch)
 		}
 		if err != nil {
-			f.Fail(fmt.Errorf("the batch of step %d: %w", step+1, err))
+			f.Fail(fmt.Errorf("invalid batch for step %d: %w", step+1, err))
 		}
 		f.wake()
 	})
@@ -150,7 +150,7 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	f.replay.add(step, batch)
 	switch {
 	case step > f.expected && !f.seeking:
-		return fmt.Errorf("the loader has skipped step %d", f.expected+1)
+		return fmt.Errorf("the data loader sent no batch for step %d", f.expected+1)
 	// Drop any other unexpected batch. It was either replayed for comparison, or sent before the loader saw a seek
 	// request.
 	case step != f.expected:

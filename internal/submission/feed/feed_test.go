@@ -82,10 +82,10 @@ func TestUploadsThatKeepFailingAreReported(t *testing.T) {
 
 func TestBadFrames(t *testing.T) {
 	for input, want := range map[string]string{
-		frames(0, 2):   "has skipped step 2",
+		frames(0, 2):   "no batch for step 2",
 		"pause 3\n":    "of the same release",
-		"end -1\n":     "does not announce a batch",
-		"batch 0 -1\n": "does not announce a batch",
+		"end -1\n":     "not the header of a batch",
+		"batch 0 -1\n": "not the header of a batch",
 		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "has no arrays",
 	} {
 		f := New(nil, io.Discard)

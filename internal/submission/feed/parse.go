@@ -23,10 +23,10 @@ func parse(file []byte) (batchfile.Batch, error) {
 	var arrays []batchfile.Array
 	for _, e := range entries {
 		if len(e.Shape) == 0 || e.Shape[0] == 0 {
-			return nil, fmt.Errorf("array %q has no records; axis 0 must count them", e.Name)
+			return nil, fmt.Errorf("array %q has no records; its first axis must be the batch dimension", e.Name)
 		}
 		if first := entries[0]; e.Shape[0] != first.Shape[0] {
-			return nil, fmt.Errorf("array %q has %d records, but %q has %d; axis 0 must count the same records", e.Name, e.Shape[0], first.Name, first.Shape[0])
+			return nil, fmt.Errorf("array %q has %d records, but %q has %d; all arrays must have the same size on their first axis", e.Name, e.Shape[0], first.Name, first.Shape[0])
 		}
 		arrays = append(arrays, batchfile.Array{
 			Name: e.Name, DType: string(e.DType), Shape: e.Shape[1:],

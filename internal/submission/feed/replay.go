@@ -56,11 +56,11 @@ func (r *replay) compare(out io.Writer, steps int64, sameLast bool) error {
 	r.done = true
 
 	if isComplete && r.want != r.chain.All.String() {
-		return fmt.Errorf("the loader gives other batches than before within the first %d steps, so the interrupted training cannot be continued; "+
+		return fmt.Errorf("the loader yields different batches than before within the first %d steps, so the interrupted training cannot be continued; "+
 			"add fresh=True to start over with the present data, or restore the old data", steps)
 	}
 	if !sameLast {
-		pipe.Notify(out, "warning: the loader gives other batches than before, at step %d. Training continues with them, "+
+		pipe.Notify(out, "warning: the loader yields different batches than before, at step %d. Training continues with them, "+
 			"so the model will differ from an uninterrupted run; seed the loader, or start over with fresh=True", steps)
 	}
 	return nil

@@ -52,7 +52,7 @@ func TestReplayedBatchesAreCompared(t *testing.T) {
 		if refused := f.err != nil; refused != c.refused {
 			t.Errorf("%s: got the error %v", name, f.err)
 		}
-		if warned := strings.Contains(said.String(), "other batches than before, at step 10"); warned != c.warned {
+		if warned := strings.Contains(said.String(), "different batches than before, at step 10"); warned != c.warned {
 			t.Errorf("%s: printed %q", name, &said)
 		}
 		if continues := len(f.queue) == 1; continues == c.refused {

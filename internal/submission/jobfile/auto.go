@@ -54,7 +54,7 @@ func (f *File) Text() ([]byte, error) {
 		return nil, err
 	}
 	if f.isUnusedPattern() {
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pattern, which can name tables or archives, but not job files or folders of images", f.Path),
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a wildcard pattern, but patterns can only match tables or archives, not job files or folders of images", f.Path),
 			"for tables, add --target COLUMN; for images, sort them into train/CLASS and test/CLASS, and name the folder that holds both"))
 	}
 	if !f.IsData() {
@@ -102,7 +102,7 @@ func withHint(err error) error {
 // a target is already given, the check is skipped, because the reader then detects the format from the file's content.
 func (f *File) checkArchive() error {
 	if filekind.Is(f.Path, filekind.Zip|filekind.Archive) && !f.command().HasLabels() {
-		return fmt.Errorf("%s: only .tar, .tar.gz and .tgz archives of images can be read; unpack it, and name the folder", f.Path)
+		return fmt.Errorf("%s: only .tar, .tar.gz and .tgz image archives can be read directly; unpack it first, and give the folder instead", f.Path)
 	}
 	return nil
 }
@@ -123,8 +123,8 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 	}
 	if _, err := spec.Data.FilesBelow(ctx, root); f.Permit != nil && (spec.Data.Name != "" || errors.Is(err, fs.ErrNotExist)) {
 		if f.finetunes() {
-			return nil, usererr.Usage(usererr.Hint(fmt.Errorf("--model derives the job from the data, but not all of it is on this machine: %w", err),
-				"for data that only the cluster has, submit a job file; `lockstep init` writes one from a copy"))
+			return nil, usererr.Usage(usererr.Hint(fmt.Errorf("--model needs to read the data to create the job, but some of the data are not on this machine: %w", err),
+				"for data that only the cluster has, submit a job file; `lockstep init` can write one from a local copy of the data"))
 		}
 		return spec, nil
 	}

@@ -117,9 +117,9 @@ func (f *File) checkUnlabeled(ctx context.Context, spec *job.Spec, root string) 
 	case kind != pretrained.ImageModel && spec.Data.AsTagged(ctx, root) != nil:
 		return tasks.Claim(ctx, spec, root)
 	}
-	return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),
+	return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder model, so --target must name the column to predict", f.Auto.Model),
 		"to train embeddings on pairs of texts, write a job file with this model and data: {train: FILE, columns: {A: text, B: text}}; "+
-			"to write answers, name a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
+			"to generate text, name a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
 }
 
 // modelKind returns the kind of a job's pretrained model. It downloads the model's configuration, but not its weights.

@@ -32,6 +32,6 @@ func refuseHubData(name string) error {
 	if inner != "" {
 		command += " --include " + remedy.ShellWord(strings.TrimSuffix(inner, "*")+"*")
 	}
-	return usererr.Usage(fmt.Errorf("%s: datasets on the Hugging Face Hub are read from a copy; run `%s --local-dir %s`, and name %s instead",
+	return usererr.Usage(fmt.Errorf("%s: datasets on the Hugging Face Hub must be downloaded first; run `%s --local-dir %s`, and name %s instead",
 		name, command, remedy.ShellWord(folder), remedy.ShellWord(path.Join(folder, inner))))
 }

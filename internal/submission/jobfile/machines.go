@@ -32,7 +32,7 @@ func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, [
 	f.Expansion = Expansion{Digest: f.callDigest(spec, f.hashData(ctx, spec))}
 	override, note, err := f.chooseScale(ctx, spec)
 	if err != nil {
-		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
+		return nil, nil, fmt.Errorf("cannot plan the job for all machines of the cluster: %w", err)
 	}
 
 	f.Expansion.Override = override
@@ -48,7 +48,7 @@ func (f *File) chooseScale(ctx context.Context, spec *job.Spec) (override, note 
 	if f.EarlierScale != nil {
 		if id, override, err := f.EarlierScale(ctx, f.Expansion.Digest); err != nil || override != "" {
 			f.Expansion.Earlier = id
-			return override, fmt.Sprintf("all machines are those for which the same call has planned %s: %s", id, override), err
+			return override, fmt.Sprintf("reusing the plan for all machines from %s, which was submitted earlier with the same settings and data: %s", id, override), err
 		}
 	}
 

@@ -36,7 +36,7 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 		}
 		var err error
 		if copies.Dir, err = remote.DefaultDir(); err != nil {
-			return fmt.Errorf("folder for copies of remote files: %w", err)
+			return fmt.Errorf("cannot find a folder in which to cache remote files: %w", err)
 		}
 		f.Fetched = true
 		place, err := copies.Get(ctx, address)

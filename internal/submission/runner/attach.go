@@ -65,10 +65,14 @@ func (c *Conn) Attaches() bool { return c.Local == nil && c.on.Attach != AttachN
 // SameCall returns the words with which messages refer to running the same command or Python call again, which would
 // take over this target's job.
 func (t *Target) SameCall() string {
-	if t.Attach == AttachFresh {
-		return "the same call without fresh=True"
+	call, fresh := "the same call", "fresh=True"
+	if t.Launch != nil && pipe.Of(t.Log) == nil {
+		call, fresh = "the same command", "--fresh"
 	}
-	return "the same call"
+	if t.Attach == AttachFresh {
+		return call + " without " + fresh
+	}
+	return call
 }
 
 // submitFresh makes sure that a submission creates a new job. If the cluster answers with the job of an earlier,
@@ -83,7 +87,7 @@ func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.Subm
 		}
 
 		if err := c.endEarlier(ctx, answer.JobId); err != nil && !errors.Is(err, client.ErrReplaced) {
-			return nil, fmt.Errorf("end %s, the earlier job of the same call: %w", answer.JobId, err)
+			return nil, fmt.Errorf("cannot start over, because the earlier job %s with the same settings and data could not be ended: %w", answer.JobId, err)
 		}
 	}
 }
@@ -91,9 +95,9 @@ func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.Subm
 // endEarlier ends the job of an earlier command, so that no command attaches to it again. It cancels an unfinished job,
 // and marks the result of a finished job as collected. The job's model is not deleted.
 func (c *Conn) endEarlier(ctx context.Context, id string) error {
-	_, err := c.Abandon(ctx, id, errors.New("the same call has started over with fresh=True"))
+	_, err := c.Abandon(ctx, id, errors.New("the training was started over as a new job, with fresh=True or --fresh"))
 	if err == nil {
-		pipe.Notify(c.on.Log, "cancelled %s, the unfinished job of the same call, to start over", id)
+		pipe.Notify(c.on.Log, "cancelled %s, an earlier job with the same settings and data, to start over", id)
 		return nil
 	}
 
@@ -119,7 +123,7 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 		return nil, ctx.Err()
 	}
 	if goesOn != "" && ctx.Err() != nil {
-		pipe.Notify(c.on.Log, "%s goes on; `lockstep watch %[1]s` follows it, and `lockstep cancel %[1]s` ends it", goesOn)
+		pipe.Notify(c.on.Log, "%s keeps running on the cluster; `lockstep watch %[1]s` follows it, and `lockstep cancel %[1]s` ends it", goesOn)
 	}
 	return answer, err
 }
@@ -128,9 +132,9 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	switch {
 	case answer.GetFinished():
-		pipe.Notify(c.on.Log, "attached to %s, the finished job of the same call, to collect its result", answer.JobId)
+		pipe.Notify(c.on.Log, "attached to %s, an earlier job with the same settings and data that has already finished; collecting its result instead of training again", answer.JobId)
 	case answer.GetAttached():
-		pipe.Notify(c.on.Log, "attached to %s, the unfinished job of the same call", answer.JobId)
+		pipe.Notify(c.on.Log, "attached to %s, an earlier job with the same settings and data that has not finished; continuing it instead of starting a new job", answer.JobId)
 	}
 }
 
@@ -140,7 +144,7 @@ func (c *Conn) ReportReplaced() Observer {
 	return func(j *pb.Job, _ []*pb.StepPoint) {
 		if j.GetReplaced() && !reported {
 			reported = true
-			pipe.Notify(c.on.Log, "another client has taken over %s; this one only watches now, and Ctrl-C here cancels nothing", j.Id)
+			pipe.Notify(c.on.Log, "another client has taken over %s; this client now only watches the job, so Ctrl-C here will not cancel it", j.Id)
 		}
 	}
 }
@@ -152,6 +156,6 @@ func (c *Conn) Delivered(ctx context.Context, id string) {
 		return
 	}
 	if err := c.Collect(ctx, id); err != nil && !errors.Is(err, client.ErrReplaced) {
-		pipe.Notify(c.on.Log, "warning: the same call may get the result of %s again, because it could not be marked as collected: %v", id, err)
+		pipe.Notify(c.on.Log, "warning: could not mark the result of %s as collected, so submitting the same job again may return this result instead of training: %v", id, err)
 	}
 }

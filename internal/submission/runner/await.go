@@ -41,7 +41,7 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 		stopped = c.stop(ctx, id, nil)
 	case c.on.Launch != nil: // Print nothing, because `lockstep run` itself explains how to continue.
 	case c.Attaches():
-		pipe.Notify(c.on.Log, "%s stays on the cluster; %s attaches to it, and `lockstep cancel %[1]s` ends it", id, c.on.SameCall())
+		pipe.Notify(c.on.Log, "%s stays on the cluster; repeating %s attaches to it, and `lockstep cancel %[1]s` ends it", id, c.on.SameCall())
 	default:
 		pipe.Notify(c.on.Log, "%s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it", id)
 	}
@@ -73,7 +73,7 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	switch {
 	case c.Local != nil, c.on.Launch != nil:
 	case err == nil && c.Attaches():
-		pipe.Notify(c.on.Log, "%s is cancelled; %s continues the job on the cluster", id, c.on.SameCall())
+		pipe.Notify(c.on.Log, "%s is cancelled; repeating %s continues the job on the cluster", id, c.on.SameCall())
 	case errors.Is(err, client.ErrReplaced):
 		pipe.Notify(c.on.Log, "another client has taken over %s, so it is not cancelled", id)
 	case errors.Is(err, client.ErrUnreachable), err != nil && late.Err() != nil:
@@ -96,7 +96,7 @@ func Follow(ctx context.Context, c *client.Client, id string, observers ...Obser
 		return nil
 	})
 	if err == nil && last == nil {
-		err = fmt.Errorf("job %s: the coordinator sent nothing about it", id)
+		err = fmt.Errorf("job %s: the coordinator ended the connection without sending the job's status", id)
 	}
 	return last, err
 }

@@ -155,7 +155,7 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 		}
 		advice := "more rows or other inputs may help"
 		if name == "accuracy" && measured["roc_auc"] >= usefulAUC {
-			advice = "it does rank the records (roc_auc), so predict with --threshold"
+			advice = "its roc_auc shows that it ranks the records well, so try `lockstep predict --threshold`"
 		}
 		warnings = append(warnings, fmt.Sprintf("the model does not beat %s: %s %s %s against %s; %s",
 			rival, split, name, display.Number(own), display.Number(baselines[name]), advice))
@@ -186,7 +186,7 @@ func bestNaive(naive, measured map[string]float64) (string, map[string]float64) 
 func coverageWarnings(j *pb.Job, split string, measured map[string]float64, learned *heldout.Result) []string {
 	if learned != nil && learned.Intervals != nil {
 		if c := learned.Intervals; c.Checked != nil && *c.Checked < c.Level-coverageSlack {
-			return []string{fmt.Sprintf("even calibrated, the %s intervals covered only %s of the test rows: the errors have grown. "+
+			return []string{fmt.Sprintf("even after calibration, the %s prediction intervals covered only %s of the test rows, because the errors have grown since the validation rows. "+
 				"The model's calibration includes those rows, but errors may grow further", percent(c.Level), percent(*c.Checked))}
 		}
 		return nil

@@ -35,7 +35,7 @@ func TestShortfalls(t *testing.T) {
 		{test: metrics{"price/rmse": 3}, baseline: metrics{"price/rmse": 4}},
 		{test: metrics{"price/rmse": 4}, baseline: metrics{"price/rmse": 4}, want: "does not beat its baseline: test price/rmse"},
 		{test: metrics{"accuracy": 0.96}, baseline: metrics{"accuracy": 0.95}},
-		{test: metrics{"accuracy": 0.95, "roc_auc": 0.8}, baseline: metrics{"accuracy": 0.95}, want: "predict with --threshold"},
+		{test: metrics{"accuracy": 0.95, "roc_auc": 0.8}, baseline: metrics{"accuracy": 0.95}, want: "predict --threshold"},
 	} {
 		j := &pb.Job{SpecYaml: []byte(forecastJob), Naive: c.naive, Baseline: c.baseline, History: []*pb.EpochResult{{TestLoss: new(1.0), TestMetrics: c.test}}}
 		got := Shortfalls(j, &heldout.Result{Intervals: c.intervals})

@@ -58,6 +58,6 @@ func warnOfWholeLanes(spec *job.Spec, root string, images int64, warn io.Writer)
 	if bytes <= minCache || images <= int64(spec.Lanes)*shard.WindowFor(bytes/images) || resolve.Data(spec, root).Preshuffle != dataset.PreshuffleNever {
 		return
 	}
-	display.Warn(warn, fmt.Sprintf("lockstep: warning: the images take about %s as shards, and the job fails unless each worker's --shard-cache holds all of its lanes; "+
-		"to hold only a window of each lane, which changes the hash, use %s", blobstore.Bytes(bytes), remedy.SetInEdition("preshuffle", true, 11)))
+	display.Warn(warn, fmt.Sprintf("lockstep: warning: the images take about %s as shards, and the job fails unless each worker's --shard-cache can hold all the data of its lanes (its parts of the dataset); "+
+		"to cache only a part of each lane at a time, which changes the model's hash, use %s", blobstore.Bytes(bytes), remedy.SetInEdition("preshuffle", true, 11)))
 }

@@ -169,7 +169,7 @@ func (t *Target) CountWorkers(spec *job.Spec, root string, j *prepare.Job) error
 		t.Local.Workers = FastestWorkers(spec, root, t.Local.Threads, j)
 	}
 	if t.Local.Workers < 1 {
-		return usererr.Usage(fmt.Errorf("--workers %d: a job needs at least one", t.Local.Workers))
+		return usererr.Usage(fmt.Errorf("--workers %d: a job needs at least one worker", t.Local.Workers))
 	}
 	if err := checkWorkers(spec, t.Local.Workers); err != nil {
 		return err
@@ -284,7 +284,7 @@ func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.Sub
 // changed.
 func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
 	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
-		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but planned for the machines of %s; "+
-			"if the cluster has changed since, cancel and delete both, and repeat the call", answer.GetJobId(), earlier))
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but it reuses the plan that was made for the machines of the earlier job %s; "+
+			"if the cluster has changed since, cancel and delete both jobs, and submit again", answer.GetJobId(), earlier))
 	}
 }

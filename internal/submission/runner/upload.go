@@ -34,7 +34,7 @@ func (u *Upload) Set(text string) error {
 		*u = Upload(text)
 		return nil
 	}
-	return errors.New("give auto, always or never")
+	return errors.New("expected auto, always or never")
 }
 
 // SendAgain limits how often one submission is retried. Retries are needed because uploaded data can go missing if a
@@ -140,7 +140,7 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 	id, err := c.SendFiles(sending, root, paths, models, t.Of(len(paths)+len(models)))
 	t.End()
 	if err != nil {
-		return "", fmt.Errorf("send the data: %w", err)
+		return "", fmt.Errorf("cannot upload the data: %w", err)
 	}
 	return id, nil
 }

@@ -140,8 +140,8 @@ func (w *waitMonitor) check(j *pb.Job) error {
 	lacksMemory := j.GetWait().GetKind() == pb.Wait_KIND_MEMORY
 	switch need := int(j.GetWorkersMin()); {
 	case alive < need:
-		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), and only %d of %d run", display.Plural(need, "worker"), alive, len(states)),
-			fmt.Sprintf("workers that are killed usually lack memory; use fewer, with %s", remedy.Set("workers.min", max(alive, 1))))
+		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), but only %d of %d are running", display.Plural(need, "worker"), alive, len(states)),
+			fmt.Sprintf("workers are usually killed because memory runs out; use fewer of them, with %s", remedy.Set("workers.min", max(alive, 1))))
 	case lacksMemory && time.Since(w.restartedAt) > restartTime:
 		return fmt.Errorf("this machine has too little memory, so the job would keep %s", j.GetReason())
 	}

@@ -42,7 +42,7 @@ func TestWaits(t *testing.T) {
 		"memory":                {job: memory, want: "too little memory, so the job would keep waiting for 4 workers"},
 		"an unneeded worker":    {job: &pb.Job{State: running, WorkersMin: 1}, dead: true},
 		"a worker that returns": {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, restarts: 1},
-		"one that dies again":   {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, doomed: true, restarts: 1, want: "needs 2 workers (workers.min), and only 1 of 2 run"},
+		"one that dies again":   {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, doomed: true, restarts: 1, want: "needs 2 workers (workers.min), but only 1 of 2"},
 		"its memory":            {job: memory, dead: true, restarts: 1, after: restartTime, want: "too little memory"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

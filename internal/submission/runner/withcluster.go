@@ -46,7 +46,7 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
 	if !config.InProcess {
 		if config.Program, err = os.Executable(); err != nil {
-			return fmt.Errorf("find this program: %w", err)
+			return fmt.Errorf("cannot find the path of the lockstep executable: %w", err)
 		}
 	}
 	if err := config.Validate(); err != nil {

@@ -66,7 +66,7 @@ func TestRestoreFromALaptop(t *testing.T) {
 	h.run("ada", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
 
 	noError(t, os.Truncate(file, 2000))
-	h.run("ada", "is cut short", "cluster", "restore", file)
+	h.run("ada", "is truncated", "cluster", "restore", file)
 }
 
 func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {

@@ -40,7 +40,7 @@ func TestJobsOfAClusterAreRuns(t *testing.T) {
 		}
 	}
 	d.fails("runs show nope"+c.flag(), `the cluster has no run "nope"`)
-	d.fails("runs --runs mine"+c.flag(), "leave out one of them")
+	d.fails("runs --runs mine"+c.flag(), "cannot be combined")
 
 	// A cluster in the environment is read only by commands that would find nothing on this machine.
 	check := func(cases map[string]string) {

@@ -152,7 +152,7 @@ func writeFedJob(t *testing.T, dir string) string {
 	return filepath.Join(dir, "job.yaml")
 }
 
-const otherBatches = "the loader gives other batches"
+const otherBatches = "the loader yields different batches"
 
 func TestFedJobHasOneHash(t *testing.T) {
 	tier.From(t, tier.CI)
@@ -259,9 +259,9 @@ func TestFedBatchesTrainLikeStoredOnes(t *testing.T) {
 	}
 
 	for want, args := range map[string][]string{
-		"needs the script, with its data and its seed": {"verify", model},
-		"come from a loader":                           {"train", "--workers=1", job},
-		"120 steps":                                    {"validate", job},
+		"needs that script, with its data and its seed": {"verify", model},
+		"come from a loader":                            {"train", "--workers=1", job},
+		"120 steps":                                     {"validate", job},
 	} {
 		cmd := exec.Command(program("lockstep"), args...)
 		cmd.Dir = dir
@@ -275,7 +275,7 @@ func TestBadFedBatchesEndTheJob(t *testing.T) {
 	tier.From(t, tier.CI)
 	for want, bad := range map[string][]byte{
 		"step 6: the loader's batch does not fit the job: it has 11 records": fedjob.Records(0, fedjob.GlobalBatch+1),
-		"the batch of step 6: not a valid safetensors file":                  []byte("text"),
+		"batch for step 6: not a valid safetensors file":                     []byte("text"),
 	} {
 		s := startLoader(t, writeFedJob(t, t.TempDir()), "train", "--workers=2")
 		s.batch = func(step int64) []byte {

@@ -195,7 +195,7 @@ func TestInterruptedTrainingContinues(t *testing.T) {
 
 	d.train("--unfinished").ends(0, fmt.Sprintf("unfinished: %d of %d steps", stopped.Steps, deskSteps))
 	d.start("predict", "rows-unfinished.safetensors", "--job", "job.yaml", "--limit", "1").ends(0)
-	d.start("verify", "rows-unfinished.safetensors").ends(2, fmt.Sprintf("unfinished: it was taken after step %d", stopped.Steps))
+	d.start("verify", "rows-unfinished.safetensors").ends(2, fmt.Sprintf("unfinished: it was saved after step %d", stopped.Steps))
 	d.train("--runs", "none", "--set", fmt.Sprint("steps=", stopped.Steps), "--set", "epochs=null", "--checkpoint-dir", "none", "--out", "short").ends(0)
 	tensors := func(name string) string { // without the header
 		text := readFile(t, d.path(name))
@@ -303,7 +303,7 @@ func TestChangedTrainingContinues(t *testing.T) {
 	longer := []string{"--set", fmt.Sprint("epochs=", deskEpochs+2), "--set", "priority=1", "--set", "workers.min=3"}
 	d.train("--set", longer[1], "--runs", "none", "--out", "want").ends(0)
 	d.train().interrupted()
-	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 another learning rate", "start.weights=")
+	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 a different learning rate", "start.weights=")
 	command := regexp.MustCompile("`lockstep (train [^`]*)`").FindStringSubmatch(out)[1]
 	d.start(append(strings.Fields(command), "--workers", "1")...).interrupted("continuing", "!warning")
 	d.train(longer...).interrupted(`changed \(epochs, priority, workers.min\), which leaves`, fmt.Sprint(`continuing.* of `, deskSteps+300), "!warning")
@@ -317,7 +317,7 @@ func TestTrainingDoesNotWaitForDeadWorkers(t *testing.T) {
 	d.train("--set", "workers.min=2", "--set", "arithmetic=fast").ends(2, "use --workers 2, or `--set workers.min=1`")
 	c := d.train("--workers", "2", "--set", "workers.min=2", "--set", "epochs=100000").saving().children("w2", syscall.SIGKILL)
 	(&cluster{t: t}).until("the restart", func() bool { return strings.Contains(readFile(t, c.log), "restarting w2") })
-	c.children("w2", syscall.SIGKILL).ends(1, "only 1 of 2 run", "is saved")
+	c.children("w2", syscall.SIGKILL).ends(1, "only 1 of 2 are running", "is saved")
 }
 
 // Only a small state has a checkpoint of its last step. A large one is not lost either.

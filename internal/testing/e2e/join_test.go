@@ -96,10 +96,10 @@ func TestJoin(t *testing.T) {
 	h.run("anna", "", "join", at[0], "--token", anna)
 	h.run("anna", "needs the role admin", "token", "create")
 	h.run("worker", "a worker is running", "leave")
-	h.run("first", "already runs in", "up", "--listen", at[1])
+	h.run("first", "already running in", "up", "--listen", at[1])
 
 	authority := filepath.Join(h.dir, "first", "cluster", "authority")
-	h.run("second", "copy the directory authority", "up", "--listen", at[1], "--join", at[0])
+	h.run("second", "copy the authority directory", "up", "--listen", at[1], "--join", at[0])
 	for i, who := range []string{"second", "third"} {
 		h.serve(who, "Ctrl-C", "up", "--listen", at[i+1], "--join", at[0], "--authority", authority, "--workers", "0")
 	}
@@ -152,14 +152,14 @@ func TestClusterMoves(t *testing.T) {
 	at, dir := h.addresses, filepath.Join(h.dir, "kept")
 	plain := regexp.MustCompile(`http://(\S+)`).FindStringSubmatch(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--port", "0", "--workers", "0"))[1]
 	id := h.run("anna", "", "submit", jobFile, "--set", "workers.min=2", "-c", plain)
-	h.run("first", "already runs in", "up", "--dir", dir, "--listen", at[0])
+	h.run("first", "already running in", "up", "--dir", dir, "--listen", at[0])
 	h.interrupt("first")
 
 	workers := tokenText.FindString(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--listen", at[0], "--workers", "0"))
 	h.serve("worker", "session opened", "join", at[0], "--token", workers, "--id", "gpu", "--threads", "1")
 	h.run("anna", "", "join", at[0], "--token", h.run("first", "", "token", "create", "--user", "anna"))
 	h.interrupt("first")
-	h.run("first", "has a cluster with TLS", "up", "--dir", dir, "--port", "0")
+	h.run("first", "uses TLS", "up", "--dir", dir, "--port", "0")
 
 	h.serve("first", "Ctrl-C", "up", "--dir", dir, "--listen", at[1], "--workers", "0")
 	h.run("anna", "lockstep join NEW:PORT --as user", "jobs")

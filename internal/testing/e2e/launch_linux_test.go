@@ -145,7 +145,7 @@ func TestLaunchPassesOnExitCodes(t *testing.T) {
 	s := newSite(t)
 	allEnd(s.launch(2, "run", "--", "sh", "-c", `sleep 1000 & echo "ranks: $RANK$LOCAL_RANK$WORLD_SIZE."; exit 7`), 7, `ranks: \.`, "!keeps the state")
 	allEnd(s.launch(2, "run", "--", "no-such-program"), 1, "no-such-program")
-	s.launch(1, "run", "--hosts", "a", "b", "--", "true")[0].ends(2, "a list with commas")
+	s.launch(1, "run", "--hosts", "a", "b", "--", "true")[0].ends(2, "a comma-separated list")
 	s.launch(1, "run", "job.yaml")[0].ends(2, "name its interpreter")
 	s.launch(1, "run")[0].ends(2, "the command to run is missing")
 	s.awaitClean()
@@ -200,7 +200,7 @@ func TestLaunchEndsIfItsJobCanNeverRun(t *testing.T) {
 	tasks := s.launch(2, "run", "--wait", "10s", "lockstep", "train", "job.yaml", "--set", "arithmetic=fast", "--set", "workers.min=2", "--set", "epochs=100000")
 	tasks[0].prints("on 2 workers")
 	tasks[1].signal(syscall.SIGTERM).ends(130)
-	tasks[0].ends(1, `rows-1 has not run for 10s \(waiting for workers`, "keeps the state")
+	tasks[0].ends(1, `rows-1 has been unable to run for 10s \(waiting for workers`, "keeps the state")
 }
 
 // Kubernetes restarts the first rank alone, and its pods may share no folder.

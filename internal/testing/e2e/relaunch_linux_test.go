@@ -50,7 +50,7 @@ func TestEachPointOfASweepContinues(t *testing.T) {
 
 	// Reading a checkpoint does not use it up.
 	s.sweepPoint(3, 2, "FLAGS=--unfinished").ends(0, `unfinished: [1-9]\d* of 15000000 steps`)
-	s.sweepPoint(4, 3, "FLAGS=--unfinished").ends(2, "no launch in this folder has left a checkpoint of this job")
+	s.sweepPoint(4, 3, "FLAGS=--unfinished").ends(2, "in this folder has left a checkpoint of this job")
 	s.sweepPoint(5, 2).prints(continues).signal(syscall.SIGTERM).ends(130)
 	s.wantStates(2)
 }

@@ -22,7 +22,7 @@ func TestServeJobOfCluster(t *testing.T) {
 	c, file := newCluster(t, 1, 1), searchedJob(t)
 	at, dir := "--coordinators="+c.addresses[0], filepath.Dir(file)
 	job := c.finish(c.submit(file, "epochs=1"))
-	for id, want := range map[string]string{"tiny-99": "taken for a job", c.submit(file, "workers.min=2"): "once it has succeeded"} {
+	for id, want := range map[string]string{"tiny-99": "a job with that ID", c.submit(file, "workers.min=2"): "once it has succeeded"} {
 		out, err := exec.CommandContext(c.context(), program("lockstep"), "serve", id, at, "--listen", "127.0.0.1:0").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("serve %s: %v: %s", id, err, out)

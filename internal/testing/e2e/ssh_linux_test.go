@@ -203,7 +203,7 @@ func TestSSHFailsClearlyAndLeavesNothing(t *testing.T) {
 	// A machine of another platform needs an installed program.
 	noError(t, os.WriteFile(s.path("b/uname"), []byte("#!/bin/sh\necho Linux riscv64\n"), 0o755))
 	s.write("b/.bashrc", "PATH=$HOME:/usr/bin:/bin\n")
-	s.run("a,b", "true").ends(1, "b: lockstep did not start there", "install the same release for linux/riscv64")
+	s.run("a,b", "true").ends(1, "b: lockstep did not start on this host", "install the same release for linux/riscv64")
 	s.run("a", "true").ends(0)
 	copied := s.glob("a/.cache/lockstep/programs/*/lockstep")
 	if len(copied) != 1 {

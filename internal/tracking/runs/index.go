@@ -188,7 +188,7 @@ func (x *Index) Newest(n int) (Listing, error) {
 func (x *Index) names() ([]string, error) {
 	entries, err := os.ReadDir(x.store.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("runs: %w", err)
+		return nil, fmt.Errorf("cannot list the recorded runs: %w", err)
 	}
 	names := make([]string, len(entries))
 	for i, e := range entries {

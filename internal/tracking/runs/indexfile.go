@@ -55,7 +55,7 @@ func (x *Index) load() {
 	ok := x.transact(false, func(tx *bolt.Tx) error {
 		rows := tx.Bucket(layout())
 		if rows == nil {
-			return errors.New("the index has another layout")
+			return errors.New("the index of runs has an unknown format")
 		}
 		return rows.ForEach(func(id, value []byte) error {
 			r, err := decodeRow(id, value)

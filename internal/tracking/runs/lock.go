@@ -31,12 +31,12 @@ func (s Store) lock(id string) (io.Closer, error) {
 		case err == nil:
 			return lock, nil
 		case errors.As(err, new(*fs.PathError)):
-			return nil, fmt.Errorf("keep runs: %w", err)
+			return nil, fmt.Errorf("cannot record the run: %w", err)
 		case !errors.Is(err, filelock.ErrLocked):
 			return io.NopCloser(nil), nil // Record the run even if the file cannot be locked.
 		}
 	}
-	return nil, fmt.Errorf("keep runs: another process records %s", id)
+	return nil, fmt.Errorf("another process is already recording run %s", id)
 }
 
 // recording reports whether any process is recording the run. It returns true if that is unknown.

@@ -61,12 +61,12 @@ func (s Store) Continue(id string) (*Recorder, error) {
 
 	// The run may be intact although the system cannot read it right now, for example for lack of file descriptors.
 	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("keep runs: %w", err)
+		return nil, fmt.Errorf("cannot write to the runs folder: %w", err)
 	}
 	if err != nil {
 		// Remove whatever exists of a damaged or partially written run.
 		if err := os.RemoveAll(s.file(id, "")); err != nil {
-			return nil, fmt.Errorf("keep runs: %w", err)
+			return nil, fmt.Errorf("cannot write to the runs folder: %w", err)
 		}
 		return s.Begin(Run{ID: id, Machine: ThisMachine()})
 	}
@@ -96,7 +96,7 @@ func (s Store) reopen(r Run, steps []jobjson.Point, rollbacks []int64) (*Recorde
 // appended to the ID.
 func (s Store) Begin(r Run) (*Recorder, error) {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("keep runs: %w", err)
+		return nil, fmt.Errorf("cannot write to the runs folder: %w", err)
 	}
 	name := r.ID
 	for n := 2; ; n++ {
@@ -105,7 +105,7 @@ func (s Store) Begin(r Run) (*Recorder, error) {
 			break
 		}
 		if !errors.Is(err, os.ErrExist) {
-			return nil, fmt.Errorf("keep runs: %w", err)
+			return nil, fmt.Errorf("cannot write to the runs folder: %w", err)
 		}
 		r.ID = fmt.Sprintf("%s-%d", name, n)
 	}
@@ -123,7 +123,7 @@ func (s Store) record(r Run) (*Recorder, error) {
 	rec.board = filepath.Join(rec.dir, fmt.Sprintf("events.out.tfevents.%d.lockstep", now.Unix()))
 	rec.scalars.begin(now)
 	if err := os.WriteFile(rec.board, rec.scalars.take(), 0o666); err != nil {
-		return nil, errors.Join(fmt.Errorf("keep runs: %w", err), rec.lock.Close())
+		return nil, errors.Join(fmt.Errorf("cannot write to the runs folder: %w", err), rec.lock.Close())
 	}
 	return rec, nil
 }
@@ -309,7 +309,7 @@ func replace(path string, text []byte) error { return replaceBy(path, atomicfile
 // replaceBy replaces a file of a run atomically.
 func replaceBy(path string, write func(io.Writer) error) error {
 	if err := atomicfile.WriteUnsynced(path, write); err != nil {
-		return fmt.Errorf("keep runs: %w", err)
+		return fmt.Errorf("cannot write to the runs folder: %w", err)
 	}
 	return nil
 }

@@ -12,11 +12,11 @@ import (
 func (s Store) Resume(id string) (*Recorder, error) {
 	earlier, err := s.open(id)
 	if err != nil {
-		return nil, fmt.Errorf("keep runs: %w", err)
+		return nil, fmt.Errorf("cannot continue recording the run: %w", err)
 	}
 	steps, err := s.Steps(id)
 	if err != nil {
-		return nil, fmt.Errorf("keep runs: %w", err)
+		return nil, fmt.Errorf("cannot continue recording the run: %w", err)
 	}
 	rec, err := s.reopen(*earlier, steps, nil)
 	if err == nil {

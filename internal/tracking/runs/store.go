@@ -32,7 +32,7 @@ type Store struct {
 func DefaultDir() (string, error) {
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("where to keep runs is not known: %w; name a folder with --runs", err)
+		return "", fmt.Errorf("cannot determine the default folder for recorded runs: %w; name a folder with --runs", err)
 	}
 	switch runtime.GOOS {
 	case "darwin":
@@ -111,7 +111,7 @@ func begun(r *Run) time.Time {
 func (s Store) Find(id string) (string, error) {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("runs: %w", err)
+		return "", fmt.Errorf("cannot list the recorded runs: %w", err)
 	}
 	var names, begin []string
 	for _, e := range entries {
@@ -130,7 +130,7 @@ func (s Store) Find(id string) (string, error) {
 	case len(begin) == 1:
 		return begin[0], nil
 	case len(begin) > 1:
-		return "", fmt.Errorf("%d runs begin with %q: %s", len(begin), id, strings.Join(begin[:min(len(begin), 5)], ", "))
+		return "", fmt.Errorf("%d runs begin with %q, so give more of the name: %s", len(begin), id, strings.Join(begin[:min(len(begin), 5)], ", "))
 	}
 	return "", fmt.Errorf("no run %q in %s%s", id, s.Dir, suggest.DidYouMean(id, names))
 }

@@ -190,13 +190,31 @@ func set(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
 	case isMap || isList:
 		return flags.Set(f.Name, strings.Join(values, ","))
 	case len(values) != 1:
-		return fmt.Errorf("expected one value (%s), got %d", f.Value.Type(), len(values))
+		return fmt.Errorf("expected one value (%s), but got a list of %d", describeType(f), len(values))
 	}
 	if err := f.Value.Set(values[0]); err != nil {
-		return fmt.Errorf("expected %s, got %q", f.Value.Type(), values[0])
+		return fmt.Errorf("expected %s, got %q", describeType(f), values[0])
 	}
 	f.Changed = true
 	return nil
+}
+
+// describeType returns the words with which an error describes the values that a flag accepts.
+func describeType(f *pflag.Flag) string {
+	switch f.Value.Type() {
+	case "bool":
+		return "true or false"
+	case "int", "int32", "int64", "uint", "uint32", "uint64":
+		return "a whole number"
+	case "float32", "float64":
+		return "a number"
+	case "duration":
+		return "a duration such as 30s or 5m"
+	case "GiB":
+		return "a number of GiB"
+	default:
+		return "a valid value for --" + f.Name
+	}
 }
 
 // flagNames lists the names of the flags of root and of every command below it.

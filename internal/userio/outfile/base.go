@@ -34,7 +34,7 @@ func (d deltas) Download(ctx context.Context, id string, w io.Writer) error {
 }
 
 func errOwnBase(path string) error {
-	return usererr.Usage(fmt.Errorf("%s is the base of the model, which cannot be used without it: name another file with --out, or leave out --without-base", path))
+	return usererr.Usage(fmt.Errorf("%s holds the frozen base weights that the new model needs, so it must not be overwritten: name another file with --out, or leave out --without-base", path))
 }
 
 // CheckBase returns an error if the output path is one of the model's base weight files. A model that is written with
@@ -76,7 +76,7 @@ func NoteBase(path string, to io.Writer) {
 	}
 	d, _ := delta.Peek(nil, path) // Ignore the error: the file was read successfully a moment ago.
 	if d == nil {
-		fmt.Fprintf(to, "lockstep: %s is self-contained: a model has a base only if at least half of it is unchanged from safetensors files that are still there\n", path)
+		fmt.Fprintf(to, "lockstep: %s was written with all its weights: base weights can be left out only if at least half of the model is unchanged from safetensors files that still exist\n", path)
 		return
 	}
 	for _, b := range d.Base {

@@ -71,7 +71,7 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 		}
 		for _, other := range outputs[:i] {
 			if other.Path != "" && samePlace(o.Path, other.Path) {
-				return usererr.Usage(fmt.Errorf("%s and %s would both write %s; name two files", other.Flag, o.Flag, o.Path))
+				return usererr.Usage(fmt.Errorf("%s and %s would both write %s; give them different files", other.Flag, o.Flag, o.Path))
 			}
 		}
 		if absent != nil {

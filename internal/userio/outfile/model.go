@@ -39,7 +39,7 @@ func CheckModel(ctx context.Context, path string) error {
 		return Check(path)
 	}
 	if err := remote.Try(ctx, path); err != nil {
-		return usererr.Usage(fmt.Errorf("write %w", err))
+		return usererr.Usage(fmt.Errorf("cannot write %w", err))
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(mo
 			written, _ = f.Stat() // Ignore the error: without the file's identity, the callback is skipped.
 		}
 		if err := c.Download(ctx, id, w); err != nil {
-			return fmt.Errorf("model of job %s: %w", id, err)
+			return fmt.Errorf("download the model of job %s: %w", id, err)
 		}
 		if written != nil && written.Mode().IsRegular() {
 			return checkNotOwnBase(f, path)

@@ -38,7 +38,7 @@ func Check(path string) error {
 func destination(path string) (file string, inPlace bool, err error) {
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() || path != "" && os.IsPathSeparator(path[len(path)-1]) {
-		return "", false, usererr.Usage(fmt.Errorf("write %s: it is a folder; name a file in it", path))
+		return "", false, usererr.Usage(fmt.Errorf("cannot write %s: it is a folder; name a file in it", path))
 	}
 	if err != nil { // Usually the file does not exist yet. createBeside reports any other problem.
 		return path, false, nil
@@ -59,7 +59,7 @@ func createBeside(path string, mode os.FileMode) (*os.File, error) {
 			return f, nil
 		}
 	}
-	return nil, usererr.Usage(fmt.Errorf("write %s: %w", path, err))
+	return nil, usererr.Usage(fmt.Errorf("cannot write %s: %w", path, err))
 }
 
 // Replace atomically replaces the file at path with the output of the given function, and preserves the file's owner

@@ -63,7 +63,7 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 			continue
 		}
 		if _, err := fmt.Sscanf(line, "batch %d %d\n", &step, &size); err != nil || step < 0 || size < 0 || size > batchfile.MaxBytes {
-			f.Fail(fmt.Errorf("the line %.60q does not announce a batch of at most %d GiB; use a Python package and a program of the same release",
+			f.Fail(fmt.Errorf("the Python package sent %.60q, which is not the header of a batch of at most %d GiB; the package and the lockstep executable must be of the same release",
 				line, batchfile.MaxBytes>>30))
 			_, _ = io.Copy(io.Discard, in) // Drain the input, so that the parent's data loader does not block while writing.
 			return Left

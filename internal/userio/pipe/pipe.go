@@ -17,7 +17,7 @@ const Flag = "--pipe"
 // ErrOldParent refuses a parent process that uses a hidden flag of the Python package without [Flag]. Only the packages
 // of release 0.8 and older do that, and they cannot read events.
 var ErrOldParent = errors.New("the Python package that started this program is too old for it. " +
-	"Install release " + buildinfo.Number + " of the package, or name the program of the package's release in $LOCKSTEP_PROGRAM")
+	"Install release " + buildinfo.Number + " of the package, or set $LOCKSTEP_PROGRAM to a lockstep executable of the package's release")
 
 // Event is one message to the parent process, which is sent as a line of JSON. Exactly one field is set.
 type Event struct {

@@ -41,7 +41,7 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 		found = append(found, fmt.Sprintf("worker %s has a model of an unknown job: copy %s from there", o.WorkerId, o.Path))
 	}
 	if !wentBack && len(found)+len(lost) == 0 {
-		_, err = fmt.Fprintln(out, "the cluster has no sign of having gone back in time, and has all its models")
+		_, err = fmt.Fprintln(out, "the cluster shows no sign of having lost recent state, and has all its models")
 		return err
 	}
 	section := func(title string, lines []string) {

@@ -45,7 +45,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		saved, err = indexOf(state)
 	}
 	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/clusters.md#restoring", path, err))
+		return usererr.Usage(fmt.Errorf("%s is truncated, damaged or not a backup (%w): use another copy, or see docs/reference/clusters.md#restoring", path, err))
 	}
 	// Restore the jobs first, because a model can be uploaded only for a job that the cluster has.
 	ids, err := restoreState(ctx, c, state, saved)
@@ -115,8 +115,8 @@ func leftOut(path string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	return usererr.Hint(fmt.Errorf("the cluster lacks %s of the backup (%s), because a restore undoes no deletion in a cluster that has other jobs", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
-		fmt.Sprintf("`unzip %s %s` gives a model; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
+	return usererr.Hint(fmt.Errorf("did not restore %s of the backup (%s), because deleted jobs are not restored into a cluster that has other jobs", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
+		fmt.Sprintf("`unzip %s %s` extracts a model from the backup; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
 }
 
 // restoreModel uploads one model from the archive. If the model is stored as a delta against base weights, restoreModel
@@ -132,7 +132,7 @@ func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string,
 		}
 		f, err := files.Open(basesDir + sum)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = errors.New("the backup lacks its base; `lockstep download --without-base` gives the rest")
+			err = errors.New("the backup lacks the frozen base weights of this model; `lockstep download --without-base` downloads the trained weights alone")
 		}
 		return f, err
 	})
@@ -151,7 +151,7 @@ func restoreOptimizer(ctx context.Context, c *client.Client, files fs.FS, id str
 		// keeps its optimizer state.
 		return nil
 	}
-	return fmt.Errorf("its optimizer's state: %w", err)
+	return fmt.Errorf("its optimizer state: %w", err)
 }
 
 func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved backupfile.Index, ids map[string]string, models []*zip.File) error {
@@ -166,7 +166,7 @@ func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files f
 		if errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
-			errs = append(errs, fmt.Errorf("the model of %s: %w", id, err))
+			errs = append(errs, fmt.Errorf("cannot restore the model of %s: %w", id, err))
 		}
 	}
 	fmt.Fprintf(out, "restored %s\n", display.Plural(len(models)-len(errs), "model"))

@@ -92,7 +92,7 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 		fmt.Fprintf(out, "the backup lacks the optimizer's state of %s, which no running coordinator has; the models do not need it\n", suggest.Shortened(a.withoutOptimizer))
 	}
 	if lacking := a.index.Incomplete; len(lacking) > 0 {
-		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the others, restore an older backup, or download their models and only then delete them", suggest.Shortened(lacking)))
+		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the other coordinators, restore an older backup, or download the models of those jobs and then delete the jobs", suggest.Shortened(lacking)))
 	}
 	return errors.Join(append(a.problems, err)...)
 }
@@ -173,9 +173,9 @@ func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
 	problem := "the backup lacks the model of %s: %w"
 	if hasBase && addDelta() || add(modelName(j), j.WeightsSHA, func(w io.Writer) error { return a.client.Download(ctx, j.ID, w) }) {
 		a.models++
-		a.complete[j.WeightsSHA], problem = true, "the backup still has the model of %s, and `lockstep cluster restore` returns it to the cluster, which says: %w"
+		a.complete[j.WeightsSHA], problem = true, "the cluster could not provide the model of %s, but the backup still has it, and `lockstep cluster restore` copies it back: %w"
 	} else if !hasBase && addDelta() {
-		problem = "the backup has the model of %s only without its base: %w"
+		problem = "the backup has the model of %s without its frozen base weights: %w"
 	}
 	if lost != nil {
 		a.problems = append(a.problems, fmt.Errorf(problem, j.ID, lost))

@@ -60,7 +60,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 		return nil, err
 	}
 	if path := spec.Data.Test.Path; path != "" {
-		display.Warn(v.On.Log, fmt.Sprintf("lockstep: warning: the folds divide the training data; the test set %s is not used", path))
+		display.Warn(v.On.Log, fmt.Sprintf("lockstep: warning: cross-validation splits only the training data, so the test set %s is not used", path))
 	}
 	// On a running cluster, the data may exist only there. The folds then cannot be checked in advance.
 	local := true

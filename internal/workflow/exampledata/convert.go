@@ -45,7 +45,7 @@ func repack(folders ...string) func([][]byte) ([]byte, error) {
 			// archive.
 			room -= h.Size
 			if room < 0 {
-				return nil, errors.New("the archive is too large")
+				return nil, errors.New("the downloaded archive is larger than expected when unpacked")
 			}
 			_, name, _ := strings.Cut(h.Name, "/") // Strip the top-level directory, which GitHub names REPOSITORY-COMMIT.
 			if folder, _, _ := strings.Cut(name, "/"); h.Typeflag == tar.TypeReg && fs.ValidPath(name) && slices.Contains(folders, folder) {
@@ -153,7 +153,7 @@ func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error)
 			}
 		}
 		if len(rows) < to {
-			return nil, fmt.Errorf("it has %d short commands, fewer than %d", len(rows), to)
+			return nil, fmt.Errorf("the download has only %d short commands, but the example needs %d", len(rows), to)
 		}
 		shuffle(rows)
 		rows = rows[from:to]

@@ -104,7 +104,7 @@ func (f Fetcher) keep(file File, path string) (bool, error) {
 		return false, err
 	}
 	if digestOf(path) != file.SHA256 {
-		fmt.Fprintf(f.Log, "warning: %s is not the published file, and is kept; remove it to get that one\n", path)
+		fmt.Fprintf(f.Log, "warning: %s differs from the published file, and was left unchanged; remove it to download the original\n", path)
 	}
 	return true, nil
 }
@@ -155,7 +155,7 @@ func (f Fetcher) content(ctx context.Context, file File, size int64) ([]byte, er
 	}
 	content, err := file.read(copies)
 	if err != nil {
-		return nil, fmt.Errorf("%s does not give %s: %w; a proxy or mirror may have changed the download", pathscope.RedactURL(urls[0]), file.Name, err)
+		return nil, fmt.Errorf("the download from %s does not contain the expected %s: %w; a proxy or mirror may have changed the download", pathscope.RedactURL(urls[0]), file.Name, err)
 	}
 	return content, nil
 }
@@ -169,7 +169,7 @@ func (f Fetcher) download(ctx context.Context, url, name string, size int64) err
 	copies := &remote.Copies{Dir: f.Cache, Update: func(done, all int64) {
 		t.Update(done, all)
 		if done > 4*size {
-			stop(fmt.Errorf("%s: the server sends much more than the size of the file", pathscope.RedactURL(url)))
+			stop(fmt.Errorf("%s: the server sends much more data than the expected size of the file", pathscope.RedactURL(url)))
 		}
 	}}
 	_, err := copies.Get(ctx, url)

@@ -91,7 +91,7 @@ func TestKeepsFilesOfTheUser(t *testing.T) {
 		fmt.Fprint(w, table)
 	})
 	for i := range 2 {
-		if err := f.Fetch(t.Context(), tableDataset(), folder); err != nil || strings.Count(log.String(), "is kept") != i+1 {
+		if err := f.Fetch(t.Context(), tableDataset(), folder); err != nil || strings.Count(log.String(), "left unchanged") != i+1 {
 			t.Errorf("%v\n%s", err, log)
 		}
 		has(t, folder, "mine")

@@ -75,7 +75,7 @@ func (r *Report) Err() error {
 	if r.HashesAgree || !r.Exact {
 		return nil
 	}
-	return fmt.Errorf("the hashes differ, so a worker computes wrongly or the data have changed; to find such a worker, submit the job with %s", remedy.Set("workers.verify", 1))
+	return fmt.Errorf("the trials gave different model hashes, so either a worker computes wrong results or the data have changed; to find such a worker, submit the job with %s", remedy.Set("workers.verify", 1))
 }
 
 // Run benchmarks the job in the given file. If it returns an error, the report still contains the trials that finished.
@@ -118,10 +118,10 @@ func (b *Benchmark) measure(ctx context.Context, t *trials, r *Report) error {
 	estimates := checked.Benchmark.StepSeconds
 	counts := workerCounts(estimates)
 	if len(counts) == 0 {
-		return errors.New("the workers that the job may use lack the memory or the release for it; see `lockstep workers`")
+		return errors.New("the workers that the job may use have too little memory for it, or run too old a release of lockstep; see `lockstep workers`")
 	}
 	if counts[0] > 1 {
-		fmt.Fprintf(b.On.Log, "lockstep: fewer than %d workers lack the memory for the job\n", counts[0])
+		fmt.Fprintf(b.On.Log, "lockstep: the job needs at least %d workers to fit in memory\n", counts[0])
 	}
 
 	for _, n := range counts {
@@ -132,7 +132,7 @@ func (b *Benchmark) measure(ctx context.Context, t *trials, r *Report) error {
 		busy := slices.DeleteFunc(nodes.Workers, func(w *pb.Worker) bool { return w.JobId == "" })
 		if len(busy) > 0 && !r.Busy {
 			r.Busy = true
-			fmt.Fprintf(b.On.Log, "lockstep: warning: the cluster is busy: other jobs have %s; trials compete with them for workers and links\n", display.Plural(len(busy), "worker"))
+			fmt.Fprintf(b.On.Log, "lockstep: warning: the cluster is busy: other jobs are using %s, so the trials compete with them for workers and network bandwidth\n", display.Plural(len(busy), "worker"))
 		}
 
 		fmt.Fprintln(b.On.Log, "lockstep: measuring on", display.Plural(n, "worker"))

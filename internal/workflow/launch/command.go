@@ -33,7 +33,7 @@ func checkCommand(command []string) error {
 	problem := fmt.Errorf("the command %q is not a program in the PATH", name)
 	switch _, missing := os.Stat(name); {
 	case slices.Contains(command, "--"):
-		return usererr.Hint(problem, "only flags may stand before --, and --hosts takes a list with commas, as in --hosts a,b,c")
+		return usererr.Hint(problem, "only flags may come before --, and --hosts takes a comma-separated list, as in --hosts a,b,c")
 	case missing == nil:
 		return usererr.Hint(problem, "to run a script, name its interpreter too, as in `lockstep run -- python train.py`")
 	}
@@ -61,7 +61,7 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("start the command: %w", err)
+		return 0, fmt.Errorf("cannot start the command: %w", err)
 	}
 	exited := make(chan struct{})
 	go func() {

@@ -69,7 +69,7 @@ func keepCached(ctx context.Context, program string) {
 const maxCopies = 4
 
 // errCopyInterrupted means that a host has stopped receiving the program. Another connection may succeed.
-var errCopyInterrupted = errors.New("the copy of this program was interrupted")
+var errCopyInterrupted = errors.New("copying the lockstep executable to the host was interrupted")
 
 // remoteShell is the connection to a running remoteScript.
 type remoteShell struct {

@@ -46,7 +46,7 @@ func (f *first) abortIfStuck(ctx context.Context) {
 			case stuckSince[id].IsZero():
 				stuckSince[id] = time.Now()
 			case time.Since(stuckSince[id]) > f.Wait:
-				f.abort(fmt.Errorf("%s has not run for %s (%s); start the same command on more or larger machines", id, f.Wait, job.GetReason()))
+				f.abort(fmt.Errorf("job %s has been unable to run for %s (%s); start the same command on more or larger machines", id, f.Wait, job.GetReason()))
 				return
 			}
 		}

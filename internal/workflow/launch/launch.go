@@ -104,11 +104,11 @@ func (c Config) Validate() error {
 	var errs []error
 	switch task := c.Task; {
 	case task.Ranks < 1:
-		errs = append(errs, errors.New("Kubernetes does not tell a pod how many others there are: add --ranks N, with the Job's completions for N"))
+		errs = append(errs, errors.New("Kubernetes does not tell a pod how many others there are: add --ranks N, where N is the Job's number of completions"))
 	case task.Rank >= task.Ranks:
 		errs = append(errs, fmt.Errorf("this task has rank %d, but the number of ranks is %d: --ranks must equal the number of tasks", task.Rank, task.Ranks))
 	case len(c.Hosts) > 0 && task.Ranks > 1:
-		errs = append(errs, fmt.Errorf("--hosts starts the machines itself, but a launcher has started this command %d times: leave out one of the two", task.Ranks))
+		errs = append(errs, fmt.Errorf("--hosts starts the machines itself, but a launcher has started this command %d times: use either --hosts or the launcher", task.Ranks))
 	}
 
 	if slices.Contains(c.Hosts, "") {
@@ -123,7 +123,7 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("--address cannot be combined with --hosts, whose machines reach this one through ssh"))
 	}
 	if c.Secret != "" && len(c.Secret) < minSecret {
-		errs = append(errs, fmt.Errorf("%s is too easy to guess: it needs at least %d characters, such as those of `openssl rand -hex 16`", SecretVariable, minSecret))
+		errs = append(errs, fmt.Errorf("%s is too easy to guess: it needs at least %d characters, such as the output of `openssl rand -hex 16`", SecretVariable, minSecret))
 	}
 	if c.Secret != "" && c.Address == "" && c.Task.Ranks > 1 {
 		errs = append(errs, fmt.Errorf("%s needs --address, the name or IP address of the first rank's machine", SecretVariable))

@@ -25,7 +25,7 @@ func TestValidate(t *testing.T) {
 		" ":                      func(c *Config) { c.Secret, c.Address = secret, "[::1]:7000" },
 		"add --ranks":            func(c *Config) { c.Task.Ranks = 0 },
 		"has rank 3":             func(c *Config) { c.Task.Rank = 3 },
-		"leave out one":          func(c *Config) { c.Hosts = []string{"a"} },
+		"use either --hosts":     func(c *Config) { c.Hosts = []string{"a"} },
 		"empty name":             func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a", ""}, 1 },
 		"write ssh://a:22":       func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a:22"}, 1 },
 		"  ":                     func(c *Config) { c.Hosts, c.Task.Ranks = []string{"ssh://me@a:22", "me@b", "fd00::1"}, 1 },
@@ -110,7 +110,7 @@ func TestRosterRefusesReplacesAndEnds(t *testing.T) {
 				t.Errorf("got %+v, want a refusal with %q", o, want)
 			}
 		}
-		refused(arrive(t, r, hello{Version: linkVersion + 1}), "another release")
+		refused(arrive(t, r, hello{Version: linkVersion + 1}), "different release")
 		refused(arrive(t, r, hello{Version: linkVersion, Rank: 2}), "--ranks")
 		refused(arrive(t, r, hello{Version: linkVersion, Launch: "other"}), "another launch")
 

@@ -32,7 +32,7 @@ const (
 
 // errNoInvitation means that the first rank has not written its invitation file yet, or has removed it at the end of the
 // launch.
-var errNoInvitation = errors.New("it has left no address")
+var errNoInvitation = errors.New("the first rank has not written its address")
 
 // invitation is the content of a file that tells the other ranks where to find the first rank. The first rank writes it
 // to the shared folder.
@@ -131,7 +131,7 @@ func (f *finder) find(ctx context.Context, dial dialFunc, patience time.Duration
 		case f.found && isOutage(err):
 			began = time.Now()
 		case waited > patience && f.found:
-			return nil, "", fmt.Errorf("the first rank has refused rank %d for %s, so it has probably been killed; start the same command again to continue", f.config.Task.Rank, patience)
+			return nil, "", fmt.Errorf("the first rank has refused connections from rank %d for %s, so it has probably been killed; start the same command again to continue", f.config.Task.Rank, patience)
 		case waited > patience:
 			return nil, "", fmt.Errorf("rank %d has not reached the first rank within %s: %w", f.config.Task.Rank, patience, err)
 		// The error suggests changing the settings. Do not print it if the same settings have already worked once.
@@ -180,7 +180,7 @@ func (f *finder) dial(ctx context.Context) (net.Conn, string, error) {
 		return nil, "", fmt.Errorf("another launch answers at %s, or the ranks differ in %s or --address: %w", invited.Address, SecretVariable, err)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("%w; --address selects another of its addresses, and --first-port the ports that a firewall lets through", err)
+		return nil, "", fmt.Errorf("%w; choose another address of the first rank with --address, or ports that the firewall allows with --first-port", err)
 	}
 	host, _, _ := net.SplitHostPort(invited.Address) // Ignore the error, because dialing this address has succeeded.
 	return conn, host, nil
@@ -202,7 +202,7 @@ func (f *finder) invitation() (invited invitation, err error) {
 	}
 	file, err := os.Open(c.invitationPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		return invited, fmt.Errorf("%w in %s; all ranks need the same command and a folder that they share (--state-dir), or else --address and %s", errNoInvitation, c.Dir, SecretVariable)
+		return invited, fmt.Errorf("%w in %s; all ranks must run the same command, and must either share a folder (--state-dir) or be given --address and %s", errNoInvitation, c.Dir, SecretVariable)
 	}
 	if err != nil {
 		return invited, err

@@ -91,7 +91,7 @@ func (r *roster) enroll(m *enrolled) {
 		_ = l.send(order{End: &end{Refusal: fmt.Sprintf(format, args...)}})
 	}
 	if m.Version != linkVersion {
-		refuse(m.link, "%s has another release of lockstep than the first rank: install the same one on all machines", m.Host)
+		refuse(m.link, "%s runs a different release of lockstep than the first rank: install the same one on all machines", m.Host)
 		return
 	}
 	if m.Launch != r.launch {

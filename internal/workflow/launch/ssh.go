@@ -53,7 +53,7 @@ const (
 )
 
 // errAgentFailed means that ssh works, but the program does not start on the host. Trying again would not help.
-var errAgentFailed = errors.New("lockstep did not start there")
+var errAgentFailed = errors.New("lockstep did not start on this host")
 
 // errNoScript means that remoteScript has not answered. The caller finds the reason in the exit code and the output of
 // ssh.
@@ -210,13 +210,13 @@ func (h sshHost) startAgent(ctx context.Context, script remoteShell) error {
 	}
 
 	action := "cached"
-	advice := "the host needs a home in which programs may run, and this program must be built with CGO_ENABLED=0 unless the host has the same C library"
+	advice := "the host needs a home directory in which programs may be executed, and lockstep must be built with CGO_ENABLED=0 unless the host has the same C library"
 	if platform := platformOf(facts[0], facts[1]); platform != runtime.GOOS+"/"+runtime.GOARCH {
 		action = "installed"
-		advice = fmt.Sprintf("this program is for %s/%s, so install the same release for %s there, in the PATH of `ssh %s lockstep version`", runtime.GOOS, runtime.GOARCH, platform, h.name)
+		advice = fmt.Sprintf("this lockstep executable is built for %s/%s, so install the same release for %s on the host, in the PATH of `ssh %s lockstep version`", runtime.GOOS, runtime.GOARCH, platform, h.name)
 	} else if !hasProgram(facts) {
 		if err := h.installer.install(ctx, h.rank, facts[2], script); err != nil {
-			return fmt.Errorf("%w; the host needs gzip, and a home with free disk space in which programs may run", err)
+			return fmt.Errorf("%w; the host needs gzip, and a home directory that has free disk space and in which programs may be executed", err)
 		}
 	}
 

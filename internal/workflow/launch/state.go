@@ -135,7 +135,7 @@ func (c Config) newState() (state stateDir, err error) {
 		state.lease, err = filelock.TryLease(filepath.Join(state.path, lockFile))
 	}
 	if err != nil {
-		return state, fmt.Errorf("folder for the cluster's state: %w; name one that you can write to with --state-dir", err)
+		return state, fmt.Errorf("cannot use the folder for the cluster's state: %w; name a folder that you can write to with --state-dir", err)
 	}
 	return state, nil
 }

@@ -38,7 +38,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case open && !secure.KnownHost(r.Host, s.conf.Hosts):
 			err = refuse(http.StatusMisdirectedRequest, "Host", "this server does not know the name %q; use its IP address, or add the name to --http-hosts", r.Host)
 		case origins.Check(r) != nil:
-			err = refuse(http.StatusForbidden, "Origin", "pages of other sites may not call this server")
+			err = refuse(http.StatusForbidden, "Origin", "cross-origin requests from other websites are not allowed")
 		default:
 			next.ServeHTTP(w, r)
 			return
@@ -56,7 +56,7 @@ func (s *Server) authenticate(next handler) handler {
 			// Compare hashes in constant time, so that the response time reveals nothing about the token.
 			if got := sha256.Sum256([]byte(token)); !unicode15.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
 				c.Header().Set("WWW-Authenticate", "Bearer")
-				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send Bearer TOKEN")
+				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send the header Authorization: Bearer TOKEN")
 			}
 		}
 		c.model = s.acquire()
@@ -75,7 +75,7 @@ func (s *Server) admit(next handler) handler {
 	return func(c *call) error {
 		r, queue := c.request, int64(s.conf.Queue)
 		if coding := r.Header.Get("Content-Encoding"); coding != "" && coding != "identity" {
-			return refuse(http.StatusUnsupportedMediaType, "Content-Encoding", "is %q; send the body uncompressed", coding)
+			return refuse(http.StatusUnsupportedMediaType, "Content-Encoding", "%q is not supported; send the body uncompressed", coding)
 		}
 		if r.ContentLength > s.conf.Body {
 			return s.unreadable(&http.MaxBytesError{})
@@ -117,11 +117,11 @@ func (s *Server) unreadable(err error) error {
 	case errors.Is(err, errOverloaded):
 		return refuse(http.StatusTooManyRequests, "", "%v", err)
 	case tooLarge:
-		return refuse(http.StatusRequestEntityTooLarge, "body", "has more than %d bytes; send less at once, or raise --max-body-mib", s.conf.Body)
+		return refuse(http.StatusRequestEntityTooLarge, "body", "the request has more than %d bytes; send less at once, or raise --max-body-mib", s.conf.Body)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return refuse(http.StatusRequestTimeout, "body", "did not arrive within %v", ioTimeout)
+		return refuse(http.StatusRequestTimeout, "body", "the request did not arrive within %v", ioTimeout)
 	}
-	return badField("body", "cannot be read: %v", err)
+	return badField("body", "the request cannot be read: %v", err)
 }
 
 // meteredBody wraps a request body, and charges the bytes that are read to the server's memory budget for all bodies. A

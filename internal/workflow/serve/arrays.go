@@ -26,7 +26,7 @@ func (s *signature) arrayValues() (n int) {
 func (t *inputTensor) arrays(raw []byte, shape []int) (values []any, err error) {
 	size := shapes.Size(shape)
 	if len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) && (len(t.Shape) > 1 || size > 1) {
-		return nil, fmt.Errorf("has the shape %v; expected the number of records, and then %v", t.Shape, shape)
+		return nil, fmt.Errorf("the tensor has the shape %v; expected the number of records followed by %v", t.Shape, shape)
 	}
 	numbers, err := t.numbers(raw)
 	for record := range slices.Chunk(numbers, size) {
@@ -44,9 +44,9 @@ func (t *inputTensor) numbers(raw []byte) (all []float64, err error) {
 	case err != nil:
 		return nil, err
 	case read == nil:
-		return nil, fmt.Errorf("has the datatype %q; expected BOOL, or one such as INT64 or FP32", t.Datatype)
+		return nil, fmt.Errorf("the tensor has the datatype %q; expected BOOL, or a numeric type such as INT64 or FP32", t.Datatype)
 	case len(raw)%size != 0:
-		return nil, fmt.Errorf("has %d bytes, but the shape %v of %s has %d", len(raw), t.Shape, t.Datatype, n*size)
+		return nil, fmt.Errorf("the tensor has %d bytes, but the shape %v of %s needs %d", len(raw), t.Shape, t.Datatype, n*size)
 	}
 	for element := range slices.Chunk(raw, size) {
 		all = append(all, toFloat(read(element)))
@@ -56,12 +56,12 @@ func (t *inputTensor) numbers(raw []byte) (all []float64, err error) {
 		if text := string(word); text == "true" || text == "false" {
 			v = toFloat(text == "true")
 		} else if err != nil {
-			return nil, errors.New("has an element that is not a number")
+			return nil, errors.New("the tensor has an element that is not a number")
 		}
 		all = append(all, v)
 	}
 	if len(all) != n {
-		return nil, fmt.Errorf("has %d elements, but the shape %v has %d", len(all), t.Shape, n)
+		return nil, fmt.Errorf("the tensor has %d elements, but the shape %v needs %d", len(all), t.Shape, n)
 	}
 	return all, nil
 }

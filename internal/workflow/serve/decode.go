@@ -54,7 +54,7 @@ func countValues(text []byte, maxDepth int) (n int) {
 // nesting depth.
 func checkValues(field string, text []byte, maxDepth, limit int) error {
 	if len(text) > limit && countValues(text, maxDepth) > limit {
-		return refuse(http.StatusRequestEntityTooLarge, field, "has more than %d JSON values; send less at once", limit)
+		return refuse(http.StatusRequestEntityTooLarge, field, "the request has more than %d JSON values; send less at once", limit)
 	}
 	return nil
 }
@@ -68,19 +68,19 @@ func decodeJSON(text []byte, v any) error {
 	err := d.Decode(v)
 	if err == nil {
 		if _, err := d.Token(); err != io.EOF {
-			return badField("body", "has more than one JSON value; put records into one array")
+			return badField("body", "the request has more than one JSON value; put the records into one array")
 		}
 		return nil
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		// The field path includes the names of embedded Go structs, which mean nothing to the client.
 		field := strings.TrimPrefix(wrong.Field, "generateRequest.")
-		return badField(cmp.Or(field, "body"), "is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
+		return badField(cmp.Or(field, "body"), "the value is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return badField("body", "is not valid JSON at byte %d: %v", syntax.Offset, err)
+		return badField("body", "the request is not valid JSON at byte %d: %v", syntax.Offset, err)
 	}
-	return badField("body", "is not complete JSON: %v", err)
+	return badField("body", "the request is not complete JSON: %v", err)
 }
 
 func jsonKind(t reflect.Type) string {
@@ -167,7 +167,7 @@ func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Typ
 	switch neutral, known := others[name]; {
 	case string(value) == "null", known && neutral == nil, isAmong(value, neutral):
 	case known && !isHint(name):
-		return badField(path, "is not supported; leave it out")
+		return badField(path, "this field is not supported; leave it out")
 	case string(value) != `""`:
 		c.ignore(path)
 	}
@@ -177,7 +177,7 @@ func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Typ
 // ignore records a warning that a request field was ignored.
 func (c *fieldCheck) ignore(path string) {
 	if len(c.warnings) < maxIgnored {
-		c.warnings = append(c.warnings, path+": is not supported, and was ignored")
+		c.warnings = append(c.warnings, path+": this field is not supported, and was ignored")
 	} else if len(c.warnings) == maxIgnored {
 		c.warnings = append(c.warnings, "more fields were ignored")
 	}

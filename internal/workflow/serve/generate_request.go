@@ -107,15 +107,15 @@ func (r *generateRequest) choice() (model.Choice, error) {
 		if r.MaxCompletionTokens != nil {
 			field = "max_completion_tokens"
 		}
-		return c, badField(field, "is %d; expected 1 to %d", c.MaxTokens, maxTokens)
+		return c, badField(field, "%d is out of range; expected 1 to %d", c.MaxTokens, maxTokens)
 	case c.Temperature < 0:
-		return c, badField("temperature", "is %v; expected at least 0", c.Temperature)
+		return c, badField("temperature", "%v is out of range; expected at least 0", c.Temperature)
 	case c.TopP <= 0 || c.TopP > 1:
-		return c, badField("top_p", "is %v; expected a probability above 0 and at most 1", c.TopP)
+		return c, badField("top_p", "%v is out of range; expected a probability above 0 and at most 1", c.TopP)
 	case c.RepetitionPenalty <= 0:
-		return c, badField("repetition_penalty", "is %v; expected a number above 0, where 1 is no penalty", c.RepetitionPenalty)
+		return c, badField("repetition_penalty", "%v is out of range; expected a number above 0, where 1 is no penalty", c.RepetitionPenalty)
 	case r.TopK < -1:
-		return c, badField("top_k", "is %d; expected a number of tokens, or 0 for all", r.TopK)
+		return c, badField("top_k", "%d is out of range; expected a number of tokens, or 0 for all", r.TopK)
 	}
 	return c, nil
 }
@@ -140,14 +140,14 @@ func (r *generateRequest) stops() (stops []string, err error) {
 // drops to the callback.
 func (r *chatRequest) conversation(ignore func(path string)) (messages []model.Message, err error) {
 	if len(r.Messages) == 0 {
-		return nil, badField("messages", "is missing or empty")
+		return nil, badField("messages", "this field is missing or empty; send at least one message")
 	}
 	for i, m := range r.Messages {
 		if m.Role == "developer" {
 			m.Role = "system"
 		}
 		if !slices.Contains([]string{"system", "user", "assistant", "tool"}, m.Role) {
-			return nil, badField(fmt.Sprintf("messages[%d].role", i), "is %q; expected system, user, assistant or tool", m.Role)
+			return nil, badField(fmt.Sprintf("messages[%d].role", i), "%q is not a known role; expected system, user, assistant or tool", m.Role)
 		}
 		ignoreField := func(field string) { ignore(fmt.Sprintf("messages[%d].%s", i, field)) }
 		m.dropMisplaced(ignoreField)
@@ -186,7 +186,7 @@ func (r *chatRequest) options() (model.ChatOptions, error) {
 	case r.ToolChoice == "none":
 		o.Tools = ""
 	case r.ToolChoice != nil && r.ToolChoice != "auto":
-		return o, badField("tool_choice", `expected "auto" or "none"; a call cannot be forced`)
+		return o, badField("tool_choice", `expected "auto" or "none"; forcing a tool call is not supported`)
 	}
 	if len(arguments) > 0 {
 		o.TemplateArguments = r.Arguments

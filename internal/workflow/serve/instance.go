@@ -190,7 +190,7 @@ func (in *instance) flush(ctx context.Context, batch []*dataset.Record, r *resul
 }
 
 func (in *instance) tooMany() error {
-	return refuse(http.StatusRequestEntityTooLarge, "body", "has more than %d records; send fewer at once, or raise --max-records", in.conf.Records)
+	return refuse(http.StatusRequestEntityTooLarge, "body", "the request has more than %d records; send fewer at once, or raise --max-records", in.conf.Records)
 }
 
 // stream returns a stream of the encoded records in a request. The stream never opens a file whose path appears in a

@@ -120,7 +120,7 @@ func infer(c *call) error {
 	if header := c.request.Header.Get(jsonLengthHeader); header != "" {
 		n, err := strconv.Atoi(header)
 		if err != nil || n < 0 || n > len(text) {
-			return badField(jsonLengthHeader, "is %q, but the body has %d bytes", header, len(text))
+			return badField(jsonLengthHeader, "%q is not a valid length, because the body has %d bytes", header, len(text))
 		}
 		text, raw = text[:n], text[n:]
 	}
@@ -225,11 +225,11 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 		}
 		switch {
 		case in.column(t.Name) == nil && !slices.Contains(in.optional, t.Name) || given[t.Name]:
-			return nil, badField(field, "is unknown or repeated; the model reads %s", in.names())
+			return nil, badField(field, "this input is unknown or repeated; the model reads %s", in.names())
 		case data != nil && countValues(t.Data, 1) > 0 && string(t.Data) != "[]":
-			return nil, badField(field, "has both data and binary_data_size; leave one out")
+			return nil, badField(field, "the tensor has both data and binary_data_size; leave one out")
 		case len(t.Shape) > maxRank && (in.kind != task.Arrays || len(t.Shape) > 1+len(in.column(t.Name).Shape)):
-			return nil, badField(field, "has %d dimensions; expected at most %d", len(t.Shape), maxRank)
+			return nil, badField(field, "the tensor has %d dimensions; expected at most %d", len(t.Shape), maxRank)
 		case len(t.Shape) > 0 && t.Shape[0] > in.conf.Records:
 			return nil, in.tooMany()
 		}
@@ -239,7 +239,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 		case err != nil:
 			return nil, badField(field, "%v", err)
 		case i > 0 && len(values) != len(records):
-			return nil, badField(field, "has %d records, but %q has %d", len(values), inputs[0].Name, len(records))
+			return nil, badField(field, "the tensor has %d records, but %q has %d", len(values), inputs[0].Name, len(records))
 		case in.kind == task.Image:
 			records = values
 			continue
@@ -253,10 +253,10 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 		}
 	}
 	if i := slices.IndexFunc(in.columns, func(c column) bool { return !given[c.Name] }); i >= 0 {
-		return nil, badField(fmt.Sprintf("input %q", in.columns[i].Name), "is missing")
+		return nil, badField(fmt.Sprintf("input %q", in.columns[i].Name), "this input is missing")
 	}
 	if len(raw) > 0 {
-		return nil, badField("body", "has %d bytes after the last tensor", len(raw))
+		return nil, badField("body", "the request has %d bytes after the last tensor", len(raw))
 	}
 	return records, nil
 }
@@ -268,7 +268,7 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 	}
 	if shape := in.Data().Input.Shape; in.kind == task.Image && t.Datatype != typeBytes {
 		if t.Datatype != "UINT8" || len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) {
-			return nil, fmt.Errorf("is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)
+			return nil, fmt.Errorf("the tensor is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)
 		}
 		pixels, err := t.pixels(raw)
 		for i := 0; err == nil && i < t.Shape[0]; i++ {
@@ -278,7 +278,7 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 		return values, err
 	}
 	if n := len(t.Shape); n != 1 && (n != 2 || t.Shape[1] != 1) {
-		return nil, fmt.Errorf("has the shape %v; expected one element per record, [N] or [N, 1]", t.Shape)
+		return nil, fmt.Errorf("the tensor has the shape %v; expected one element per record, [N] or [N, 1]", t.Shape)
 	}
 	values, err = t.elements(raw)
 	if c := in.column(t.Name); err != nil || c == nil || c.Type != "image" {

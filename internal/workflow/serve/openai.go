@@ -63,9 +63,9 @@ func (r *embeddingRequest) texts(in *instance) ([]any, error) {
 	case len(texts) == 0 || slices.ContainsFunc(texts, func(v any) bool { _, ok := v.(string); return !ok }):
 		return nil, badField("input", "expected a string or an array of strings; token ids are not supported")
 	case r.Encoding != "" && r.Encoding != "float" && r.Encoding != "base64":
-		return nil, badField("encoding_format", "is %q; expected float or base64", r.Encoding)
+		return nil, badField("encoding_format", "%q is not supported; expected float or base64", r.Encoding)
 	case r.Dimensions != 0 && r.Dimensions != size:
-		return nil, badField("dimensions", "is %d, but the embeddings of the model have %d", r.Dimensions, size)
+		return nil, badField("dimensions", "%d is not supported, because the model's embeddings have %d dimensions", r.Dimensions, size)
 	}
 	return texts, in.checkName(r.Model)
 }
@@ -83,7 +83,7 @@ func (r *embeddingRequest) data(in *instance, fields *fieldCheck) (*shard.Manife
 	if data.Input.Features[0].Unpooled != in.Data().Input.Features[0].Unpooled {
 		// The model excludes the prompt's tokens from pooling, and their number is built into the network. This prompt
 		// would therefore need a different network than the one that is loaded.
-		return nil, badField("input_type", "the model pools without its prompt, so a server has only one; start one with --prompt %s", r.InputType)
+		return nil, badField("input_type", "this model excludes its prompt from pooling, so the prompt is fixed when the server starts; start a server with --prompt %s", r.InputType)
 	}
 	return data, nil
 }
@@ -95,7 +95,7 @@ func hasPrompts(prompts map[string]string) bool {
 // embeddings handles requests to /v1/embeddings.
 func embeddings(c *call) error {
 	if !c.model.embeds() {
-		return badField("model", "%s is not a model of text embeddings", c.model.conf.Name)
+		return badField("model", "%s is not a text embedding model", c.model.conf.Name)
 	}
 	var request embeddingRequest
 	var fields fieldCheck

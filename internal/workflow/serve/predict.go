@@ -42,7 +42,7 @@ func (s *Server) predict(c *call) error {
 		layout = tasks.Layout(c.model, answer.Request{Keep: keep, Top: top, New: true})
 	}
 	if layout.MaxTop > 0 && top > layout.MaxTop {
-		return badField("top", "is more than %s gives; expected 1 to %d", layout.Noun, layout.MaxTop)
+		return badField("top", "the value is more than %s can return; expected 1 to %d", layout.Noun, layout.MaxTop)
 	}
 	single := false
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
@@ -90,16 +90,16 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 		case name == "keep":
 			keep = strings.Split(strings.Join(values, ","), ",")
 			if len(keep) > maxKept {
-				return nil, 0, badField("keep", "names %d columns; expected at most %d", len(keep), maxKept)
+				return nil, 0, badField("keep", "the request names %d columns; expected at most %d", len(keep), maxKept)
 			}
 		case name != "top":
-			return nil, 0, badField(name, "is not a query parameter; expected top or keep")
+			return nil, 0, badField(name, "this is not a known query parameter; expected top or keep")
 		case last == "all":
 			top = math.MaxInt
 		default:
 			top, err = strconv.Atoi(last)
 			if err != nil || top < 1 {
-				return nil, 0, badField("top", "is %q; expected a number of classes, at least 1, or all", last)
+				return nil, 0, badField("top", "%q is not valid; expected a number of classes, at least 1, or all", last)
 			}
 		}
 	}
@@ -138,19 +138,19 @@ func (in *instance) parse(contentType string, body []byte) (input, error) {
 	isCSV := strings.HasPrefix(contentType, "text/csv")
 	switch {
 	case len(text) == 0:
-		return input{}, badField("body", "is empty; send a JSON array of records, CSV or an image")
+		return input{}, badField("body", "the request is empty; send a JSON array of records, CSV or an image")
 	case strings.HasPrefix(contentType, "multipart/"):
-		return input{}, refuse(http.StatusUnsupportedMediaType, "Content-Type", "is a multipart form; send the file itself as the body, as curl --data-binary @FILE does")
+		return input{}, refuse(http.StatusUnsupportedMediaType, "Content-Type", "a multipart form is not supported; send the file itself as the body, as curl --data-binary @FILE does")
 	case strings.HasPrefix(contentType, "application/json"), !isCSV && (text[0] == '[' || text[0] == '{'):
 		return in.parseJSON(body, bytes.HasPrefix(text, []byte("[")))
 	case in.kind == task.Arrays:
-		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "is not JSON, but the model reads arrays; send a JSON array of objects with nested lists for %s", in.names())
+		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "the request is not JSON, but the model reads arrays; send a JSON array of objects with nested lists for %s", in.names())
 	case in.kind == task.Image:
 		return input{values: []any{dataset.ImageFile(body)}}, nil
 	case in.readsOnly("image") && imagefile.Readable(body):
 		return input{values: []any{map[string]any{in.columns[0].Name: body}}}, nil
 	case isBinary(body):
-		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "is not text, but the model reads a table; send uncompressed CSV or JSON")
+		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "the request is not text, but the model reads a table; send uncompressed CSV or JSON")
 	}
 	return input{table: body}, nil
 }

@@ -123,7 +123,7 @@ func checkModelPath(next handler) handler {
 			return err
 		}
 		if version := c.request.PathValue("version"); version != "" && version != c.model.SHA256() {
-			return refuse(http.StatusNotFound, "version", "is %q, but the version of the model is its hash, %s", version, c.model.SHA256())
+			return refuse(http.StatusNotFound, "version", "there is no version %q; the model's only version is its hash, %s", version, c.model.SHA256())
 		}
 		return next(c)
 	}
@@ -131,7 +131,7 @@ func checkModelPath(next handler) handler {
 
 func (in *instance) checkName(name string) error {
 	if name != "" && name != in.conf.Name {
-		return refuse(http.StatusNotFound, "model", "is %q, but this server has only %q", name, in.conf.Name)
+		return refuse(http.StatusNotFound, "model", "there is no model %q; this server has only %q", name, in.conf.Name)
 	}
 	return nil
 }

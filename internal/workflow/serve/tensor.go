@@ -103,7 +103,7 @@ func (t *inputTensor) length() (int, error) {
 	n := 1
 	for _, size := range t.Shape {
 		if size < 0 || size > 0 && n > math.MaxInt32/size {
-			return 0, fmt.Errorf("has the shape %v, which is negative or too large", t.Shape)
+			return 0, fmt.Errorf("the tensor has the shape %v, which is negative or too large", t.Shape)
 		}
 		n *= size
 	}
@@ -117,26 +117,26 @@ func (t *inputTensor) elements(raw []byte) (values []any, err error) {
 	switch size, read := elementReader(t.Datatype); {
 	case err != nil:
 	case read == nil && t.Datatype != typeBytes:
-		err = fmt.Errorf("has the datatype %q; expected BYTES, BOOL, or one such as INT64 or FP32", t.Datatype)
+		err = fmt.Errorf("the tensor has the datatype %q; expected BYTES, BOOL, or a numeric type such as INT64 or FP32", t.Datatype)
 	case raw == nil && countValues(t.Data, anyDepth) > maxValues+2*n:
-		err = fmt.Errorf("has more than the %d elements of the shape %v", n, t.Shape)
+		err = fmt.Errorf("the tensor has more than the %d elements of the shape %v", n, t.Shape)
 	case raw == nil:
 		var nested []any
 		if t.Data != nil && decodeJSON(t.Data, &nested) != nil {
-			return nil, errors.New("has data that are not an array")
+			return nil, errors.New("the tensor's data must be a JSON array")
 		}
 		values = flatten(nil, nested)
 	case read == nil:
 		values, err = splitBytes(raw, n)
 	case len(raw) != n*size:
-		err = fmt.Errorf("has %d bytes, but the shape %v of %s has %d", len(raw), t.Shape, t.Datatype, n*size)
+		err = fmt.Errorf("the tensor has %d bytes, but the shape %v of %s needs %d", len(raw), t.Shape, t.Datatype, n*size)
 	default:
 		for i := range n {
 			values = append(values, read(raw[i*size:]))
 		}
 	}
 	if err == nil && len(values) != n {
-		err = fmt.Errorf("has %d elements, but the shape %v has %d", len(values), t.Shape, n)
+		err = fmt.Errorf("the tensor has %d elements, but the shape %v needs %d", len(values), t.Shape, n)
 	}
 	return values, err
 }
@@ -157,7 +157,7 @@ func flatten(to, nested []any) []any {
 func splitBytes(raw []byte, n int) (values []any, err error) {
 	for len(raw) > 0 {
 		if len(values) == n || len(raw) < 4 || int64(binary.LittleEndian.Uint32(raw)) > int64(len(raw)-4) {
-			return nil, fmt.Errorf("is not %d strings that each follow their 4-byte length", n)
+			return nil, fmt.Errorf("the binary data must consist of %d strings, each preceded by its 4-byte length", n)
 		}
 		end := 4 + int(binary.LittleEndian.Uint32(raw))
 		values, raw = append(values, string(raw[4:end])), raw[end:]
@@ -171,14 +171,14 @@ func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 		for number := range bytes.FieldsFuncSeq(t.Data, isPunctuation) {
 			pixel, err := strconv.ParseUint(string(number), 10, 8)
 			if err != nil {
-				return nil, errors.New("has an element that is not an integer from 0 to 255")
+				return nil, errors.New("the tensor has an element that is not an integer from 0 to 255")
 			}
 			raw = append(raw, byte(pixel))
 		}
 	}
 	n, err := t.length()
 	if err == nil && len(raw) != n {
-		err = fmt.Errorf("has %d elements, but the shape %v has %d", len(raw), t.Shape, n)
+		err = fmt.Errorf("the tensor has %d elements, but the shape %v needs %d", len(raw), t.Shape, n)
 	}
 	return raw, err
 }

@@ -25,7 +25,7 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 	return func(ctx context.Context) (*pb.Job, error) {
 		j, err := await.with(ctx, "the loader of job "+id, func(ctx context.Context) error { return t.Feeder.Run(ctx, c, id, spec) })
 		if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor == nil {
-			return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its loader")
+			return j, usererr.Hint(err, "once the cluster is back, repeating "+t.On.SameCall()+" attaches to "+id+" and continues to send it batches")
 		}
 		return j, err
 	}

@@ -28,7 +28,7 @@ func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb
 			return nil
 		}
 		if c.Attaches() {
-			err = fmt.Errorf("%w; %s, from the same start weights, tries again without training", err, t.On.SameCall())
+			err = fmt.Errorf("%w; to try again without retraining, repeat %s with the same initial weights", err, t.On.SameCall())
 		}
 		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not download the optimizer's state: ", err))
 		return nil

@@ -105,7 +105,7 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 	store, next, err := r.identify(ctx, file, runs, spec, root, warn)
 	if err == nil {
 		if err := r.find(ctx, store, next); err != nil {
-			return usererr.Hint(fmt.Errorf("continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
+			return usererr.Hint(fmt.Errorf("cannot continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
 		}
 		store.Tidy()
 	}
@@ -215,7 +215,7 @@ func (r *Resumption) recordSubmission(ctx context.Context, c *runner.Conn, reade
 func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 	if len(points) > 0 && r.from > 0 && points[0].GetGlobalStep() <= r.from {
 		r.from = 0
-		display.Warn(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
+		display.Warn(warn, "lockstep: warning: the checkpoint turned out not to match the job and its data, so training has started from the beginning")
 	}
 }
 
@@ -243,7 +243,7 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 		_ = r.kept.Save() // Ignore the error: the record that is already on disk is good enough.
 	}
 	if err := end(); err != nil {
-		display.Warn(warn, fmt.Sprintf("lockstep: warning: checkpoints in %s: %v", r.kept.Dir(), err))
+		display.Warn(warn, fmt.Sprintf("lockstep: warning: could not update the checkpoint folder %s: %v", r.kept.Dir(), err))
 	}
 	if r.kept.Checkpoint() == "" {
 		return ""

@@ -316,7 +316,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, given 
 	})
 	j, err = t.Supervisor.beside(ctx, c, answer, await)
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor != nil {
-		return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its callback")
+		return j, usererr.Hint(err, "once the cluster is back, repeating "+t.On.SameCall()+" attaches to "+id+" and continues to run its callback")
 	}
 	if err == nil && t.Ended != nil && ctx.Err() == nil {
 		t.Ended(ctx, c.Client, j)
@@ -350,5 +350,5 @@ func needsBase(path string) string {
 	if d == nil {
 		return ""
 	}
-	return fmt.Sprintf("\n  it lacks the frozen weights of %v; while those are there, `lockstep export FILE --safetensors NEW` writes a self-contained model", d.Base)
+	return fmt.Sprintf("\n  it lacks the frozen weights of %v; as long as those files exist, `lockstep export FILE --safetensors NEW` writes a self-contained model", d.Base)
 }

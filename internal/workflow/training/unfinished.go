@@ -29,7 +29,7 @@ type Unfinished struct {
 	WeightsSHA256 string `json:"weights_sha256"`
 }
 
-const sameJobHint = "the job file, --set and the data must be those of that training"
+const sameJobHint = "the job file, --set and the data must be the same as in the interrupted training"
 
 // WriteUnfinished writes a model from the checkpoint of the job's interrupted training. The training can still be
 // resumed afterwards.
@@ -39,7 +39,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, request 
 		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
 	}
 	if t.WithoutBase {
-		return nil, usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
+		return nil, usererr.Usage(errors.New("--unfinished always writes a self-contained model, so leave out --without-base"))
 	}
 	out := t.Out
 	var origin *outfile.Origin
@@ -65,7 +65,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, request 
 	case err != nil:
 		return nil, err
 	case kept == nil:
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), sameJobHint))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("there is no interrupted training of this job in %s", store.Dir), sameJobHint))
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
 	if kept.Inherited != nil {
@@ -100,7 +100,7 @@ func (t *Training) downloadUnfinished(ctx context.Context, spec *job.Spec, reque
 			return err
 		}
 		if id == "" {
-			return usererr.Usage(usererr.Hint(errors.New("no launch in this folder has left a checkpoint of this job"), sameJobHint))
+			return usererr.Usage(usererr.Hint(errors.New("no earlier `lockstep run` in this folder has left a checkpoint of this job"), sameJobHint))
 		}
 
 		j, err := c.Job(ctx, id)

@@ -48,7 +48,7 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 	}
 	t.unresolve(request, base, spec)
 	if _, err := os.Stat(t.StudyFile); err == nil {
-		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster starts a new search; --coordinators= resumes the local one in %s", t.StudyFile))
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster starts a new search; to resume the local search in %s instead, pass an empty --coordinators=", t.StudyFile))
 	}
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 		answer, err := t.submit(ctx, c, spec, request)
@@ -127,7 +127,7 @@ func (t *Tuning) checkModels(base *job.Spec) error {
 	for _, f := range t.Plan.Fields {
 		for _, choice := range f.Choices() {
 			if spec, err := t.job.Trial([]string{choice}); err == nil && !sameModels(spec, base) {
-				return usererr.Hint(fmt.Errorf("search.fields: %s chooses among pretrained models, which a search on a cluster cannot", f.Path),
+				return usererr.Hint(fmt.Errorf("search.fields: %s chooses among pretrained models, which a search on a cluster does not support", f.Path),
 					"run one search for each model with --set, or search on this machine")
 
 			}
@@ -297,7 +297,7 @@ func (t *Tuning) adoptVersion(v defaults.Version) {
 	// Ignore the error: conclude decodes the job again and reports it.
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides)
 	if err == nil && defaults.Of(spec).Version > v {
-		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the leader knows versions only up to %s, so the trials had that, and the best job names it", v.Release()))
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the leader supports job versions only up to %s, so the trials ran with that version, and the best job's file specifies it", v.Release()))
 		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
 	}
 }

@@ -31,7 +31,7 @@ import (
 // runLocally drives the search from this process, on a temporary cluster, and writes the job file of the best trial.
 func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if t.On.Local.Workers < 1 {
-		return nil, usererr.Usage(fmt.Errorf("--workers %d: a search needs at least one", t.On.Local.Workers))
+		return nil, usererr.Usage(fmt.Errorf("--workers %d: a search needs at least one worker", t.On.Local.Workers))
 	}
 	spec, request, err := t.prepare(ctx)
 	if err != nil {
@@ -243,6 +243,6 @@ func (t *Tuning) label(trial search.Trial, label runs.Trial) {
 	}
 	settings := pathscope.RedactAll(slices.Concat(t.File.Settings(), trial.Settings))
 	if err := s.SetTrial(trial.Run, label, settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: run %s lacks the result of its trial: %v", trial.Run, err))
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: could not record the trial's result in run %s: %v", trial.Run, err))
 	}
 }

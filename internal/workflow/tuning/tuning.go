@@ -119,7 +119,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		return nil, nil, err
 	}
 	if errors.Is(err, search.ErrNoSearch) {
-		err = usererr.Hint(fmt.Errorf("%s has no search section", cmp.Or(t.Search, t.File.Path)), "`lockstep tune --help` shows one")
+		err = usererr.Hint(fmt.Errorf("%s has no search section", cmp.Or(t.Search, t.File.Path)), "`lockstep tune --help` shows an example")
 	}
 	if err != nil {
 		return nil, nil, usererr.Usage(err)

@@ -53,7 +53,7 @@ func Compare(r job.Reader, pathA, pathB string) (*Comparison, error) {
 	c.EqualTensors = len(c.Tensors) == 0
 
 	if data, err := a.Data(); err == nil && !b.CodedAs(data) {
-		c.Notes = append(c.Notes, "they describe their columns, classes or tokenizers differently")
+		c.Notes = append(c.Notes, "the models describe their columns, classes or tokenizers differently")
 	}
 	if err := c.compareTraining(r, files); err != nil {
 		c.Notes = append(c.Notes, fmt.Sprint("the jobs are not compared: ", err))
@@ -99,7 +99,7 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 		c.Notes = append(c.Notes, "their loaders fed different batches")
 	}
 	if edition.Numerics(a.Edition) != edition.Numerics(b.Edition) {
-		c.Notes = append(c.Notes, fmt.Sprintf("they have the numerics of editions %d and %d", a.Edition, b.Edition))
+		c.Notes = append(c.Notes, fmt.Sprintf("the models were trained with the numerics of editions %d and %d", a.Edition, b.Edition))
 	}
 	for i, p := range recorded {
 		if p.UnfinishedAt > 0 {

@@ -100,13 +100,13 @@ func (v *Verdict) Err(path string) error {
 		return nil
 	}
 
-	text := "the data are not those that it records"
+	text := "the data differ from the data that the model was trained on"
 	if v.Trained {
-		text = "it differs from the model that its job and data give"
+		text = "training its job again on the same data gave a different model"
 	}
 	text += listed(v.Differences)
 	if !v.Trained {
-		text += "\nif other files than those above hold the data, name them: --set " + cmp.Or(v.changedField, "data.train") + "=PATH"
+		text += "\nif the data are in other files than those above, name them: --set " + cmp.Or(v.changedField, "data.train") + "=PATH"
 	}
 
 	if !v.Undecided {
@@ -116,9 +116,9 @@ func (v *Verdict) Err(path string) error {
 		return fmt.Errorf("%s is %w: %s\n%w", path, ErrUndecided, text, v.selfTest)
 	}
 	if v.continued {
-		return fmt.Errorf("%s is %w: %s\nit has the data.rules of an earlier release; if that release began its training, a known difference can explain the mismatch:\n  %s\n"+
+		return fmt.Errorf("%s is %w: %s\nits job has the data.rules of an earlier release; if that release began its training, a known difference can explain the mismatch:\n  %s\n"+
 			"for a model that can be verified, train its job again", path, ErrUndecided, text, strings.Join(v.Reasons, "\n  "))
 	}
-	return fmt.Errorf("%s is %w: %s\nit is of edition %d, and a known difference can explain that:\n  %s\nto decide, verify it with the release that trained it",
+	return fmt.Errorf("%s is %w: %s\nit was trained with numerics edition %d, and a known difference from this release can explain the mismatch:\n  %s\nto decide, verify it with the release that trained it",
 		path, ErrUndecided, text, v.Edition, strings.Join(v.Reasons, "\n  "))
 }

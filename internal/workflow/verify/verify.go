@@ -63,8 +63,8 @@ func Read(path string) (*model.File, *model.Provenance, error) {
 func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
 	if p.BatchesSHA256 != "" {
 		return nil, usererr.Usage(usererr.Hint(
-			fmt.Errorf("a loader fed this model's batches, and they were not kept: verifying it needs the script, with its data and its seed. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
-			"run the script again, and compare both: equal batches and settings give equal weights. A job of lockstep.torch.save keeps its batches, and needs no script"))
+			fmt.Errorf("this model was trained on batches from a script's data loader, which were not kept, so verifying it needs that script, with its data and its seed. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
+			"run the script again, and compare both hashes: equal batches and settings give equal weights. A job written by lockstep.torch.save keeps its batches, and needs no script"))
 	}
 
 	ctx = digest.Reread(ctx) // Hash every file again, so that the verdict does not depend on cached digests.
@@ -87,10 +87,10 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	}
 	// Reject a model that retraining could not reproduce, unless only its data is to be checked.
 	if !v.DataOnly && p.Edition > edition.Newest {
-		return nil, usererr.Usage(fmt.Errorf("the model is of edition %d, and this program computes editions up to %d: install a newer release", p.Edition, edition.Newest))
+		return nil, usererr.Usage(fmt.Errorf("the model was trained with numerics edition %d, but this release of lockstep supports only editions up to %d: install a newer release", p.Edition, edition.Newest))
 	}
 	if !v.DataOnly && p.UnfinishedAt > 0 {
-		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was taken after step %d of an interrupted training, so its job gives another; --data-only checks its data", p.UnfinishedAt))
+		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was saved after step %d of an interrupted training, so training its job again would give a different model; --data-only checks its data", p.UnfinishedAt))
 	}
 	if !v.DataOnly && !spec.Exact {
 		return nil, usererr.Usage(errors.New("the model was trained with `arithmetic: fast`, whose result depends on the cluster; --data-only checks its data"))
@@ -240,7 +240,7 @@ func (v *Verification) checkLabels(ctx context.Context, c *runner.Conn) error {
 	nodes, err := c.Nodes(ctx)
 	for _, w := range nodes.GetWorkers() {
 		if len(w.GetLabels()) > 0 {
-			return usererr.Usage(fmt.Errorf(`workers of this cluster have labels, and a model does not record which its data require: add --require %s, or --require "" for any worker`, w.GetLabels()[0]))
+			return usererr.Usage(fmt.Errorf(`some workers of this cluster have labels, but the model does not record which labels a worker needs to receive its data: add --require %s, or --require "" for any worker`, w.GetLabels()[0]))
 		}
 	}
 	return err

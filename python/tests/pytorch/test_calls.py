@@ -143,7 +143,7 @@ def test_the_weights_arrive_without_the_optimizers_state(local: bool, plain_clus
 
     if not local:
         script = Script().loop(1)
-        assert "to collect its result" in script.fit(2, **where).notes
+        assert "collecting its result" in script.fit(2, **where).notes
         script.assert_equals(want)
 
 

@@ -324,7 +324,7 @@ def test_a_failed_loader_continues(capsys: pytest.CaptureFixture[str]) -> None:
 
     so_far, _ = fit(loader, epochs=30, unfinished=True)
     got, model = fit(loader, epochs=30, **LOCAL)
-    assert "continuing the interrupted" in model.notes and "other batches" not in model.notes
+    assert "continuing the interrupted" in model.notes and "different batches" not in model.notes
     assert not so_far.equal(got) and not so_far.equal(loop(loader, 0))
     torch.testing.assert_close(got, loop(loader, 30), atol=1e-4, rtol=0)
 

@@ -49,7 +49,7 @@ def test_a_script_keeps_its_finished_model_and_its_optimizer(tmp_path: Path) -> 
     launch(tmp_path, 3, SEED="1", BEFORE="1")
     again = launch(tmp_path, 0, SEED="1", BEFORE="1")
 
-    assert "the finished job of the same call" in again
+    assert "that has already finished" in again
     assert "continues from step" in again
     assert bias(again, "end") == bias(calm, "end")
     assert not list(tmp_path.glob(".lockstep-run-*"))

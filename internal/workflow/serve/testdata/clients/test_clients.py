@@ -78,7 +78,7 @@ def test_triton_classifies_a_table(binary: bool) -> None:
         assert [c.decode() if binary else c for c in got.as_numpy("class")] == ["apple", "plum"]
         assert got.as_numpy("probability").tolist() == [p["probability"] for p in want]
         assert got.as_numpy("probabilities").max(axis=1).tolist() == [p["probability"] for p in want]
-        with pytest.raises(InferenceServerException, match='"width": is missing'):
+        with pytest.raises(InferenceServerException, match='"width": this input is missing'):
             client.infer("fruit", inputs[:1])
 
 
