@@ -17,7 +17,7 @@ var (
 	// ErrDateOrder means that a date could begin with either the day or the month. The user must specify the order.
 	ErrDateOrder = errors.New("may begin with the day or the month")
 	// ErrOtherOrder means that a date contradicts the known order of day and month. The user must rewrite the date.
-	ErrOtherOrder = errors.New("has day and month in another order than the training set")
+	ErrOtherOrder = errors.New("has day and month in a different order than the training set")
 )
 
 // Dates returns a parser for a column that is known to hold dates. It reads numbers as spreadsheet serial dates or Unix

@@ -8,8 +8,8 @@ import (
 // These are the messages that Lookalike.Warning returns.
 const (
 	// MayBeYearFirst warns that dates with a two-digit year may begin with the year.
-	MayBeYearFirst = "dates such as 23/01/31 are read with the year last, but these lie much closer together with the year first; " +
-		"if it is first, write them like 2023-01-31"
+	MayBeYearFirst = "dates such as 23/01/31 are read with the year last, but they span a much shorter time if the year is first; " +
+		"if the year is first, write them like 2023-01-31"
 	// MayBeDays warns that a column which the job declares as dates may hold days without a year.
 	MayBeDays = "in dates such as 24-Jan the number is read as the year, but these look like days that lack a year; if so, write them like 2025-01-24"
 	// MayBeMonths warns that the decimal numbers in a time series' time column may be months.

@@ -17,12 +17,12 @@ var (
 	// ErrDoubt means that a number is ambiguous, because its point or comma could separate either decimals or
 	// thousands, as in 3.527. The caller should pass all numbers of the table to Numbers.See, and then call
 	// Numbers.Settle.
-	ErrDoubt = errors.New("has two meanings")
+	ErrDoubt = errors.New("is ambiguous, because its separator may mark decimals or thousands")
 	// ErrMixed means that a column has both numbers with a decimal point and numbers with a decimal comma.
-	ErrMixed = errors.New("has another decimal sign than other numbers of the column")
+	ErrMixed = errors.New("has a different decimal separator than other numbers in the column")
 	// ErrUnit means that a column mixes two units, or mixes percentages with plain numbers. In the second case, a plain
 	// 5 could mean 5 % or 500 %.
-	ErrUnit = errors.New("has another unit than other numbers of the column")
+	ErrUnit = errors.New("has a different unit than other numbers in the column")
 )
 
 // forms is a bit set of the number notations that have been seen in a column.

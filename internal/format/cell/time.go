@@ -19,10 +19,10 @@ var (
 	ErrNoDate = errors.New("is a time of day without a date")
 	// ErrCentury means that the century of a column's two-digit years is ambiguous. For example, 49 and 50 could be
 	// consecutive years, or 2049 and 1950.
-	ErrCentury = errors.New("has a year of two digits that may be of either century")
+	ErrCentury = errors.New("has a two-digit year whose century is ambiguous")
 	// ErrMixedTimes means that some fields of a column are dates and others numbers, or that
 	// some dates begin with the day and others with the month.
-	ErrMixedTimes = errors.New("is written in another way than other times of the column")
+	ErrMixedTimes = errors.New("has a different format than other times in the column")
 )
 
 // These constants specify the order of day and month in dates such as 01/02/2024.

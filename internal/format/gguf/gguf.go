@@ -106,7 +106,7 @@ func (t Tensor) write(w io.Writer) error {
 	if err != nil {
 		return err
 	} else if written != t.size() {
-		return fmt.Errorf("the rows have %d bytes, but the shape %v needs %d", written, t.Shape, t.size())
+		return fmt.Errorf("the tensor has %d bytes, but its shape %v needs %d; this is a bug in lockstep", written, t.Shape, t.size())
 	}
 	_, err = w.Write(make([]byte, padding(written)))
 	return err
@@ -164,7 +164,7 @@ func appendValue(data []byte, value any) ([]byte, error) {
 		}
 		return data, nil
 	}
-	return nil, fmt.Errorf("GGUF has no values of type %T", value)
+	return nil, fmt.Errorf("GGUF metadata cannot hold the value %v; this is a bug in lockstep", value)
 }
 
 func appendString(data []byte, s string) []byte {

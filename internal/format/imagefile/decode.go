@@ -56,7 +56,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	case len(data) == 0:
 		return nil, errors.New("is empty; copy it again")
 	case k.name == "":
-		return nil, fmt.Errorf("is not an image, it begins with %.20q; replace or remove it", data[:min(len(data), filekind.ImageBytes)])
+		return nil, fmt.Errorf("is not an image (it begins with %.20q); replace or remove it", data[:min(len(data), filekind.ImageBytes)])
 	case k.decode == nil:
 		return nil, fmt.Errorf("is in the format %s, which lockstep cannot read; save it as JPEG or PNG", k.name)
 	}
@@ -151,9 +151,9 @@ func (k kind) check(size image.Config, bytes int) error {
 	case w <= 0 || h <= 0:
 		return fmt.Errorf("is a %s file without pixels; replace or remove it", k.name)
 	case w > maxPixels/h:
-		return fmt.Errorf("has %d x %d pixels, more than %d in all; make it smaller", w, h, maxPixels)
+		return fmt.Errorf("has %d x %d pixels, which exceeds the limit of %d pixels; scale it down", w, h, maxPixels)
 	case w*h/k.maxPixelsPerByte > bytes:
-		return fmt.Errorf("is damaged: its header asks for %d x %d pixels, which %d bytes cannot hold; copy it again", w, h, bytes)
+		return fmt.Errorf("is damaged: its header declares %d x %d pixels, which %d bytes cannot hold; copy it again", w, h, bytes)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (k kind) check(size image.Config, bytes int) error {
 // unreadable turns a decoder's error into a message for the user, with a remedy.
 func (k kind) unreadable(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "not enough") {
-		return fmt.Errorf("is a %s file that ends too early; copy it again", k.name)
+		return fmt.Errorf("is a truncated %s file; copy it again", k.name)
 	}
 	return fmt.Errorf("cannot be decoded as %s: %w; save it again, as JPEG or PNG", k.name, err)
 }

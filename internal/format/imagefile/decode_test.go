@@ -128,13 +128,13 @@ func TestRefusedPictures(t *testing.T) {
 		return slices.Concat(small[:12], ihdr, binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(ihdr)), small[33:])
 	}
 	for want, data := range map[string][]byte{
-		"is empty; copy it again":                                                          nil,
-		`is not an image, it begins with "<!DOCTYPE html>`:                                 []byte("<!DOCTYPE html><title>404</title>"),
-		"is in the format HEIC, which lockstep cannot read; save it as JPEG or PNG":        []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00"),
-		"is a PNG file that ends too early; copy it again":                                 small[:50],
-		"cannot be decoded as PNG: flate: corrupt input":                                   slices.Concat(small[:45], []byte("!!!!"), small[49:]),
-		"has 60000 x 60000 pixels, more than 67108864 in all; make it smaller":             sized(60000, 60000),
-		fmt.Sprintf("asks for 5000 x 5000 pixels, which %d bytes cannot hold", len(small)): sized(5000, 5000),
+		"is empty; copy it again":                                                             nil,
+		`is not an image (it begins with "<!DOCTYPE html>`:                                    []byte("<!DOCTYPE html><title>404</title>"),
+		"is in the format HEIC, which lockstep cannot read; save it as JPEG or PNG":           []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00"),
+		"is a truncated PNG file; copy it again":                                              small[:50],
+		"cannot be decoded as PNG: flate: corrupt input":                                      slices.Concat(small[:45], []byte("!!!!"), small[49:]),
+		"has 60000 x 60000 pixels, which exceeds the limit of 67108864 pixels; scale it down": sized(60000, 60000),
+		fmt.Sprintf("declares 5000 x 5000 pixels, which %d bytes cannot hold", len(small)):    sized(5000, 5000),
 	} {
 		if _, err := Decode(data, white); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -47,7 +47,7 @@ func numberPNM(r *bufio.Reader) (int, error) {
 				return 0, err
 			}
 		case c != ' ' && c != '\t' && c != '\r' && c != '\n':
-			return 0, fmt.Errorf("the header has %q for a number", c)
+			return 0, fmt.Errorf("the header has %q where a number is expected", c)
 		case digits > 0:
 			return n, nil
 		}

@@ -32,7 +32,7 @@ func decodeWebP(r io.Reader) (image.Image, error) {
 	return webp.Decode(bytes.NewReader(data))
 }
 
-var errFrame = errors.New("the first image of the animation has another size than its header says")
+var errFrame = errors.New("the size of the animation's first frame does not match its header")
 
 // still wraps one frame of an animation in a standalone WebP file.
 func still(size, frame []byte) []byte {

@@ -38,11 +38,11 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 	}
 	code, plain := header["descr"].(string)
 	if !plain {
-		return h, fmt.Errorf("%w, but structures; save each field as an array of its own", ErrNotNumbers)
+		return h, fmt.Errorf("%w: it is a structured array; save each field as a separate array", ErrNotNumbers)
 	}
 	t, err := parseType(code)
 	if err != nil || t.kind != 'b' && t.kind != 'i' && t.kind != 'u' && t.kind != 'f' {
-		return h, fmt.Errorf("%w, but the dtype %.40q; convert it with astype", ErrNotNumbers, code)
+		return h, fmt.Errorf("%w: its dtype is %.40q; convert it with astype", ErrNotNumbers, code)
 	}
 	return Header{Kind: t.kind, Size: t.size, BigEndian: code[0] == '>', Fortran: fortran, Shape: shape, Bytes: start}, nil
 }

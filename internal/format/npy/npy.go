@@ -69,7 +69,7 @@ func Open(file io.ReaderAt, size int64) (*Reader, error) {
 		return nil, fmt.Errorf("is an array of shape %v, which has no columns; save one with values", shape)
 	}
 	if r.rows > (size-start)/int64(r.rowSize) {
-		return nil, fmt.Errorf("declares %d rows of %d bytes, but has %d bytes of data; copy it again", r.rows, r.rowSize, size-start)
+		return nil, fmt.Errorf("is truncated: it declares %d rows of %d bytes, but has only %d bytes of data; copy it again", r.rows, r.rowSize, size-start)
 	}
 	return r, nil
 }
@@ -157,7 +157,7 @@ func (r *Reader) add(name string, descr any, shape []int64) error {
 	for _, n := range shape {
 		count = min(count*min(n, maxColumns+1), maxColumns+1)
 	}
-	tooWide := fmt.Errorf("has more than %d columns or %d MiB in a row; is it transposed?", maxColumns, maxRow>>20)
+	tooWide := fmt.Errorf("has more than %d columns or %d MiB in a row; check whether the array is transposed", maxColumns, maxRow>>20)
 	if count > maxColumns {
 		return tooWide
 	}

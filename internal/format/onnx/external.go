@@ -72,7 +72,7 @@ func locate(t *pb.TensorProto) (location, error) {
 			}
 		}
 		if err != nil {
-			return p, Malformed("tensor %q: its %s in another file is %q", t.GetName(), e.GetKey(), e.GetValue())
+			return p, Malformed("tensor %q is stored in an external file, but its %s is invalid: %q", t.GetName(), e.GetKey(), e.GetValue())
 		}
 	}
 	if !filepath.IsLocal(p.file) {
@@ -82,7 +82,7 @@ func locate(t *pb.TensorProto) (location, error) {
 		p.end = p.begin + length
 	}
 	if p.begin < 0 || p.end < p.begin && length >= 0 {
-		return p, Malformed("tensor %q begins at byte %d of %s and has %d", t.GetName(), p.begin, p.file, length)
+		return p, Malformed("tensor %q has an invalid position: it begins at byte %d of %s and has a length of %d", t.GetName(), p.begin, p.file, length)
 	}
 	return p, nil
 }
@@ -91,7 +91,7 @@ func locate(t *pb.TensorProto) (location, error) {
 func load(name string, locations []location, open Open) error {
 	f, err := open(name)
 	if err != nil {
-		return Malformed("tensor %q is kept in another file, which must lie beside this one: %v", locations[0].tensor.GetName(), err)
+		return Malformed("tensor %q is stored in an external file, which must be in the same folder as the ONNX file: %v", locations[0].tensor.GetName(), err)
 	}
 	last := int64(0)
 	for _, p := range locations {
@@ -110,7 +110,7 @@ func load(name string, locations []location, open Open) error {
 			end = int64(len(data))
 		}
 		if end > int64(len(data)) || p.begin > end {
-			return Malformed("tensor %q ends at byte %d of %s, which has only %d", p.tensor.GetName(), end, name, len(data))
+			return Malformed("tensor %q ends at byte %d of %s, which has only %d bytes", p.tensor.GetName(), end, name, len(data))
 		}
 		p.tensor.RawData, p.tensor.DataLocation = data[p.begin:end], pb.TensorProto_DEFAULT
 	}

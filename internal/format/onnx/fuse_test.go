@@ -62,19 +62,19 @@ func TestFusionsRefuse(t *testing.T) {
 	unnamed := op("Div", "x z", "y")
 	unnamed.Name = ""
 	for want, f := range map[string]foreign{
-		`the node with output "y" (Div)`:                 graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, unnamed),
-		`"y" (Div): input 1 depends on the batch size`:   graphOf(numbers(4), lists, append(batch, op("Cast", "n", "f", onnx.AttrInt("to", 1)), op("Div", "x f", "y"))...),
-		`"y" (Slice): its bounds depend on the batch`:    graphOf(numbers(4), lists, append(batch, op("Slice", "x 0 n 1", "y"))...),
-		`"y" (Slice): it takes some of the records`:      graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Slice", "r 0 100 0", "y")),
-		`"y" (Slice): it takes no elements`:              graphOf(numbers(4), lists, op("Slice", "x 0 0 1", "y")),
-		`"y" (Reshape): its shape [31 -1] does not fit`:  graphOf(numbers(31), lists, op("Relu", "x", "r"), op("Reshape", "r fixed", "y")),
-		`"y" (Squeeze): it removes the batch axis`:       graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Squeeze", "r 0", "y")),
-		`"y" (Transpose): the first axis of the output`:  graphOf(numbers(4), nil, op("Relu", "x", "r"), op("Transpose", "r", "y")),
-		`"y" (Softmax): its axis is -1; only the last`:   graphOf(numbers(), nil, op("Softmax", "x", "y")),
-		`"y" (Div): it divides by zero`:                  graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, op("Div", "x z", "y")),
-		`"y" (Relu): its output "y" is already defined`:  graphOf(numbers(4), nil, op("Tanh", "x", "y"), op("Relu", "y", "y")),
-		`"half" (Div): its constant of shape [1] does n`: graphOf(tokens(1, 3), lists, op("Div", "x 2", "half"), op("Gather", "table half", "y")),
-		`"d" (Sub): input 1 is not a constant`: graphOf(numbers(4), lists, op("ReduceMean", "x", "r", onnx.AttrInts("axes", -1)), op("Sub", "x r", "d"), op("Pow", "two d", "p"),
+		`the node with output "y" (Div)`:                       graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, unnamed),
+		`"y" (Div): input 1 depends on the batch size`:         graphOf(numbers(4), lists, append(batch, op("Cast", "n", "f", onnx.AttrInt("to", 1)), op("Div", "x f", "y"))...),
+		`"y" (Slice): its bounds depend on the batch`:          graphOf(numbers(4), lists, append(batch, op("Slice", "x 0 n 1", "y"))...),
+		`"y" (Slice): slicing the batch axis is not supported`: graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Slice", "r 0 100 0", "y")),
+		`"y" (Slice): it takes no elements`:                    graphOf(numbers(4), lists, op("Slice", "x 0 0 1", "y")),
+		`"y" (Reshape): its shape [31 -1] does not fit`:        graphOf(numbers(31), lists, op("Relu", "x", "r"), op("Reshape", "r fixed", "y")),
+		`"y" (Squeeze): it removes the batch axis`:             graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Squeeze", "r 0", "y")),
+		`"y" (Transpose): the first axis of the output`:        graphOf(numbers(4), nil, op("Relu", "x", "r"), op("Transpose", "r", "y")),
+		`"y" (Softmax): its axis is -1; only the last`:         graphOf(numbers(), nil, op("Softmax", "x", "y")),
+		`"y" (Div): it divides by zero`:                        graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, op("Div", "x z", "y")),
+		`"y" (Relu): its output "y" is already defined`:        graphOf(numbers(4), nil, op("Tanh", "x", "y"), op("Relu", "y", "y")),
+		`"half" (Div): its constant of shape [1] does n`:       graphOf(tokens(1, 3), lists, op("Div", "x 2", "half"), op("Gather", "table half", "y")),
+		`"d" (Sub): input 1 must be a constant`: graphOf(numbers(4), lists, op("ReduceMean", "x", "r", onnx.AttrInts("axes", -1)), op("Sub", "x r", "d"), op("Pow", "two d", "p"),
 			op("ReduceMean", "p", "v", onnx.AttrInts("axes", -1)), op("Add", "v two", "a"), op("Sqrt", "a", "s"), op("Div", "d s", "q"), op("Mul", "q g", "m"), op("Add", "m g", "y")),
 	} {
 		m, err := onnx.Read(bytes.NewReader(f.file(t)), onnx.Beside("testdata/none"))

@@ -26,7 +26,7 @@ type reference struct {
 // Small networks of scikit-learn, Keras and PyTorch say what onnxruntime says; models that
 // are no networks are refused for what they are. testdata/programs.py makes the files.
 func TestPrograms(t *testing.T) {
-	refused := map[string]string{"decision_tree": "it is decision trees", "keras_gru": "TensorFlow writes GRU and SimpleRNN so"}
+	refused := map[string]string{"decision_tree": "the model consists of decision trees", "keras_gru": "TensorFlow exports GRU and SimpleRNN as loops"}
 	for _, family := range []string{"sklearn", "keras", "pytorch"} {
 		dir := filepath.Join("testdata", "programs")
 		text, err := os.ReadFile(filepath.Join(dir, family+".json"))

@@ -61,7 +61,7 @@ func Read(r io.Reader, open Open) (*Model, error) {
 	case m.Graph == nil:
 		return nil, Malformed("it holds no graph")
 	case m.Opset < 1:
-		return nil, Malformed("it does not say of which version its operators are")
+		return nil, Malformed("it does not declare an opset version")
 	}
 	if err := loadExternal(m.Graph.GetInitializer(), open); err != nil {
 		return nil, err

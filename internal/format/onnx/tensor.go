@@ -33,7 +33,7 @@ func Decode(t *pb.TensorProto) (Tensor, error) {
 	n := 1
 	for _, d := range t.GetDims() {
 		if d < 0 || d > 0 && int64(n) > MaxBytes/d {
-			return out, Malformed("tensor %q has shape %v", out.Name, t.GetDims())
+			return out, Malformed("tensor %q has the invalid or too large shape %v", out.Name, t.GetDims())
 		}
 		n *= int(d)
 		out.Shape = append(out.Shape, int(d))
@@ -44,13 +44,13 @@ func Decode(t *pb.TensorProto) (Tensor, error) {
 	}
 	if raw := t.GetRawData(); len(raw) > 0 {
 		if len(raw) != n*width(kind) {
-			return out, Malformed("tensor %q has shape %v of %v, but %d bytes", out.Name, t.GetDims(), kind, len(raw))
+			return out, Malformed("tensor %q has shape %v and type %v, which does not match its %d bytes of data", out.Name, t.GetDims(), kind, len(raw))
 		}
 		fromRaw(&out, kind, raw, n)
 		return out, nil
 	}
 	if got := fromFields(&out, kind, t); got != n {
-		return out, Malformed("tensor %q has shape %v, %d elements, but %d values", out.Name, t.GetDims(), n, got)
+		return out, Malformed("tensor %q has shape %v, which needs %d values, but it has %d", out.Name, t.GetDims(), n, got)
 	}
 	return out, nil
 }

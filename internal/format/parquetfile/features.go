@@ -29,7 +29,7 @@ func (r *Reader) readFeatures(metadata string) error {
 		Info struct{ Features map[string]any }
 	}
 	if err := json.Unmarshal([]byte(metadata), &file); err != nil {
-		return fmt.Errorf("they are not the JSON of the datasets library: %w", err)
+		return fmt.Errorf("they are not in the JSON format of the datasets library: %w", err)
 	}
 	var errs []error
 	for _, n := range r.roots {
@@ -84,7 +84,7 @@ func classNames(value any) (names []string, err error) {
 		name, _ := element.(string)
 		name = strings.TrimSpace(name)
 		if name == "" || seen[name] {
-			return nil, fmt.Errorf("class %d has no name of its own", i)
+			return nil, fmt.Errorf("class %d has an empty or duplicate name", i)
 		}
 		names, seen[name] = append(names, name), true
 	}

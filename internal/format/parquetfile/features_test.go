@@ -56,8 +56,8 @@ func TestFeatures(t *testing.T) {
 		allFeatures: `A|B|Label|None|Tags|Text|data:image/*;base64,UDU=|b.png|yes||["yes", "no"]|t`,
 		`{"info": {"features": {"Tags": [` + classLabel + `], "Label": {"_type": "Image"}}}}`: `A.bytes|A.path|B.bytes|B.path|Label|None|Tags|Text|P5|a.pgm||b.png|1|-1|["yes", "no"]|t`,
 		`{"info": {"features": {"Label": {"_type": "ClassLabel", "names": ["a"]}}}}`:          `"Label" has the class 1, but its metadata names only 1`,
-		`{"info": {"features": {"Label": {"_type": "ClassLabel", "names": ["a", "a"]}}}}`:     "class 1 has no name of its own",
-		`{"info": `: "not the JSON of the datasets library",
+		`{"info": {"features": {"Label": {"_type": "ClassLabel", "names": ["a", "a"]}}}}`:     "class 1 has an empty or duplicate name",
+		`{"info": `: "not in the JSON format of the datasets library",
 	} {
 		if got, err := featured(t, metadata); got != want && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: read %s, %v; want %s", metadata, got, err, want)

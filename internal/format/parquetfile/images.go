@@ -40,7 +40,7 @@ func OpenImages(file io.ReaderAt, size int64) (*Images, error) {
 	}
 	class, classErr := r.chooseColumn("classes", func(n *node) bool { return n.classes != nil }, "label", "labels", "class", "cls")
 	if classErr == nil && (!class.Leaf() || !class.leaves[0].isInteger && !class.leaves[0].isText) {
-		classErr = fmt.Errorf("column %q has neither names nor integers; %s", class.Name(), readAsTable)
+		classErr = fmt.Errorf("column %q holds neither class names nor integers; %s", class.Name(), readAsTable)
 	}
 
 	images := &Images{Rows: r.Rows()}
@@ -62,7 +62,7 @@ func OpenImages(file io.ReaderAt, size int64) (*Images, error) {
 	return images, nil
 }
 
-const readAsTable = "read it as a table, with the column to predict as its target"
+const readAsTable = "read the file as a table, with the column to predict as its target"
 
 // chooseColumn finds the column that holds the images or the classes. It prefers the only column that has one of the
 // usual names, and otherwise takes the only column that the metadata declares as such. It ignores columns of lists.

@@ -106,7 +106,7 @@ func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf
 	case *format.DecimalType:
 		l.isText = false
 		if t.Scale < 0 || t.Scale > maxScale {
-			*err = fmt.Errorf("column %q has %d decimals", l.name, t.Scale)
+			*err = fmt.Errorf("column %q has the invalid decimal scale %d", l.name, t.Scale)
 		}
 		l.append = func(dst []byte, v parquet.Value) []byte { return appendDecimal(dst, v, int(t.Scale)) }
 	case *format.Float16Type:

@@ -96,7 +96,7 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 		r.featuresErr = r.readFeatures(metadata)
 	}
 	if len(r.columns) == 0 {
-		return nil, errors.New("is a Parquet file without columns; write one that has the table")
+		return nil, errors.New("is a Parquet file without columns; export the table again")
 	}
 	return r, nil
 }

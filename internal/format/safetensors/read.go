@@ -100,7 +100,7 @@ func readEach(r io.Reader, begin func(metadata map[string]string) error, next fu
 	}
 	switch n, err := io.ReadFull(r, make([]byte, 1)); {
 	case n > 0:
-		return nil, nil, malformed("bytes follow the last tensor")
+		return nil, nil, malformed("it has extra bytes after the last tensor")
 	case !errors.Is(err, io.EOF):
 		return nil, nil, fmt.Errorf("reading safetensors: %w", err)
 	}
@@ -282,7 +282,7 @@ func (in info) check() error {
 	}
 	size := int64(in.dtype.size())
 	if in.begin < 0 || in.end < in.begin || size > 0 && in.end-in.begin != n*size {
-		return malformed("tensor %q has shape %v of %s, %d bytes, but data_offsets [%d, %d]",
+		return malformed("tensor %q has shape %v and dtype %s, which needs %d bytes, but its data_offsets are [%d, %d]",
 			in.name, in.shape, in.dtype, n*size, in.begin, in.end)
 	}
 	return nil

@@ -87,7 +87,7 @@ func (t Tensor) check() error {
 		return fmt.Errorf("a tensor must not be named %q", t.Name)
 	}
 	if t.Other != "" {
-		return fmt.Errorf("tensor %q is of type %s, whose elements are not read", t.Name, t.Other)
+		return fmt.Errorf("tensor %q has the dtype %s, which is not supported", t.Name, t.Other)
 	}
 	kinds := 0
 	for _, set := range []bool{t.F32 != nil, t.I32 != nil, t.I64 != nil, t.U8 != nil, t.BF16 != nil} {
@@ -103,7 +103,7 @@ func (t Tensor) check() error {
 		return fmt.Errorf("tensor %q: %w", t.Name, err)
 	}
 	if n != int64(t.length()) {
-		return fmt.Errorf("tensor %q has shape %v, %d elements, but %d values", t.Name, t.Shape, n, t.length())
+		return fmt.Errorf("tensor %q has shape %v, which needs %d values, but it has %d", t.Name, t.Shape, n, t.length())
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func TestWriteRefuses(t *testing.T) {
 		tensors []Tensor
 		want    string
 	}{
-		"shape":     {[]Tensor{{Name: "x", Shape: []int{2}, F32: []float32{1}}}, "2 elements, but 1 values"},
+		"shape":     {[]Tensor{{Name: "x", Shape: []int{2}, F32: []float32{1}}}, "needs 2 values, but it has 1"},
 		"duplicate": {[]Tensor{{Name: "x", Shape: []int{0}}, {Name: "x", Shape: []int{0}}}, `two tensors are named "x"`},
 		"reserved":  {[]Tensor{{Name: "__metadata__", Shape: []int{0}}}, "must not be named"},
 		"negative":  {[]Tensor{{Name: "x", Shape: []int{-1}}}, "negative"},
@@ -129,12 +129,12 @@ func TestReadRefuses(t *testing.T) {
 		"skipped data":    {file(`{"x":{"dtype":"BOOL","shape":[8],"data_offsets":[0,8]}}`, "1234567"), `ends inside tensor "x", 1 bytes early`},
 		"negative size":   {file(`{"x":{"dtype":"F32","shape":[-1],"data_offsets":[0,4]}}`, "1234"), "negative"},
 		"fraction":        {file(`{"x":{"dtype":"F32","shape":[1.5],"data_offsets":[0,4]}}`, "1234"), `"x"`},
-		"size":            {file(`{"x":{"dtype":"F32","shape":[2],"data_offsets":[0,4]}}`, "1234"), "8 bytes, but data_offsets [0, 4]"},
-		"backwards":       {file(`{"x":{"dtype":"F32","shape":[1],"data_offsets":[4,0]}}`, "1234"), "data_offsets [4, 0]"},
+		"size":            {file(`{"x":{"dtype":"F32","shape":[2],"data_offsets":[0,4]}}`, "1234"), "8 bytes, but its data_offsets are [0, 4]"},
+		"backwards":       {file(`{"x":{"dtype":"F32","shape":[1],"data_offsets":[4,0]}}`, "1234"), "data_offsets are [4, 0]"},
 		"overlap":         {file(`{`+x+`,"y":{"dtype":"F32","shape":[1],"data_offsets":[2,6]}}`, "123456"), "begins at 2"},
 		"same place":      {file(`{`+x+`,"y":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}`, "1234"), "begins at 0"},
 		"gap":             {file(`{"x":{"dtype":"F32","shape":[1],"data_offsets":[4,8]}}`, "12345678"), "begins at 4"},
-		"left over":       {file(`{`+x+`}`, "12345"), "bytes follow"},
+		"left over":       {file(`{`+x+`}`, "12345"), "it has extra bytes after"},
 		"claims too much": {file(`{"x":{"dtype":"U8","shape":[4611686018427387],"data_offsets":[0,4611686018427387]}}`, "1"), "ends inside"},
 		"metadata":        {file(`{"__metadata__":{"a":1}}`, ""), "not text"},
 		"null metadata":   {file(`{"__metadata__":{"a":null}}`, ""), "not text"},
@@ -220,7 +220,7 @@ func TestReadOtherTypes(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if err := Write(io.Discard, got, nil); err == nil || !strings.Contains(err.Error(), `"a" is of type BOOL, whose elements are not read`) {
+	if err := Write(io.Discard, got, nil); err == nil || !strings.Contains(err.Error(), `"a" has the dtype BOOL, which is not supported`) {
 		t.Errorf("writing it: error %v", err)
 	}
 }

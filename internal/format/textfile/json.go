@@ -187,9 +187,9 @@ func (s *JSONRows) wrongKind(record json.RawMessage) error {
 	case !json.Valid(record):
 		return ErrJSON
 	case s.names == nil:
-		return fmt.Errorf("%w of a table: it is not a list, but other records are", ErrJSON)
+		return fmt.Errorf("%w for a table: this record is not a list, but other records are", ErrJSON)
 	}
-	return fmt.Errorf("%w of a table: it is not an object, but other records are", ErrJSON)
+	return fmt.Errorf("%w for a table: this record is not an object, but other records are", ErrJSON)
 }
 
 // text converts a JSON value to a table field. A string loses its quotes, null becomes the text in Null, and any other

@@ -42,7 +42,7 @@ func parseDocument(text []byte, o JSONOptions) (document, error) {
 
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) != nil {
-		return document{}, fmt.Errorf("%w of a table: it is one value; expected a list of records", ErrJSON)
+		return document{}, fmt.Errorf("%w for a table: it holds a single value; expected a list of records", ErrJSON)
 	}
 	if len(list) > 0 && !isRecord(list[0]) { // A list of scalar values is a single record.
 		return listed(text), nil
@@ -97,7 +97,7 @@ func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 	case len(names) == 0, o.hasAnyColumn(object), o.Single && isOneRecord(object, list, o.Columns):
 		return listed(object), nil
 	case list == nil:
-		return document{}, fmt.Errorf("has the lists %s, but none called %s; put the records into a file of their own", strings.Join(names, ", "), o.List)
+		return document{}, fmt.Errorf("has the lists %s, but none called %s; put the records into a separate file", strings.Join(names, ", "), o.List)
 	}
 	return listed(list...), nil
 }

@@ -52,7 +52,7 @@ func (f *splitFrame) records(wanted []string) (document, error) {
 	seen := map[string]bool{}
 	for _, name := range names {
 		if seen[name] || len(name) > maxColumnName {
-			return document{}, fmt.Errorf("column %.40q is there twice, or its name is too long; rename it", name)
+			return document{}, fmt.Errorf("column %.40q appears twice, or its name is too long; rename it", name)
 		}
 		seen[name] = true
 	}

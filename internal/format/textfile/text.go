@@ -65,7 +65,7 @@ func (t *Text) Encoding() string { return t.encoding }
 // CheckEncoding returns an error if no encoding has this name.
 func CheckEncoding(name string) error {
 	if _, err := htmlindex.Get(name); err != nil {
-		return fmt.Errorf("unknown encoding %q; expected utf-8, utf-16, windows-1252, iso-8859-2, shift_jis or another name of the WHATWG", name)
+		return fmt.Errorf("unknown encoding %q; expected utf-8, utf-16, windows-1252, iso-8859-2, shift_jis or another name from the WHATWG Encoding Standard", name)
 	}
 	return nil
 }

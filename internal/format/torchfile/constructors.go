@@ -49,7 +49,7 @@ func (u *unpickler) global(module, name string) any {
 	t, ok := map[string]elementType{"DoubleStorage": {"F64", 8}, "FloatStorage": {"F32", 4}, "HalfStorage": {"F16", 2}, "BFloat16Storage": {"BF16", 2},
 		"LongStorage": {"I64", 8}, "IntStorage": {"I32", 4}, "ShortStorage": {"I16", 2}, "CharStorage": {"I8", 1}, "ByteStorage": {"U8", 1}, "BoolStorage": {"BOOL", 1}}[name]
 	if !ok || module != "torch" {
-		u.fail(malformed("its pickle names %q, but lockstep reads only plain tensors and runs no code; %s", module+"."+name, resave))
+		u.fail(malformed("its pickle refers to the Python object %q, but lockstep reads only plain tensors and runs no code; %s", module+"."+name, resave))
 	}
 	return t
 }
@@ -63,7 +63,7 @@ func (u *unpickler) construct(c constructor, args tuple) any {
 	case c == newParameter && len(args) == 3: // The arguments are the data, requires_grad and the backward hooks.
 		return as[*tensor](u, args[0])
 	case c == newTensor && len(args) == 7:
-		u.fail(malformed("a tensor is a negated or conjugated view; %s", resave))
+		u.fail(malformed("a tensor is a negated or conjugated view, which is not supported; %s", resave))
 	// The first four arguments are the storage, offset, shape and strides. requires_grad and the backward hooks may
 	// follow.
 	case c == newTensor && len(args) >= 4 && len(args) <= 6:

@@ -236,7 +236,7 @@ func (u *unpickler) statement(op byte) {
 		u.pop(1)
 		as[*dict](u, u.top())
 	default:
-		u.fail(malformed("its pickle has the opcode %#02x at byte %d, which tensors do not need; %s", op, u.offset-1, resave))
+		u.fail(malformed("its pickle has the opcode %#02x at byte %d, which lockstep does not support because plain tensors do not need it; %s", op, u.offset-1, resave))
 	}
 }
 

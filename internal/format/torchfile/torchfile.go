@@ -70,7 +70,7 @@ func OpenEntry(r io.ReaderAt, size int64, key string) (*io.SectionReader, error)
 	if !strings.HasPrefix(string(start), zipMagic) {
 		read = readLegacy
 		if !strings.Contains(string(start), legacyMagic) {
-			return nil, malformed("it begins with %q, unlike the files of torch.save; download or copy it again", strings.TrimRight(string(start[:16]), "\x00"))
+			return nil, malformed("it begins with %q, so it was not written by torch.save; download or copy it again", strings.TrimRight(string(start[:16]), "\x00"))
 		}
 	}
 	root, stored, err := read(io.NewSectionReader(r, 0, size))
@@ -150,7 +150,7 @@ func readLegacy(file *io.SectionReader) (root any, stored map[string]extent, err
 		}
 		at += 8
 		if !known || binary.LittleEndian.Uint64(count[:]) != uint64(s.count) || s.count*s.size > file.Size()-at {
-			return nil, nil, damaged(fmt.Sprintf("the storage %q is not as its pickle says", name))
+			return nil, nil, damaged(fmt.Sprintf("the storage %q does not match its description in the pickle", name))
 		}
 		stored[name] = extent{at, s.count * s.size}
 		at += s.count * s.size

@@ -287,7 +287,7 @@ func (r *Rows) readCell(column int) (string, error) {
 		if i := integer(value); 0 <= i && i < len(r.book.strings) {
 			return r.book.strings[i], nil
 		}
-		return "", errors.New("a cell refers to a text that is not there")
+		return "", errors.New("a cell refers to a shared string that does not exist")
 	}
 	if number == duration && column >= 0 {
 		r.sawDuration(column)

@@ -106,7 +106,7 @@ func (w *Workbook) open(name string, limit uint64) (io.ReadCloser, error) {
 		return nil, corrupt(fmt.Errorf("it lacks the part %q", name))
 	}
 	if size := f.UncompressedSize64; size > limit || size > smallPart && size/maxRatio > f.CompressedSize64 {
-		return nil, fmt.Errorf("unpacks %d bytes to %d MiB, which is too large; save the table as CSV or Parquet", f.CompressedSize64, size>>20)
+		return nil, fmt.Errorf("expands from %d bytes to %d MiB when it is decompressed, which is too large; save the table as CSV or Parquet", f.CompressedSize64, size>>20)
 	}
 	r, err := f.Open()
 	if err != nil {

@@ -44,7 +44,7 @@ func writeFile(w io.Writer, file *pb.ModelProto, metadata map[string]string) err
 		file.MetadataProps = append(file.MetadataProps, &pb.StringStringEntryProto{Key: key, Value: metadata[key]})
 	}
 	if n := proto.Size(file); n > onnx.MaxBytes {
-		return fmt.Errorf("onnx: the network needs %d bytes; a file holds at most %d", n, onnx.MaxBytes)
+		return fmt.Errorf("onnx: the network needs %d bytes, but an ONNX file can hold at most %d", n, onnx.MaxBytes)
 	}
 	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(file)
 	if err != nil {

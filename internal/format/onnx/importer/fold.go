@@ -56,7 +56,7 @@ func (o *operator) fold() {
 	o.allowDynamic = true
 	t := f(o)
 	if o.err == nil && t.Other == "" && len(t.F32)+len(t.I64)+len(t.I32)+len(t.U8) != shapes.Size(t.Shape) {
-		o.failf("it does not apply to constants of these types and shapes")
+		o.failf("it is not supported for constants of these types and shapes")
 	}
 	if o.err != nil {
 		return
@@ -116,7 +116,7 @@ func (o *operator) foldFilled() onnx.Tensor {
 func (o *operator) foldRange() onnx.Tensor {
 	from, to, step := o.intInput(0), o.intInput(1), o.intInput(2)
 	if o.err != nil || step < 1 || min(from, to) < -maxComputed || max(from, to, step) > maxComputed {
-		o.failf("it counts from %d to %d in steps of %d", from, to, step)
+		o.failf("a range from %d to %d in steps of %d is not supported", from, to, step)
 		return onnx.Tensor{}
 	}
 	n := max(0, (to-from+step-1)/step)
@@ -154,7 +154,7 @@ func (o *operator) foldCast() onnx.Tensor {
 		v := floats32(t).F32
 		return onnx.Tensor{Shape: t.Shape, U8: fill(len(v), func(i int) byte { return byte(flag(v[i] != 0)) })}
 	default:
-		o.failf("it makes a constant of type %v", to)
+		o.failf("casting a constant to type %v is not supported", to)
 	}
 	return t
 }
@@ -185,13 +185,13 @@ func (o *operator) gatherElements(t onnx.Tensor, shape []int, from func(i int) i
 	out, n := onnx.Tensor{Name: t.Name, Shape: shape}, 1
 	for _, d := range shape {
 		if d < 0 || d > 0 && n > maxRecord/d {
-			o.failf("it computes a constant of shape %v", shape)
+			o.failf("it computes a constant of shape %v, which is invalid or too large", shape)
 			return t
 		}
 		n *= d
 	}
 	if o.err != nil || n > max(maxComputed, shapes.Size(t.Shape)) {
-		o.failf("it computes a constant of shape %v", shape)
+		o.failf("it computes a constant of shape %v, which is invalid or too large", shape)
 		return t
 	}
 	switch {
@@ -211,7 +211,7 @@ func (o *operator) combine(ints func(a, b int64) int64, floats func(a, b float32
 	a, b := o.constant(0), o.constant(1)
 	shape, ok := broadcast(a.Shape, b.Shape)
 	if o.err != nil || !ok || (a.F32 == nil) != (b.F32 == nil) || a.F32 != nil && floats == nil {
-		o.failf("it computes a constant of %v and %v", a.Shape, b.Shape)
+		o.failf("it cannot combine constants of shapes %v and %v, because their shapes or types do not match", a.Shape, b.Shape)
 		return a
 	}
 	a, b = o.gatherElements(a, shape, broadcastIndex(shape, a.Shape)), o.gatherElements(b, shape, broadcastIndex(shape, b.Shape))

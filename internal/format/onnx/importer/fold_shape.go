@@ -28,7 +28,7 @@ func (o *operator) foldTranspose() onnx.Tensor {
 	rank := len(t.Shape)
 	perm := o.ints("perm", fill(rank, func(i int) int { return rank - 1 - i }))
 	if sorted := slices.Sorted(slices.Values(perm)); o.err != nil || !slices.Equal(sorted, fill(rank, func(i int) int { return i })) {
-		o.failf("its perm is %v for a constant of shape %v", perm, t.Shape)
+		o.failf("its perm %v is not a permutation of the axes of a constant of shape %v", perm, t.Shape)
 		return t
 	}
 	strides, n := make([]int, rank), 1
@@ -62,7 +62,7 @@ func (o *operator) foldExpand() onnx.Tensor {
 	t := o.constant(0)
 	shape, ok := broadcast(t.Shape, o.intsInput(1))
 	if !ok {
-		o.failf("it repeats a constant of %v to %v", t.Shape, shape)
+		o.failf("a constant of shape %v cannot be broadcast to %v", t.Shape, shape)
 		return t
 	}
 	return o.gatherElements(t, shape, broadcastIndex(shape, t.Shape))
@@ -93,7 +93,7 @@ func (o *operator) foldGather() onnx.Tensor {
 			indices[i] = at + n
 		}
 		if indices[i] < 0 || indices[i] >= n {
-			o.failf("it takes index %d of %d", at, n)
+			o.failf("index %d is out of range for an axis of length %d", at, n)
 			return t
 		}
 	}
@@ -129,7 +129,7 @@ func (o *operator) sliceRanges(shape, from, to []int) []sliceRange {
 		steps = o.intsInput(4)
 	}
 	if o.err != nil || len(to) != len(from) || len(axes) != len(from) || len(steps) != len(from) {
-		o.failf("it takes from %v to %v of axes %v in steps of %v", from, to, axes, steps)
+		o.failf("a slice from %v to %v of axes %v in steps of %v is not supported", from, to, axes, steps)
 		return nil
 	}
 	out := make([]sliceRange, len(from))
@@ -138,7 +138,7 @@ func (o *operator) sliceRanges(shape, from, to []int) []sliceRange {
 			axis += len(shape)
 		}
 		if axis < 0 || axis >= len(shape) || steps[i] < 1 || slices.ContainsFunc(out[:i], func(c sliceRange) bool { return c.axis == axis }) {
-			o.failf("it takes from %v to %v of axes %v in steps of %v", from, to, axes, steps)
+			o.failf("a slice from %v to %v of axes %v in steps of %v is not supported", from, to, axes, steps)
 			return nil
 		}
 		out[i] = sliceRange{axis, clamp(from[i], shape[axis]), clamp(to[i], shape[axis]), min(steps[i], max(shape[axis], 1))}
@@ -154,13 +154,13 @@ func (o *operator) foldConcat() onnx.Tensor {
 	for i := 1; i < len(o.node.GetInput()); i++ {
 		t := o.constant(i)
 		if o.err != nil || len(t.Shape) != len(out.Shape) || max(shapes.Size(t.Shape[:axis]), shapes.Size(out.Shape[:axis])) != 1 || shapes.Size(t.Shape[axis+1:]) != inner || (t.F32 == nil) != (out.F32 == nil) {
-			o.failf("it joins constants of %v and %v", out.Shape, t.Shape)
+			o.failf("concatenating constants of shapes %v and %v in this way is not supported", out.Shape, t.Shape)
 			return out
 		}
 		shape := slices.Clone(out.Shape)
 		shape[axis] += t.Shape[axis]
 		if shapes.Size(shape) > maxRecord {
-			o.failf("it computes a constant of shape %v", shape)
+			o.failf("it computes a constant of shape %v, which is too large", shape)
 			return out
 		}
 		if t.F32 != nil {
@@ -177,7 +177,7 @@ func (o *operator) foldWhere() onnx.Tensor {
 	shape, ok := broadcast(a.Shape, b.Shape)
 	shape, all := broadcast(shape, is.Shape)
 	if o.err != nil || !ok || !all || a.F32 != nil || b.F32 != nil {
-		o.failf("it chooses of constants of %v and %v", a.Shape, b.Shape)
+		o.failf("selecting between these constants, of shapes %v and %v, is not supported", a.Shape, b.Shape)
 		return a
 	}
 	chosen, x, y := o.gatherElements(is, shape, broadcastIndex(shape, is.Shape)), o.gatherElements(a, shape, broadcastIndex(shape, a.Shape)), o.gatherElements(b, shape, broadcastIndex(shape, b.Shape))

@@ -57,7 +57,7 @@ func (o *operator) twoClasses() {
 		return
 	}
 	if !x.exclusive || o.im.layers[x.layer].Kind != "dense" || !slices.Equal(x.layerShape, width) || !slices.Equal(x.value.Shape, width) {
-		o.failf("it makes the probabilities of two classes of something else than the output of a dense layer")
+		o.failf("it computes two-class probabilities, which is only supported directly after a dense layer")
 		return
 	}
 	// Give a layer with one output a second row. If it has two rows already, they must be opposites. The first row then
@@ -67,7 +67,7 @@ func (o *operator) twoClasses() {
 			t.Shape = slices.Clone(t.Shape)
 			t.Shape[0], t.F32 = 2, append(make([]float32, len(t.F32)), t.F32...)
 		} else if !opposite(t) {
-			o.failf("its two scores are not opposite")
+			o.failf("its two class scores must be the negatives of each other")
 			return
 		}
 		o.im.layers[x.layer].tensors[i] = secondOnly(t)

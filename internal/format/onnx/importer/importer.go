@@ -142,7 +142,7 @@ func (im *importer) next(i int) (int, error) {
 // otherwise.
 func (im *importer) readNode(n *pb.NodeProto) error {
 	if domain := n.GetDomain(); domain != "" && domain != "ai.onnx" && domain != mlDomain {
-		return im.fail(n, "it is an operator of %s", domain)
+		return im.fail(n, "operators of the domain %s are not supported", domain)
 	}
 	im.module.OmitFillers(n)
 	o := &operator{im: im, node: n}
@@ -156,7 +156,7 @@ func (im *importer) readNode(n *pb.NodeProto) error {
 		o.restoreBatchAxis()
 		read(o)
 	} else {
-		o.failf("it is not one of lockstep's layers")
+		o.failf("lockstep has no layer for this operator")
 	}
 	return o.finish()
 }
@@ -257,7 +257,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 	}
 	n.Path = ""
 	if out := shapes.Size(fitted.Out); out > maxRecord || out < 1 {
-		return variable{}, fmt.Errorf("%s gives %v, more than %d numbers a record", n.Kind, fitted.Out, maxRecord)
+		return variable{}, fmt.Errorf("the output of %s has shape %v, but a record must have 1 to %d values", n.Kind, fitted.Out, maxRecord)
 	}
 	if err := fits(fitted, tensors); err != nil {
 		return variable{}, err

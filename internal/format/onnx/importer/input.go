@@ -15,7 +15,7 @@ import (
 
 // ErrDynamicShape means that a file does not fix the shape of its input, for example because it accepts images of any
 // size. The caller must pass the shape to Import.
-var ErrDynamicShape = errors.New("the file leaves the size of a record open")
+var ErrDynamicShape = errors.New("the file does not fix the shape of the input")
 
 // findInput finds the input of the network, and the shape and type of its records.
 func (im *importer) findInput(given []int) error {
@@ -75,7 +75,7 @@ func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
 		tensor := in.GetType().GetTensorType()
 		dims, kind := tensor.GetShape().GetDim(), pb.TensorProto_DataType(tensor.GetElemType())
 		if number := kind == pb.TensorProto_FLOAT || kind == pb.TensorProto_DOUBLE || kind == pb.TensorProto_INT64; at < 0 || len(dims) != 2 || dims[1].GetDimValue() != 1 || !number {
-			return onnx.Malformed("it has %d inputs, %s; a network has one, or columns of numbers that it joins first", len(inputs), strings.Join(names, ", "))
+			return onnx.Malformed("it has %d inputs, %s; lockstep supports a single input, or several numeric columns that the graph concatenates first", len(inputs), strings.Join(names, ", "))
 		}
 	}
 	im.net.Columns = im.nodes[at].GetInput()
@@ -114,9 +114,9 @@ func (im *importer) recordShape(dims []*pb.TensorShapeProto_Dimension, given []i
 	}
 	switch {
 	case !fits:
-		return nil, onnx.Malformed("input %q reads records of %s, not of %v", im.input, strings.Join(words, "x"), given)
+		return nil, onnx.Malformed("input %q has records of shape %s, which does not match the given shape %v", im.input, strings.Join(words, "x"), given)
 	case open && given == nil:
-		return nil, fmt.Errorf("%w: input %q reads records of %s: %w", onnx.ErrFormat, im.input, strings.Join(words, "x"), ErrDynamicShape)
+		return nil, fmt.Errorf("%w: input %q has records of shape %s: %w", onnx.ErrFormat, im.input, strings.Join(words, "x"), ErrDynamicShape)
 	case slices.ContainsFunc(shape, func(d int) bool { return d < 1 || d > maxRecord }) || !bounded(shape):
 		return nil, onnx.Malformed("input %q has records of shape %v; expected 1 to %d numbers", im.input, shape, maxRecord)
 	}
@@ -157,11 +157,11 @@ func (im *importer) vocabulary(kind pb.TensorProto_DataType) (int, error) {
 		return 0, nil
 	case pb.TensorProto_INT64, pb.TensorProto_INT32:
 		if rows == 0 && !number {
-			return 0, onnx.Malformed("input %q is integers, but no Gather reads a table of vectors by them", im.input)
+			return 0, onnx.Malformed("input %q holds integers, but no Gather node uses them to look up embeddings", im.input)
 		}
 		return rows, nil
 	}
-	return 0, onnx.Malformed("input %q is of type %v; networks read numbers or tokens", im.input, kind)
+	return 0, onnx.Malformed("input %q is of type %v; only numbers and token IDs are supported", im.input, kind)
 }
 
 // table returns the embedding table if the node is a Gather from a constant matrix. Otherwise it returns an empty

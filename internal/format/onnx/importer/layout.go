@@ -96,9 +96,9 @@ func (o *operator) input(i int) variable {
 	f, ok := o.im.variables[o.node.GetInput()[i]]
 	switch {
 	case !ok:
-		o.failf("input %q is not what an earlier layer gives", o.node.GetInput()[i])
+		o.failf("input %q is not the output of an earlier layer", o.node.GetInput()[i])
 	case f.column >= 0:
-		o.failf("input %q is one column of the tokens, which only an embedding reads", o.node.GetInput()[i])
+		o.failf("input %q is one column of the tokens, which is only supported as the input of an embedding", o.node.GetInput()[i])
 	case o.unbatched:
 		f.value.Shape, f.merged = f.merged, nil
 	}
@@ -138,7 +138,7 @@ func (o *operator) transpose() {
 		return
 	}
 	if x.merged != nil || !slices.Equal(slices.Sorted(slices.Values(perm)), fill(rank, func(i int) int { return i })) {
-		o.failf("its perm is %v for %s", perm, o.im.formatShape(o.im.batchShape(x)))
+		o.failf("its perm %v is not supported for an input of shape %s", perm, o.im.formatShape(o.im.batchShape(x)))
 		return
 	}
 	at := slices.Index(perm, x.batchAxis)
@@ -183,7 +183,7 @@ func (o *operator) swapAxes(x variable, perm, moved []int) variable {
 	shape := x.value.Shape
 	rows, cols, rest, ok := swapped(shape, moved)
 	if !ok {
-		o.failf("its perm is %v of records %v; only two runs of axes are swapped, from the first axis of a record on", perm, shape)
+		o.failf("its perm %v is not supported for records of shape %v; lockstep can only swap two adjacent groups of axes, starting at the first axis after the batch axis", perm, shape)
 		return x
 	}
 	out := fill(len(shape), func(i int) int { return shape[moved[i]] })

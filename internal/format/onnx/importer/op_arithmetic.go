@@ -13,7 +13,7 @@ import (
 func (o *operator) constantInput() int {
 	o.int("broadcast", 0) // Accept and ignore this attribute of opset 6. Later opsets broadcast according to the shapes.
 	if len(o.node.GetInput()) != 2 {
-		o.failf("it has %d inputs", len(o.node.GetInput()))
+		o.failf("it has %d inputs; expected 2", len(o.node.GetInput()))
 		return -1
 	}
 	return slices.IndexFunc(o.node.GetInput(), func(name string) bool { _, ok := o.im.constant[name]; return ok })
@@ -29,7 +29,7 @@ func (o *operator) operands(i, constant int) (x variable, t onnx.Tensor) {
 		t.Shape = append(slices.Clone(t.Shape), 1)
 	}
 	if len(t.Shape) > len(o.im.batchShape(x)) {
-		o.failf("its constant of shape %v adds axes to %s", t.Shape, o.im.formatShape(o.im.batchShape(x)))
+		o.failf("its constant of shape %v has more axes than its input %s, which is not supported", t.Shape, o.im.formatShape(o.im.batchShape(x)))
 	}
 	// A channels-last variable needs no transpose if the constant is a scalar or has one value per channel.
 	if axis, ok := channels(x.value.Shape, t.Shape); !x.channelsLast || !x.batchFirst() || !ok || len(t.F32) != 1 && axis != len(x.value.Shape)-1 {
@@ -199,7 +199,7 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 	for i, t := range tensors {
 		at, ok := channels(x.value.Shape, t.Shape)
 		if !ok || t.F32 == nil {
-			o.failf("its constant of shape %v does not belong to an axis of the records, %v", t.Shape, shape)
+			o.failf("its constant of shape %v does not match a single axis of the records, whose shape is %v", t.Shape, shape)
 			return variable{}
 		}
 		if len(t.F32) > 1 {

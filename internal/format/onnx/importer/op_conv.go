@@ -29,7 +29,7 @@ type window struct {
 func (o *operator) window(x variable, kernel []int) (w window) {
 	axes := len(x.value.Shape) - 1
 	if o.err == nil && axes != 1 && axes != 2 {
-		o.failf("its input is %v; expected channels and one or two axes", x.value.Shape)
+		o.failf("its input has shape %v; expected channels and one or two spatial axes", x.value.Shape)
 	}
 	if o.err != nil {
 		return w
@@ -43,24 +43,24 @@ func (o *operator) window(x variable, kernel []int) (w window) {
 	pads := o.ints("pads", make([]int, 2*axes))
 	auto := o.string("auto_pad", "NOTSET")
 	if len(w.size) != axes || kernel != nil && !slices.Equal(w.size, kernel) {
-		o.failf("its window is %v, its weights %v", w.size, kernel)
+		o.failf("its kernel_shape %v does not match its input or the kernel of its weights, %v", w.size, kernel)
 		return w
 	}
 	w.before, w.after = pads[:axes], pads[axes:]
 	for i := range axes {
 		if smaller := min(w.size[i], w.stride[i], w.dilation[i]); smaller < 1 || max(w.size[i], w.stride[i], w.dilation[i]) > 1<<12 {
-			o.failf("its window of %v, strides %v, dilations %v is not supported", w.size, w.stride, w.dilation)
+			o.failf("a kernel of %v with strides %v and dilations %v is not supported", w.size, w.stride, w.dilation)
 			return w
 		}
 		if auto == "SAME_UPPER" || auto == "SAME_LOWER" {
 			w.same(i, x.value.Shape[i+1], auto == "SAME_LOWER")
 		}
 		if w.before[i] < 0 || w.after[i] < 0 {
-			o.failf("its padding is negative")
+			o.failf("negative padding is not supported")
 		}
 	}
 	if !slices.Contains([]string{"NOTSET", "VALID", "SAME_UPPER", "SAME_LOWER", ""}, auto) {
-		o.failf("its auto_pad is %q", auto)
+		o.failf("its auto_pad is %q, which is not supported", auto)
 	}
 	return w
 }
@@ -102,7 +102,7 @@ func (o *operator) padAxis(x variable, axis, before, after int) variable {
 func (o *operator) conv() {
 	x, weight := o.variable(0), o.weight(1, "weight")
 	if o.err == nil && len(weight.Shape) < 3 {
-		o.failf("its weights have shape %v", weight.Shape)
+		o.failf("its weights have shape %v; expected at least 3 axes", weight.Shape)
 	}
 	if o.err != nil {
 		return
@@ -142,13 +142,13 @@ func setPairUnless(fields map[string]any, name string, value []int, fallback int
 func (o *operator) convTranspose() {
 	x, weight := o.variable(0), o.weight(1, "weight")
 	if o.err == nil && (len(weight.Shape) != 4 || len(x.value.Shape) != 3) {
-		o.failf("its input is %v, its weights %v; expected images", x.value.Shape, weight.Shape)
+		o.failf("its input has shape %v and its weights %v; only 2D transposed convolutions are supported", x.value.Shape, weight.Shape)
 	}
 	if o.err != nil {
 		return
 	}
 	if auto := o.string("auto_pad", "NOTSET"); auto != "NOTSET" {
-		o.failf("its auto_pad is %q", auto)
+		o.failf("its auto_pad is %q, which is not supported", auto)
 	}
 	w := o.window(x, weight.Shape[2:])
 	groups, more := o.int("group", 1), o.ints("output_padding", []int{0, 0})
@@ -156,7 +156,7 @@ func (o *operator) convTranspose() {
 		return
 	}
 	if !slices.Equal(w.before, w.after) || groups < 1 {
-		o.failf("its padding %v and %v must be alike, its group %d at least 1", w.before, w.after, groups)
+		o.failf("its padding before (%v) and after (%v) must be equal, and its group (%d) must be at least 1", w.before, w.after, groups)
 		return
 	}
 	fields := map[string]any{"filters": int64(weight.Shape[1]) * int64(groups)}
@@ -191,7 +191,7 @@ func (o *operator) pool(kind string) {
 		return
 	}
 	if ceil && !slices.Equal(w.before, w.after) {
-		o.failf("its padding %v and %v must be alike with ceil_mode", w.before, w.after)
+		o.failf("its padding before (%v) and after (%v) must be equal with ceil_mode", w.before, w.after)
 	}
 	flat := len(w.size) == 1
 	if flat { // Implement 1-D pooling as 2-D pooling over an image of height 1.
@@ -240,7 +240,7 @@ func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string
 			return ceil
 		}
 	}
-	o.failf("its padding %v and %v must be alike", w.before, w.after)
+	o.failf("its padding before (%v) and after (%v) must be equal", w.before, w.after)
 	return false
 }
 
@@ -248,7 +248,7 @@ func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string
 func (o *operator) pad() {
 	x, pads := o.variable(0), o.list("pads", 1)
 	if mode := o.string("mode", "constant"); mode != "constant" {
-		o.failf("its mode is %q", mode)
+		o.failf("its mode is %q; only constant padding is supported", mode)
 	}
 	value := o.float("value", 0)
 	if o.has(2) {
@@ -258,7 +258,7 @@ func (o *operator) pad() {
 	}
 	rank := len(x.value.Shape) + 1
 	if o.err == nil && (value != 0 || len(pads) != 2*rank || pads[0] != 0 || pads[rank] != 0 || o.has(3)) {
-		o.failf("its pads are %v with %v; expected zeros around the axes of a record", pads, value)
+		o.failf("its pads are %v with the value %v; only zero padding of axes other than the batch axis is supported", pads, value)
 	}
 	if o.err != nil {
 		return

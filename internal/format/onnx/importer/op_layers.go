@@ -83,7 +83,7 @@ func (o *operator) castLike() {
 	}
 	in := o.node.GetInput()
 	if like, ok := o.im.variables[in[1]]; like.value.Tokens > 0 || !ok && o.im.constant[in[1]].F32 == nil {
-		o.failf("it converts to a type other than float")
+		o.failf("it converts to a type other than float, which is not supported")
 	}
 	if _, known := o.im.constant[in[0]]; !known {
 		o.setOutput(o.input(0))
@@ -94,7 +94,7 @@ func (o *operator) castLike() {
 
 func (o *operator) gelu() {
 	if how := o.string("approximate", "none"); how != "none" {
-		o.failf("it is the approximation %q; only the exact function is supported", how)
+		o.failf("it uses the approximation %q; only the exact function is supported", how)
 	}
 	o.elementwise("gelu", nil)
 }
@@ -130,7 +130,7 @@ func (o *operator) dense(w onnx.Tensor, bias ...onnx.Tensor) {
 		return
 	}
 	if len(w.Shape) != 2 || len(x.value.Shape) == 0 {
-		o.failf("it multiplies %s by weights of shape %v", o.im.formatShape(o.im.batchShape(x)), w.Shape)
+		o.failf("multiplying an input of shape %s by weights of shape %v is not supported", o.im.formatShape(o.im.batchShape(x)), w.Shape)
 		return
 	}
 	shape := slices.Clone(x.value.Shape)
@@ -173,7 +173,7 @@ func (o *operator) gemm() {
 func (o *operator) vector(i int, w onnx.Tensor) onnx.Tensor {
 	b := o.weight(i, "bias")
 	if len(w.Shape) == 0 || shapes.Size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
-		o.failf("its bias has shape %v", b.Shape)
+		o.failf("its bias has shape %v; expected one value per output", b.Shape)
 	}
 	b.Shape = []int{shapes.Size(b.Shape)}
 	return b
@@ -218,7 +218,7 @@ func (o *operator) clip() {
 		setUnless(fields, "max", decimal(high), 6.0)
 		o.elementwise("clip", fields)
 	default:
-		o.failf("it has one bound, %v to %v; two are needed, or 0 as the lower one", low, high)
+		o.failf("clipping from %v to %v is not supported; it needs both bounds, or a lower bound of 0", low, high)
 	}
 }
 

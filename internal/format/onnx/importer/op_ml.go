@@ -22,15 +22,15 @@ func unsupportedModel(n *pb.NodeProto) string {
 	}
 	switch {
 	case has("Loop", "Scan"):
-		return "it repeats a part of the graph, which no layer does; TensorFlow writes GRU and SimpleRNN so, but LSTM as an operator that is read"
+		return "loops in the graph are not supported; TensorFlow exports GRU and SimpleRNN as loops, but LSTM as an operator that lockstep can import"
 	case n.GetDomain() != mlDomain:
 		return ""
 	case has("TreeEnsemble"):
-		return "it is decision trees, as in a random forest or gradient boosting; only neural networks and linear models are read"
+		return "the model consists of decision trees, as in a random forest or gradient boosting; only neural networks and linear models can be imported"
 	case has("SVM"):
-		return "it is a support vector machine; only neural networks and linear models are read"
+		return "the model is a support vector machine; only neural networks and linear models can be imported"
 	case has("Imputer", "OneHot", "Label", "DictVectorizer", "CategoryMapper", "Binarizer"):
-		return "it prepares columns; export the network without this step, and let the data section of the job prepare them"
+		return "preprocessing operators are not supported; export the network without this step, and let the data section of the job prepare the columns"
 	}
 	return ""
 }
@@ -66,7 +66,7 @@ func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
 		intercepts = make([]float32, rows)
 	}
 	if rows < 1 || len(coefficients) != rows*features || len(intercepts) != rows {
-		o.failf("it has %d coefficients and %d intercepts for records of %v", len(coefficients), len(intercepts), x.value.Shape)
+		o.failf("it has %d coefficients and %d intercepts, which does not match records of shape %v", len(coefficients), len(intercepts), x.value.Shape)
 	}
 	return onnx.Tensor{Name: "weight", Shape: []int{rows, features}, F32: coefficients}, onnx.Tensor{Name: "bias", Shape: []int{rows}, F32: intercepts}
 }
@@ -74,7 +74,7 @@ func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
 func (o *operator) linearRegressor() {
 	o.int("targets", 1)
 	if after := o.string("post_transform", "NONE"); after != "NONE" {
-		o.failf("its post_transform is %s", after)
+		o.failf("its post_transform is %s, which is not supported", after)
 	}
 	o.dense(o.matrix(o.variable(0)))
 }
@@ -106,7 +106,7 @@ func (o *operator) linearClassifier() {
 	case "LOGISTIC":
 		scores = o.layer("sigmoid", nil, nil, scores)
 	default:
-		o.failf("its post_transform is %s", after)
+		o.failf("its post_transform is %s, which is not supported", after)
 	}
 	if len(o.node.GetOutput()) == 2 {
 		o.im.define(o.node.GetOutput()[1], scores)
@@ -123,7 +123,7 @@ func (o *operator) scaler() {
 		return
 	}
 	if len(offset) != len(factor) || len(offset) == 0 {
-		o.failf("it has %d offsets and %d scales", len(offset), len(factor))
+		o.failf("it has %d offsets and %d scales; expected the same number of each, and at least one", len(offset), len(factor))
 		return
 	}
 	shape := []int{len(offset)}
@@ -136,7 +136,7 @@ func (o *operator) scaler() {
 func (o *operator) selectFeatures() {
 	x, indices := o.variable(0), o.intsInput(1)
 	if o.err == nil && (len(x.value.Shape) != 1 || len(indices) == 0 || slices.Min(indices) < 0 || slices.Max(indices) >= shapes.Size(x.value.Shape) || len(indices) > maxRecord/shapes.Size(x.value.Shape)) {
-		o.failf("it chooses numbers %v of records of %v", indices, x.value.Shape)
+		o.failf("selecting the features %v from records of shape %v is not supported", indices, x.value.Shape)
 	}
 	if o.err != nil {
 		return
@@ -168,7 +168,7 @@ func (o *operator) cast() {
 		kept = []pb.TensorProto_DataType{pb.TensorProto_INT32, pb.TensorProto_INT64}
 	}
 	if !slices.Contains(kept, to) {
-		o.failf("it makes values of type %v; only %v are supported here", to, kept)
+		o.failf("it casts to type %v; only %v are supported here", to, kept)
 	}
 	o.setOutput(x)
 }

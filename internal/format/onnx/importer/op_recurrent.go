@@ -20,7 +20,7 @@ import (
 func (o *operator) recurrent() {
 	x := o.orderedInput(0)
 	if o.err == nil && (x.batchAxis != 1 || len(x.value.Shape) != 2) {
-		o.failf("its input is %s; expected (steps, N, numbers)", o.im.formatShape(o.im.batchShape(x)))
+		o.failf("its input is %s; expected (steps, N, features)", o.im.formatShape(o.im.batchShape(x)))
 	}
 	kind, fields := o.cell()
 	tensors := o.gateTensors(kind)
@@ -34,7 +34,7 @@ func (o *operator) recurrent() {
 	}
 	all, final := o.reads(0), o.reads(1)
 	if o.reads(2) || all && final && directions == 2 {
-		o.failf("the network reads both its states and its last ones; only one of them is supported")
+		o.failf("the network reads both its output sequence and its final state; only one of them can be used")
 		return
 	}
 	if !all {
@@ -96,7 +96,7 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 	o.want("input_forget", 0)
 	o.want("layout", 0)
 	if before := o.int("linear_before_reset", 0); kind == "gru" && before != 1 {
-		o.failf("its linear_before_reset is %d; only 1 is supported: reset_after=True in Keras", before)
+		o.failf("its linear_before_reset is %d; only 1 is supported, which is reset_after=True in Keras", before)
 	}
 	// The optional inputs for sequence lengths and peepholes are not supported. Initial states must be all zeros, as in
 	// lockstep's layers.
@@ -115,7 +115,7 @@ func (o *operator) gateTensors(kind string) []onnx.Tensor {
 	w, r := o.weight(1, "W"), o.weight(2, "R")
 	if o.err == nil && (len(w.Shape) != 3 || len(r.Shape) != 3 || w.F32 == nil || r.F32 == nil || len(w.F32) == 0 || len(r.F32) == 0 ||
 		w.Shape[0] > 2 || !slices.Equal(w.Shape[:2], r.Shape[:2]) || w.Shape[1]%len(exporter.Cells()[kind].GateOrder) != 0) {
-		o.failf("its weights have shapes %v and %v", w.Shape, r.Shape)
+		o.failf("its weights have shapes %v and %v, which do not match its input and hidden size", w.Shape, r.Shape)
 	}
 	if o.err != nil {
 		return nil

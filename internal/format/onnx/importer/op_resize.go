@@ -24,7 +24,7 @@ func (o *operator) resize() {
 		}
 	}
 	if !same {
-		o.failf("it scales by %v (%s, %s, %s); only whole pixels that are repeated alike in height and width are supported", scales, mode, place, rounding)
+		o.failf("it scales by %v (%s, %s, %s); only nearest-neighbor upsampling by the same integer factor in height and width is supported", scales, mode, place, rounding)
 		return
 	}
 	o.emit("upsample", map[string]any{"factor": int64(factor)}, nil, x)
@@ -51,7 +51,7 @@ func (o *operator) scales(x variable) []float32 {
 		scales = o.constant(at).F32
 	}
 	if o.err == nil && (len(scales) != 4 || len(x.value.Shape) != 3) {
-		o.failf("its scales are %v of %v; expected those of images", scales, x.value.Shape)
+		o.failf("its scales are %v for records of shape %v; only images can be resized", scales, x.value.Shape)
 	}
 	return scales
 }

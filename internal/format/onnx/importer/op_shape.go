@@ -89,7 +89,7 @@ func (o *operator) reshape() {
 		x.value.Shape = slices.Delete(out, x.batchAxis, x.batchAxis+1)
 		o.setOutput(x)
 	default:
-		o.failf("its shape %v merges the records of %s with other axes", shape, o.im.formatShape(batch))
+		o.failf("its shape %v merges the batch axis of %s with other axes, which is not supported", shape, o.im.formatShape(batch))
 	}
 }
 
@@ -130,7 +130,7 @@ func (o *operator) newShape(old, shape []int) []int {
 		case d == -1 && free < 0:
 			free = i
 		case d < 1 || d > maxRecord || product > maxRecord/d:
-			o.failf("its shape %v is not one of %s", shape, o.im.formatShape(old))
+			o.failf("its target shape %v does not fit an input of shape %s", shape, o.im.formatShape(old))
 			return old
 		default:
 			product *= d
@@ -140,7 +140,7 @@ func (o *operator) newShape(old, shape []int) []int {
 		out[free] = shapes.Size(old) / product
 	}
 	if shapes.Size(out) != shapes.Size(old) {
-		o.failf("its shape %v is not one of %s", shape, o.im.formatShape(old))
+		o.failf("its target shape %v does not fit an input of shape %s", shape, o.im.formatShape(old))
 		return old
 	}
 	return out
@@ -164,7 +164,7 @@ func (o *operator) squeeze(add bool) {
 		o.variable(0)
 		return
 	case dropsBatch:
-		o.failf("it removes the batch axis of %s", o.im.formatShape(batch))
+		o.failf("it removes the batch axis of %s, which is not supported", o.im.formatShape(batch))
 		return
 	}
 	shape := o.squeezed(slices.Insert(slices.Clone(x.value.Shape), x.batchAxis, records), axes, add)
@@ -207,7 +207,7 @@ func (o *operator) squeezed(shape, axes []int, add bool) []int {
 			a += rank
 		}
 		if a < 0 || a >= rank || at[a] {
-			o.failf("its axes are %v of %v", axes, shape)
+			o.failf("its axes %v are repeated or out of range for the shape %v", axes, shape)
 			return shape
 		}
 		at[a] = true
@@ -222,7 +222,7 @@ func (o *operator) squeezed(shape, axes []int, add bool) []int {
 		case !at[i]:
 			out = append(out, shape[next])
 		case shape[next] != 1:
-			o.failf("axis %d of %v is not 1", i, shape)
+			o.failf("axis %d of %v cannot be squeezed, because its length is not 1", i, shape)
 		}
 		next++
 	}
@@ -236,7 +236,7 @@ func (o *operator) axis(axis int, x variable) int {
 		axis += rank
 	}
 	if o.err == nil && (axis < 1 || axis >= rank) {
-		o.failf("its axis %d is not one of a record", axis)
+		o.failf("its axis %d is the batch axis or out of range", axis)
 	}
 	return max(axis-1, 0)
 }
@@ -261,7 +261,7 @@ func (o *operator) concat() {
 func (o *operator) tile() {
 	x, times := o.variable(0), o.intsInput(1)
 	if o.err == nil && (len(times) != len(x.value.Shape)+1 || times[0] != 1 || slices.Min(times) < 1 || slices.Max(times) > 64) {
-		o.failf("it repeats the axes of %s %v times", o.im.formatShape(o.im.batchShape(x)), times)
+		o.failf("repeating the axes of %s %v times is not supported", o.im.formatShape(o.im.batchShape(x)), times)
 	}
 	for axis := 1; o.err == nil && axis < len(times); axis++ {
 		if times[axis] > 1 {
@@ -306,7 +306,7 @@ func (o *operator) gather() {
 	case x.merged == nil && axis != x.batchAxis && axis >= 0 && axis <= len(x.value.Shape) && len(indices) == 1 && len(shape) == 0:
 		o.selectIndex(x, o.im.recordAxis(x, axis), indices[0])
 	default:
-		o.failf("it must read a table of vectors, or one index of an axis")
+		o.failf("only an embedding lookup or the selection of a single index is supported")
 	}
 }
 
@@ -317,7 +317,7 @@ func (o *operator) selectIndex(x variable, axis, at int) {
 		at += n
 	}
 	if at < 0 || at >= n {
-		o.failf("it takes index %d of %d", at, n)
+		o.failf("index %d is out of range for an axis of length %d", at, n)
 		return
 	}
 	if n > 1 {
@@ -335,7 +335,7 @@ func (o *operator) selectIndex(x variable, axis, at int) {
 func (o *operator) embedding(table onnx.Tensor, axis int) {
 	x, ok := o.im.variables[o.node.GetInput()[1]]
 	if !ok || x.merged != nil || x.channelsLast || axis != 0 || len(table.Shape) != 2 {
-		o.failf("only rows of a table of vectors are gathered, by the tokens")
+		o.failf("only a lookup of embedding rows by token ID is supported")
 		return
 	}
 	fields := map[string]any{"dim": int64(table.Shape[1])}

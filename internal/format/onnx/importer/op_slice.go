@@ -31,7 +31,7 @@ func (o *operator) slice() {
 			o.failf("it takes no elements of axis %d", c.axis)
 		case whole && c.step == 1:
 		case c.axis == x.batchAxis:
-			o.failf("it takes some of the records")
+			o.failf("slicing the batch axis is not supported")
 		default:
 			if !whole {
 				x = o.sliceAxis(x, o.im.recordAxis(x, c.axis), c.from, c.to)
@@ -97,7 +97,7 @@ func (o *operator) splitToSequence() {
 		x := o.variable(0)
 		axis := o.axis(int(o.attributes["axis"].GetI()), x)
 		if o.err != nil || sizes[0] < 1 {
-			o.failf("it splits %s into pieces of %v", o.im.formatShape(o.im.batchShape(x)), sizes)
+			o.failf("splitting %s into pieces of sizes %v is not supported", o.im.formatShape(o.im.batchShape(x)), sizes)
 			return
 		}
 		n := x.value.Shape[axis]
@@ -110,7 +110,7 @@ func (o *operator) sequenceAt() {
 	p, ok := o.im.sequences[o.node.GetInput()[0]]
 	i := o.intInput(1)
 	if o.err == nil && (!ok || i < 0 || i >= len(p.sizes)) {
-		o.failf("it takes piece %d of %v", i, p.sizes)
+		o.failf("piece %d does not exist among pieces of sizes %v", i, p.sizes)
 	}
 	if o.err == nil {
 		o.setOutput(o.part(p, i))
@@ -135,7 +135,7 @@ func (o *operator) pieces(sizes []int, count int) pieces {
 		sum += max(size, 0)
 	}
 	if len(p.sizes) != count || sum != n || slices.Min(p.sizes) < 1 {
-		o.failf("it splits %d elements into %v", n, p.sizes)
+		o.failf("%d elements cannot be split into pieces of sizes %v", n, p.sizes)
 	}
 	return p
 }

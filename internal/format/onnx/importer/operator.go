@@ -141,9 +141,9 @@ func (o *operator) constant(i int) onnx.Tensor {
 	t, ok := o.im.constant[name]
 	switch {
 	case !ok:
-		o.failf("input %d is not a constant", i)
+		o.failf("input %d must be a constant", i)
 	case t.Other != "":
-		o.failf("input %d is a constant of type %s, which no layer uses", i, t.Other)
+		o.failf("input %d is a constant of type %s, which is not supported", i, t.Other)
 	case o.im.dynamic[name] != nil && !o.allowDynamic:
 		o.failf("input %d depends on the batch size", i)
 	default:
@@ -159,7 +159,7 @@ func (o *operator) intsInput(i int) []int {
 		return fill(len(t.I32), func(i int) int { return int(t.I32[i]) })
 	}
 	if o.err == nil && t.I64 == nil {
-		o.failf("input %d is not integers", i)
+		o.failf("input %d must hold integers", i)
 	}
 	return fill(len(t.I64), func(i int) int { return int(t.I64[i]) })
 }

@@ -39,7 +39,7 @@ func (im *importer) findOutput() error {
 		scores = taken[:min(len(taken), 1)]
 	}
 	if len(scores) != 1 {
-		return onnx.Malformed("it has %d outputs; a network has one", len(scores))
+		return onnx.Malformed("it has %d outputs; only networks with one output can be imported", len(scores))
 	}
 	im.output = scores[0]
 	im.joinTwoClasses(producers, im.output)
