@@ -67,7 +67,7 @@ func TestFormattedChats(t *testing.T) {
 		for _, piece := range typedJSON[struct{ Sample []dataset.Piece }](t, args...).Sample {
 			got += map[bool]string{false: piece.Text, true: "⟦" + piece.Text + "⟧"}[piece.Loss]
 		}
-		if out, _ := typed(t, args...); got != c.want || strings.Contains(out, "without answer masks") != c.warns {
+		if out, _ := typed(t, args...); got != c.want || strings.Contains(out, "have no answer masks") != c.warns {
 			t.Errorf("%s: trains on %q, want %q, and a warning: %v\n%s", c.record, got, c.want, c.warns, out)
 		}
 	}
@@ -75,7 +75,7 @@ func TestFormattedChats(t *testing.T) {
 
 func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
 	tier.From(t, tier.CI)
-	const other, closed = "with other markup", "use `data.enable_thinking: true`"
+	const other, closed = "with markup", "use `data.enable_thinking: true`"
 	for _, c := range []struct{ family, text, want string }{
 		{"qwen3", askedInChatML + "b", ""},
 		{"smollm2", askedInChatML + "b", ""},
@@ -91,7 +91,7 @@ func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
 		enterFamily(t, c.family)
 		write(t, "train.jsonl", textRecord(c.text)+"\n")
 		out, err := typed(t, "data", "job.yaml")
-		if err != nil || !strings.Contains(out, "without answer masks") || strings.Contains(out, other) != (c.want == other) || strings.Contains(out, closed) != (c.want == closed) {
+		if err != nil || !strings.Contains(out, "have no answer masks") || strings.Contains(out, other) != (c.want == other) || strings.Contains(out, closed) != (c.want == closed) {
 			t.Errorf("%s, %q: want the warning %q: %v\n%s", c.family, c.text, c.want, err, out)
 		}
 	}
@@ -139,7 +139,7 @@ func TestATokenWithoutAnEmbedding(t *testing.T) {
 func TestNewRecordsOfALanguageModel(t *testing.T) {
 	enterFamily(t, "qwen3")
 	write(t, "p.txt", "a\n\nb\n\nc\n")
-	if out, err := typed(t, "predict", "base", "--records", "p.txt", "--length", "1"); err != nil || strings.Count(out, "an empty line gets no answer") != 1 {
+	if out, err := typed(t, "predict", "base", "--records", "p.txt", "--length", "1"); err != nil || strings.Count(out, "empty lines are skipped") != 1 {
 		t.Errorf("an empty line: %v\n%s", err, out)
 	}
 	write(t, "texts.csv", "text\na b\nc d\n")
@@ -198,7 +198,7 @@ func TestMaskedAnswersAreCountedAndHaveNoLoss(t *testing.T) {
 			t.Errorf("%s:\n%s", line, out)
 		}
 	}
-	if out := run("validate job.yaml --set model=old.safetensors --set data=marked.jsonl --set version=0.8"); !strings.Contains(out, "earlier rules") {
+	if out := run("validate job.yaml --set model=old.safetensors --set data=marked.jsonl --set version=0.8"); !strings.Contains(out, "uses an older version of the parsing rules") {
 		t.Errorf("version 0.8:\n%s", out)
 	}
 }

@@ -32,7 +32,7 @@ func TestData(t *testing.T) {
 		"area    number    0        7.5 to 7.5, mean 7.5",
 		"test data: prices.csv",
 		"to beat: always predicting ",
-		"warning: data.columns.area: prices.csv: has the same value in all training rows, which tells nothing; use `data.columns.area: ignore`",
+		"warning: data.columns.area: prices.csv: the column has the same value in all training rows, so it carries no information; use `data.columns.area: ignore`",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("lockstep data prints\n%s\nwithout %q", out, want)
@@ -75,13 +75,13 @@ b                       number          0         5  0 to 4, mean 2
 total                   number          0        11  0 to 10, mean 4.88
 
 target:  total, regression
-warning: a: a + b is the target "total"; use ` + "`--set data.columns.a=ignore`" + ` and
-         ` + "`--set data.columns.b=ignore`" + ` unless they are known before the target
-warning: no: counts the rows, which tells nothing about new ones; use
-         ` + "`--set data.columns.no=ignore`" + `
-warning: data.test: shops.txt: has only 8 records in this set, so that its
-         results are a matter of chance; add some, or set aside a larger
-         fraction
+warning: a: a + b equals the target "total", which suggests target leakage; use
+         ` + "`--set data.columns.a=ignore`" + ` and ` + "`--set data.columns.b=ignore`" + ` unless
+         they are known at prediction time
+warning: no: the column only numbers the rows, so it does not help to predict
+         new ones; use ` + "`--set data.columns.no=ignore`" + `
+warning: data.test: shops.txt: this split has only 8 records, so its metrics are
+         unreliable; add more records, or hold out a larger fraction
 `
 	if out != want {
 		t.Errorf("prints\n%s\nerror %v; want\n%s", out, err, want)

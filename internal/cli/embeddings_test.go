@@ -142,14 +142,14 @@ func embedsOneText(t *testing.T, path, table string) {
 func TestMistakesWithEmbeddings(t *testing.T) {
 	job, _ := tunedBERT(t, "columns: {q: text, a: text}", ".", bankTable)
 	for want, sets := range map[string][]string{
-		"nothing to train":         {"model.mode=frozen"},
-		`"target" is missing`:      {"loss=mse"},
-		"no target is set":         {"data.columns.kind=category"},
-		"columns of matching":      {"data.columns.a=ignore"},
-		"not used by":              {"loss=contrastive", "data.target=kind"},
-		"one of the text columns":  {"loss={contrastive: {anchor: kind}}"},
-		"remove local_steps":       {"local_steps={steps: 2}"},
-		"they must be text or num": {"data.columns.a=id", "data.inputs={anchor: q, positive: a}"},
+		"nothing to train":            {"model.mode=frozen"},
+		`"target" is missing`:         {"loss=mse"},
+		"no target is set":            {"data.columns.kind=category"},
+		"columns of matching":         {"data.columns.a=ignore"},
+		"not used by":                 {"loss=contrastive", "data.target=kind"},
+		"one of the text columns":     {"loss={contrastive: {anchor: kind}}"},
+		"remove local_steps":          {"local_steps={steps: 2}"},
+		"and must be text or numbers": {"data.columns.a=id", "data.inputs={anchor: q, positive: a}"},
 	} {
 		args := []string{"validate", job}
 		for _, set := range sets {

@@ -184,7 +184,7 @@ func TestPredictTallies(t *testing.T) {
 		}
 	}
 	// eval needs the classes.
-	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "labels are given for one of train and test only") {
+	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "only one of the training and test sets has labels; set labels for") {
 		t.Errorf("eval of images without labels: %v", err)
 	}
 }

@@ -60,10 +60,10 @@ func TestImagePartsAreNotMisreadSilently(t *testing.T) {
 		{"data job.yaml --set data.train=[a,b]", "name their folder", true},
 		{"data job.yaml --set data.train=bright.tar --json", `"data.train"`, false},
 		{"eval m.safetensors --records hub/cropped", "read as one split", false},
-		{"predict m.safetensors --records inner --keep label", `"label" cannot be kept`, false},
+		{"predict m.safetensors --records inner --keep label", `"label" cannot be copied`, false},
 		{"predict m.safetensors --records dim.tar", "becomes black", false},
 		{"predict m.safetensors --records bright.tar", "become white", false},
-		{"predict m.safetensors --records twice.tar", "record 39: has unread data", false},
+		{"predict m.safetensors --records twice.tar", "record 39: the archive has more data", false},
 	} {
 		if out, err := typed(t, strings.Fields(c.args)...); (err != nil) != c.fails || !strings.Contains(fmt.Sprint(out, err), c.want) {
 			t.Errorf("%s: error %v, want %q in\n%s", c.args, err, c.want, out)

@@ -142,7 +142,7 @@ func TestLanguageJobMistakes(t *testing.T) {
 		"model.output=head":                  "set output to tokens",
 		"data={train: t.csv, missing: last}": `"format" is missing`,
 		"data.length=75":                     "at most 74 tokens",
-		"data.template=none":                 "line 1: a system message or several turns need a chat template",
+		"data.template=none":                 "line 1: a conversation with a system message or several turns requires a chat template",
 	} {
 		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", set, err)

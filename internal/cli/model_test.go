@@ -164,7 +164,7 @@ func TestBadModels(t *testing.T) {
 		{"empty", bad("empty", ""), job, "not a valid safetensors file"},
 		{"text", bad("text", "name: prices\n"), job, "not a valid safetensors file"},
 		{"ONNX", bad("m.onnx", "an ONNX file"), job, "`lockstep import` converts ONNX files"},
-		{"longer", bad("longer", string(whole)+"x"), job, "bytes follow the last tensor"},
+		{"longer", bad("longer", string(whole)+"x"), job, "it has extra bytes after the last tensor"},
 		{"missing", filepath.Join(dir, "none"), job, oserr.NotExist()},
 		{"directory", dir, job, oserr.ReadDirectory(t)},
 		{"of another job", path, other, "trained with this job file"},

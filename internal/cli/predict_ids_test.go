@@ -66,7 +66,7 @@ func TestPredictionsKeepTheIDsOfJSON(t *testing.T) {
 
 	write(t, records, `[{"x": 1}]`)
 	check("predict --format csv", "line,value,")
-	if _, err := typed(t, "predict", model, "--records", records, "--keep", "id"); err == nil || !strings.Contains(err.Error(), `has no column "id" to keep`) {
+	if _, err := typed(t, "predict", model, "--records", records, "--keep", "id"); err == nil || !strings.Contains(err.Error(), `has no column "id"`) {
 		t.Errorf("records without ids: got %v", err)
 	}
 

@@ -59,7 +59,7 @@ func TestPeriodFlags(t *testing.T) {
 		"init twice.csv --target sales --period week --combine max":           "sales: max",
 		"init twice.csv --target promotion --period day --combine sales=sum":  "sales: sum",
 		"init twice.csv --target sales --period day":                          "refit: true",
-		"init twice.csv --target sales --combine mean":                        "needs a period",
+		"init twice.csv --target sales --combine mean":                        "this setting only applies when the rows are resampled to a period",
 		"init twice.csv --target shop --by= --period day":                     "use --combine shop=count",
 		"validate twice.csv --target shop --by= --period day --combine count": "35 test records",
 	} {

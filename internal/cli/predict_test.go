@@ -170,7 +170,7 @@ func TestPredictFormats(t *testing.T) {
 	write(t, filepath.Join(dir, "new.csv"), "weight,id\n150,\"B1, red\"\n,B2\n60,B3\n")
 	const third = 1.0 / 3
 	p := fmt.Sprint(third)
-	bad := fmt.Sprintf(`%s: line 3: column "weight" is missing (""); fill it in: the model knows no records without it`, filepath.Join(dir, "new.csv"))
+	bad := fmt.Sprintf(`%s: line 3: column "weight" is missing (""); fill it in, because the model was not trained on records that lack it`, filepath.Join(dir, "new.csv"))
 	quoted := strings.ReplaceAll(bad, `"`, `""`)
 	escaped := strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(bad)
 	first := `{"record":0,"line":2,"kept":{"id":"B1, red"},"class":"apple","probability":` + p + "}"
@@ -214,7 +214,7 @@ func TestPredictFormats(t *testing.T) {
 		}
 	}
 	for args, want := range map[string]string{
-		"--keep name":         `new.csv: has no column "name" to keep; its columns are weight, id`,
+		"--keep name":         `new.csv: the table has no column "name" to copy to the output; its columns are weight, id`,
 		"--top 0":             "--top 0: expected a number of classes",
 		"--format xml":        "--format xml: expected one of text, csv, json, jsonl",
 		"--format csv --json": "--json implies --format jsonl",

@@ -22,7 +22,7 @@ func IsBenchmark(j *cluster.Job) bool { return slices.Contains(j.Settings, bench
 // is not changed, so the benchmark uses the same records, encoding and cache as the full job.
 func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	if b.Steps < 1 || j.Spec.FeedSteps > 0 {
-		return nil, errors.New("a benchmark needs at least one step, and a job without the field feed")
+		return nil, errors.New("a benchmark must run at least one step, and cannot run a job that receives its batches from a loader (the field feed)")
 	}
 
 	all, _ := j.Length()

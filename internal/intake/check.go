@@ -168,7 +168,7 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 	}
 	op, err = submission(ctx, reader, r.Job, r.Cluster)
 	if err == nil {
-		op.Notes = append(op.Notes, "warning: a worker encoded a batch of the data wrongly, so the leader encoded all data itself; check the memory and CPU of the workers that helped")
+		op.Notes = append(op.Notes, "warning: a worker encoded a batch of the data incorrectly, so the leader encoded all data itself; check the memory and CPU of the workers that helped")
 	}
 	return op, err
 }
@@ -183,10 +183,10 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	}
 	root := cmp.Or(r.DataRoot, "/")
 	if spec.FeedSteps > 0 && !r.Feeds && !r.ValidateOnly {
-		return nil, errors.New("feed: the batches of this job come from a loader; run the script that calls lockstep.torch.fit, or write a job with its data by lockstep.torch.save")
+		return nil, errors.New("feed: the batches of this job come from a loader; run the script that calls lockstep.torch.fit, or use lockstep.torch.save to write a job together with its data")
 	}
 	if !pathscope.IsAbs(root) {
-		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
+		return nil, fmt.Errorf("data_root %q must be an absolute path, because coordinators and workers run in other directories", root)
 	}
 	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
 		return nil, Missing(err)

@@ -80,7 +80,7 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 		return cmp.Or(err, errors.New("the upload has no files"))
 	case u.Path != "":
 	case u.Test != "":
-		return errors.New("the training data would include the test data; name them in the field path")
+		return errors.New("the training data would include the test data; set the field path to the training data alone")
 	case len(top) == 1:
 		u.Path = top[0].Name()
 	default:

@@ -93,7 +93,7 @@ func TestDescribeAdvisesWithoutFlags(t *testing.T) {
 		"a_train.csv a_test.csv b_train.csv b_test.csv":                 "the folder: has several training splits: a_train.csv, b_train.csv; use only one of them",
 		"train_fold1.csv train_fold2.csv test_fold1.csv test_fold2.csv": "has the folds",
 		"train_jan.csv train_feb.csv test.csv":                          "trained on together",
-		"xtrain.csv xtest.csv":                                          "may be meant to be held out",
+		"xtrain.csv xtest.csv":                                          "may be meant for testing or validation",
 		"d/adult.data d/adult.test":                                     "rename the two files",
 		"d/train/good/1.png d/test/good/1.png d/test/crack/1.png":       "no training split with a subfolder",
 		"d/report.pdf": "d has no data to train on",

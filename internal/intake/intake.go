@@ -150,7 +150,7 @@ func remedy(f *child.Failure) string {
 	case errors.Is(f.Cause, progress.ErrStalled):
 		return "; check that input and the disk or network that it is on, or ask the operator to raise --prepare-timeout"
 	case errors.As(f.Cause, new(*panics.Error)):
-		return "; the coordinator's log has the stack"
+		return "; this is a bug in lockstep, and the coordinator's log has the stack trace"
 	}
 	return "; check that input, or ask the operator to raise --prepare-memory or add memory"
 }

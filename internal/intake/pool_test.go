@@ -67,7 +67,7 @@ func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {
 		if !bytes.Equal(got.TrainManifest, want.TrainManifest) || !bytes.Equal(cached.TrainManifest, want.TrainManifest) {
 			t.Errorf("%s: the records differ", name)
 		}
-		if warned := strings.Contains(fmt.Sprint(got.Notes), "wrongly"); warned != (name != "sound") || pool.forgot != warned {
+		if warned := strings.Contains(fmt.Sprint(got.Notes), "incorrectly"); warned != (name != "sound") || pool.forgot != warned {
 			t.Errorf("%s: the notes are %q, and the pool forgot its results: %v", name, got.Notes, pool.forgot)
 		}
 	}

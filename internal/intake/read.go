@@ -97,7 +97,7 @@ func (d *Dataset) serves(spec *job.Spec, weights map[string]string, sent bool) e
 	if spec.Start.Weights != "" {
 		first = "start.weights"
 	}
-	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " must be sent with the job, because its dataset has a name"}))
+	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " must be uploaded with the job, because the job uses a dataset that is stored on the cluster (data.name)"}))
 }
 
 // filesWithin returns an error if a job names files that its dataset does not have.
@@ -111,7 +111,7 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 		}
 		known := slices.DeleteFunc(withFolders(names), func(n string) bool { return strings.HasPrefix(name, n+"/") })
 		hint := cmp.Or(suggest.DidYouMean(name, known), "; it has "+suggest.Shortened(known))
-		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the dataset %s has no %s%s", ref, name, hint)})
+		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the dataset %s does not contain %s%s", ref, name, hint)})
 	}
 	return spec.Explain(errors.Join(wrong...))
 }

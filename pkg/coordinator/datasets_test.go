@@ -137,7 +137,7 @@ func testDataSets(t *testing.T) {
 	for set, want := range map[string]string{
 		"data.name=flat":        `the cluster has no dataset "flat"; did you mean "flats"?`,
 		"data.name=flats@7":     "the dataset flats has no version 7; the newest is 2",
-		"data.train=trian.csv":  `the dataset flats@2 has no trian.csv; did you mean "train.csv"?`,
+		"data.train=trian.csv":  `the dataset flats@2 does not contain trian.csv; did you mean "train.csv"?`,
 		"data.train=/etc/hosts": "/etc/hosts is not in the dataset flats",
 		"data.name=Flats":       `"Flats" is not a valid dataset name`,
 	} {

@@ -117,7 +117,7 @@ func TestOverrideWaitsForItsDefault(t *testing.T) {
 }
 
 func TestJobWithoutDefaultsDefersNothing(t *testing.T) {
-	for set, want := range map[string]string{"groups[0].lr_factor=2": "the job has no groups", "data.test.seed=1": "names no file"} {
+	for set, want := range map[string]string{"groups[0].lr_factor=2": "the job has no groups", "data.test.seed=1": "no file is given"} {
 		if _, err := Decode("job.yaml", []byte(writtenJob), []string{set}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", set, err, want)
 		}

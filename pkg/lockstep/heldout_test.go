@@ -63,7 +63,7 @@ func checkPromotions(t *testing.T, began int, tolerance float64, set ...string) 
 			t.Errorf("with promotions from day %d, step %d is %.1f, want about %v", began, i+1, got, want)
 		}
 	}
-	if text := log.String(); !strings.Contains(text, "same value in all training rows") || len(set) == 0 && strings.Contains(text, "another unit") {
+	if text := log.String(); !strings.Contains(text, "same value in all training rows") || len(set) == 0 && strings.Contains(text, "same unit") {
 		t.Errorf("warnings:\n%s", text)
 	}
 	return r, m

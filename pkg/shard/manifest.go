@@ -264,43 +264,43 @@ func (m *Manifest) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if m.Version != Version {
-		bad("version %d: this program knows version %d", m.Version, Version)
+		bad("version %d is not supported; this program reads version %d", m.Version, Version)
 	}
 	if m.Records <= 0 || m.Records > math.MaxInt32 {
-		bad("%d records: must be 1 to %d", m.Records, math.MaxInt32)
+		bad("the dataset has %d records, but it must have 1 to %d", m.Records, math.MaxInt32)
 	}
 	if m.Window <= 0 {
-		bad("window %d: must be at least 1", m.Window)
+		bad("the shuffle window is %d, but it must be at least 1", m.Window)
 	}
 	// The shards must cover the records in order, without gaps or overlaps.
 	var next int64
 	for i, s := range m.Shards {
 		if s.First != next || s.Records <= 0 {
-			bad("shard %d has %d records from number %d on: expected at least one, from number %d on", i, s.Records, s.First, next)
+			bad("shard %d has %d records and starts at record %d, but it must have at least one and start at record %d", i, s.Records, s.First, next)
 			break
 		}
 		if b, err := hex.DecodeString(s.SHA256); err != nil || len(b) != sha256.Size {
-			bad("shard %d: sha256 %q: must be %d hex digits", i, s.SHA256, 2*sha256.Size)
+			bad("shard %d: the sha256 %q must be %d hex digits", i, s.SHA256, 2*sha256.Size)
 		}
 		next += s.Records
 	}
 	if next != m.Records && len(errs) == 0 {
-		bad("shards hold %d records of %d", next, m.Records)
+		bad("the shards hold %d records, but the dataset has %d", next, m.Records)
 	}
 	// Each stored column needs a valid type and size, and a unique role and name. At least one column must be an input.
 	seen, input := map[Plane]bool{}, false
 	for i, p := range m.Planes {
 		key := Plane{Role: p.Role, Name: p.Name}
 		if p.Type.Size() == 0 || p.Count <= 0 || p.Count > math.MaxInt32/4 || seen[key] {
-			bad("plane %d: %q of %d %q: the type is unknown, the size is 0, or another plane has the same role", i, p.Role, p.Count, p.Type)
+			bad("plane %d (role %q, %d values of type %q) is invalid: the type is unknown, the size is 0, or another plane has the same role", i, p.Role, p.Count, p.Type)
 		}
 		if p.Total < 0 || p.Longest < 0 || p.Longest > p.Count {
-			bad("plane %d: %d numbers, at most %d in a record: expected 0 to %d in a record", i, p.Total, p.Longest, p.Count)
+			bad("plane %d declares %d values in total and up to %d in a record, but a record must have 0 to %d", i, p.Total, p.Longest, p.Count)
 		}
 		seen[key], input = true, input || p.Role == RoleX || p.Role == RoleTokens
 	}
 	if !input {
-		bad("no plane %q or %q: records have no input", RoleX, RoleTokens)
+		bad("the records have no input, because there is no plane %q or %q", RoleX, RoleTokens)
 	}
 	// JSON cannot represent NaN or infinity, so Encode would fail on such values.
 	for _, c := range append(append([]Column(nil), m.Fit.Columns...), m.Fit.Target...) {

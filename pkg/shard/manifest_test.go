@@ -35,8 +35,8 @@ func TestManifestValidate(t *testing.T) {
 		want  string
 	}{
 		"version":  {func(m *Manifest) { m.Version = 2 }, "version 2"},
-		"records":  {func(m *Manifest) { m.Records = 11 }, "shards hold 10 records of 11"},
-		"overflow": {func(m *Manifest) { m.Records = 1 << 40 }, "must be 1 to"},
+		"records":  {func(m *Manifest) { m.Records = 11 }, "10 records, but the dataset has 11"},
+		"overflow": {func(m *Manifest) { m.Records = 1 << 40 }, "must have 1 to"},
 		"window":   {func(m *Manifest) { m.Window = 0 }, "window 0"},
 		"gap":      {func(m *Manifest) { m.Shards[1].First = 5 }, "shard 1"},
 		"empty":    {func(m *Manifest) { m.Shards[0].Records = 0 }, "shard 0"},

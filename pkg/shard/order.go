@@ -22,11 +22,11 @@ func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.l
 func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {
-		return fmt.Errorf("%d draws of equal size cannot have %d training records together; correct the number", draws, all)
+		return fmt.Errorf("the data cannot consist of %d draws (stored epochs) of equal size, because it has %d training records; correct the number of draws", draws, all)
 	}
 	records := all / int64(draws)
 	if dropLast && records < int64(d.batch) {
-		return fmt.Errorf("dropping the last batch leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or use %s",
+		return fmt.Errorf("dropping the last incomplete batch leaves no training steps, because an epoch has only %d records and the batch size is %d; lower global_batch, or use %s",
 			records, d.batch, remedy.Set("drop_last", false))
 	}
 	d.draws, d.records, d.dropLast = draws, records, dropLast

@@ -16,7 +16,7 @@ const maxRuns = 1 << 20
 // runs of consecutive records, and then shuffles the records within large windows.
 func ForRecords(n int64, seed uint64, lanes, globalBatch int) (*Sampler, error) {
 	if n < 1 || n > math.MaxInt32 {
-		return nil, fmt.Errorf("%d records: must be 1 to %d", n, math.MaxInt32)
+		return nil, fmt.Errorf("the dataset has %d records, but it must have 1 to %d", n, math.MaxInt32)
 	}
 	length := (n + maxRuns - 1) / maxRuns
 	runs := make([]Shard, 0, (n+length-1)/length)

@@ -93,7 +93,7 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Sampler, error) {
 
 func newSampler(shards []Shard, records, window int64, lanes, globalBatch int) (*Sampler, error) {
 	if lanes < 1 || globalBatch < lanes {
-		return nil, fmt.Errorf("global batch %d with %d lanes: a step needs at least one record per lane", globalBatch, lanes)
+		return nil, fmt.Errorf("a global batch of %d records cannot be split into %d lanes (slices of the batch), because each lane needs at least one record", globalBatch, lanes)
 	}
 	d := &Sampler{shards: shards, records: records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
 	d.perm = make([]laneWindow, lanes)

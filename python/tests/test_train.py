@@ -93,7 +93,7 @@ def test_the_model_is_that_of_the_command(saved: Path, capsys: pytest.CaptureFix
 
 def test_a_cluster_gives_the_same_hash(client: lockstep.Client) -> None:
     frame = houses(200).assign(**{"price.band": pd.Categorical([30, 10, 40, 20] * 50)})
-    with pytest.warns(UserWarning, match="have the inputs of a training record"):
+    with pytest.warns(UserWarning, match="have the same inputs as a training record"):
         here, there = (lockstep.train(frame, "price.band", test=frame.head(40), overrides=SHORT, cluster=on) for on in (None, client))
     assert here.weights_sha256 == there.weights_sha256 == client.jobs()[-1].weights_sha256
     assert here.metrics == there.metrics == client.jobs()[-1].metrics
@@ -108,7 +108,7 @@ def test_a_forecast_takes_the_flags_of_the_command() -> None:
             pd.testing.assert_frame_equal(model.predict(sales.head(days)), lockstep.predict("sales.safetensors", sales.head(days)))
 
 
-@pytest.mark.filterwarnings("ignore:the model does not beat", "ignore:.*have the inputs of a training record", "ignore:.*has only 8 records")
+@pytest.mark.filterwarnings("ignore:the model does not beat", "ignore:.*have the same inputs as a training record", "ignore:.*has only 8 records")
 def test_images_are_relative_to_the_working_directory(client: lockstep.Client) -> None:
     Path("photos").mkdir()
     for i in range(40):

@@ -230,7 +230,7 @@ func TestNewArrays(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff([]string{"the array has NaN at [1, 0]; replace it by a number, or remove the record", good, good, good, good, good,
-		shape, shape, shape, shape, `has no input "x"; give it numbers of shape (2, 2)`}, got); diff != "" {
+		shape, shape, shape, shape, `the input "x" is missing; add it as an array of shape (2, 2)`}, got); diff != "" {
 		t.Error(diff)
 	}
 }

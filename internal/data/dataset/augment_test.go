@@ -245,12 +245,12 @@ func TestAugmentDistribution(t *testing.T) {
 func TestCheckAugment(t *testing.T) {
 	images := records.Input(nn.Value{Shape: []int{1, 8, 8}}, nn.Target{})
 	for want, n := range map[string]nn.Node{
-		`augment: there is no augmentation "flop"; did you mean "flip"?`:       augmentNode("flop"),
-		`augment.axis: expected horizontal or vertical, got "diagonal"`:        augmentNode("flip", "axis", "diagonal"),
-		"augment.padding: is 8, which could shift an image of 8 x 8 out":       augmentNode("crop", "padding", 8),
-		"augment.saturation: needs red, green and blue, but the images have 1": augmentNode("colour", "saturation", 0.1),
-		"augment: colour changes nothing":                                      augmentNode("colour"),
-		"augment.most: is 0.01, below least, 0.02":                             augmentNode("erase", "most", 0.01),
+		`augment: there is no augmentation "flop"; did you mean "flip"?`:               augmentNode("flop"),
+		`augment.axis: expected horizontal or vertical, got "diagonal"`:                augmentNode("flip", "axis", "diagonal"),
+		"augment.padding: a padding of 8 could shift an image of 8 x 8 completely out": augmentNode("crop", "padding", 8),
+		"augment.saturation: saturation requires RGB images, but the images have 1":    augmentNode("colour", "saturation", 0.1),
+		"augment: colour has no effect, because all of its strengths are 0; set":       augmentNode("colour"),
+		"augment.most: most (0.01) must not be smaller than least (0.02)":              augmentNode("erase", "most", 0.01),
 	} {
 		if _, err := CheckAugment([]nn.Node{n}, images); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %s", err, want)

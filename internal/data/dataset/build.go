@@ -201,14 +201,14 @@ func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Tab
 func cutShards(s core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) error {
 	if t.Records == 0 && s.Part.Validation.Fraction > 0 {
 		return &Error{Path: "data.validation.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.Part.Validation.Fraction, m.Split)}
+			"a fraction of %v leaves no records for the %s set; choose another fraction, or add more records", s.Part.Validation.Fraction, m.Split)}
 	}
 	if t.Records == 0 && s.Part.Fraction > 0 {
 		return &Error{Path: "data.test.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.Part.Fraction, m.Split)}
+			"a fraction of %v leaves no records for the %s set; choose another fraction, or add more records", s.Part.Fraction, m.Split)}
 	}
 	if t.Records == 0 {
-		return &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "has no records for this set; check skip, take and fraction"}
+		return &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "no records are left for this split; check the settings skip, take and fraction"}
 	}
 	m.Records, m.Naive, m.Planes = t.Records, t.Naive, slices.Clone(m.Planes)
 	for i := range m.Planes {
@@ -243,7 +243,7 @@ func checkManifest(spec Spec, m *shard.Manifest) error {
 		return fmt.Errorf("dataset: %w", err)
 	}
 	if spec.Options == nil || m.Format != spec.Format {
-		return fmt.Errorf("dataset: the manifest is of format %q, the job of format %q", m.Format, spec.Format)
+		return fmt.Errorf("dataset: the data was prepared in format %q, but the job has format %q", m.Format, spec.Format)
 	}
 	return checkPlanes(m)
 }
@@ -252,7 +252,7 @@ func checkManifest(spec Spec, m *shard.Manifest) error {
 func checkPlanes(m *shard.Manifest) error {
 	for _, p := range m.Planes {
 		if newDecode(m, p) == nil {
-			return fmt.Errorf("dataset: plane %q of %d %q cannot be decoded by this version", p.Role, p.Count, p.Type)
+			return fmt.Errorf("dataset: this version of lockstep cannot decode the prepared data (plane %q, %d values of type %q)", p.Role, p.Count, p.Type)
 		}
 	}
 	return nil

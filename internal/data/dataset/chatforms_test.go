@@ -36,7 +36,7 @@ func TestMessagesThatQuoteMarkupKeepTheirHeaders(t *testing.T) {
 		_, _, seen := d.batch(t)
 		checkWarning(t, record, seen.Warnings, "data.rules=7")
 		_, warnings := d.newPrompts(t, "new.jsonl", strings.Replace(record, "Q", strings.ReplaceAll(question, "\n", `\n`), 1))
-		checkWarning(t, record, warnings, "quotes the template's markup")
+		checkWarning(t, record, warnings, "quotes the chat template's markup")
 		_, _, seen = d.withNewestRules().batch(t)
 		checkWarning(t, record, seen.Warnings, "")
 
@@ -76,8 +76,8 @@ func TestAnEmptyTextYieldsToItsConversation(t *testing.T) {
 
 func TestErrorsOfChatsNameTheirCause(t *testing.T) {
 	for record, want := range map[string]string{
-		corrected(`"content": "bb", "weight": "0"`): `has the "weight" "0", which is a string`,
-		corrected(`"content": "bb", "weight": 0.5`): `has the "weight" 0.5; expected 1`,
+		corrected(`"content": "bb", "weight": "0"`): `"weight" must be a number, but it is the string`,
+		corrected(`"content": "bb", "weight": 0.5`): `"weight" is 0.5; expected 1`,
 		`{"instruction": "a", "text": ""}`:          `no "output"`,
 	} {
 		d := newLanguageData(t, "a.jsonl", record, 64, "").withNewestRules()

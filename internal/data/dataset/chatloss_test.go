@@ -66,26 +66,26 @@ func TestRecordsThatNeedTheNewestRules(t *testing.T) {
 func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 	for _, c := range []struct{ file, content, want, warning string }{
 		{"a.jsonl", corrected(`"content": "bb", "train": true, "loss_weight": 1.0, "masked": false, "loss": null`), bothAnswers, ""},
-		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `not applied, in 1 conversation (this is the first): "loss_weight";`},
+		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_weight";`},
 		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"train": false}, {"train": true}]`), bothAnswers, `: "train_detail";`},
 		{"a.jsonl", corrected(`"content": [{"type": "text", "text": "b", "weight": 0}, {"type": "text", "text": "b"}]`),
 			strings.Replace(bothAnswers, "bb", "b\nb", 1), `"weight" on a part`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "train": true`, 1), bothAnswers, `"train" on a message of the user`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "loss_weight": 0`, 1), bothAnswers, ""},
 		{"a.jsonl", twoTurns + "\n" + `{"prompt": "a", "completion": [{"role": "assistant", "content": "b", "weight": 0}]}`, bothAnswers, "1 conversation skipped"},
-		{"a.jsonl", `{"instruction": "a", "output": "b", "text": "b"}`, "^[b$]", `"text" differs from the conversation beside it`},
-		{"a.jsonl", `{"instruction": "a", "output": "new", "text": "q a r old"}`, "^[q a r old$]", `to train the conversation, remove "text"`},
-		{"a.jsonl", `{"text": "b"}` + "\n" + `{"instruction": "", "output": "", "text": ""}`, "^[b$]", `not read, in 1 line`},
-		{"a.jsonl", `{"instruction": "a", "text": "b"}`, "^[b$]", `not read, in 1 line (this is the first): "instruction"`},
-		{"a.jsonl", `{"loss_mask": [0, 0, 0, 1], ` + twoTurns[1:], bothAnswers, `not applied, in 1 conversation (this is the first): "loss_mask" on the record;`},
+		{"a.jsonl", `{"instruction": "a", "output": "b", "text": "b"}`, "^[b$]", `"text" differs from the record's conversation`},
+		{"a.jsonl", `{"instruction": "a", "output": "new", "text": "q a r old"}`, "^[q a r old$]", `to train on the conversation, remove "text"`},
+		{"a.jsonl", `{"text": "b"}` + "\n" + `{"instruction": "", "output": "", "text": ""}`, "^[b$]", `are ignored in 1 line`},
+		{"a.jsonl", `{"instruction": "a", "text": "b"}`, "^[b$]", `are ignored in 1 line (this is the first): "instruction"`},
+		{"a.jsonl", `{"loss_mask": [0, 0, 0, 1], ` + twoTurns[1:], bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_mask" on the record;`},
 		{"a.jsonl", corrected(`"content": "bb", "loss_mask": [0, 1]`), bothAnswers, `: "loss_mask";`},
-		{"a.jsonl", `{"prompt": "[{'from':'gpt','value':''}]", "completion": "b"}`, "^?___from___gpt___value______$\n![b$]", "is read as one message"},
-		{"a.jsonl", corrected(`"content": "bb", "weight": 0, "loss": 1`), secondAnswer, `contradict each other, in 1 conversation (this is the first): "weight" against "loss"`},
+		{"a.jsonl", `{"prompt": "[{'from':'gpt','value':''}]", "completion": "b"}`, "^?___from___gpt___value______$\n![b$]", "is read as a single message"},
+		{"a.jsonl", corrected(`"content": "bb", "weight": 0, "loss": 1`), secondAnswer, `contradict each other in 1 conversation (this is the first): "weight" against "loss"`},
 
 		{"a.jsonl", corrected(`"content": ""`), strings.Replace(bothAnswers, "bb", "", 1), "1 of 2 answers is empty"},
 		{"a.jsonl", `{"prompt": "a", "completion": "nan"}`, "^?a$\n![nan$]", `or "nan"`},
-		{"a.jsonl", `{"prompt": "a", "completion": "[{'role': 'gpt'"}`, "^?a$\n![___role__ _gpt_$]", "the source of a conversation"},
-		{"a.jsonl", `{"text": "[{'role': 'user'}]"}`, "^[___role__ _user___$]", "the source of a conversation"},
+		{"a.jsonl", `{"prompt": "a", "completion": "[{'role': 'gpt'"}`, "^?a$\n![___role__ _gpt_$]", "model is trained on a serialized conversation"},
+		{"a.jsonl", `{"text": "[{'role': 'user'}]"}`, "^[___role__ _user___$]", "model is trained on a serialized conversation"},
 		{"a.jsonl", `{"prompt": "abcdefghijklmnop", "completion": "abcdefghijklmnop q"}`, "^?abcdefghijklmnop$\n![abcdefghijklmnop q$]", "learns to repeat"},
 		{"a.txt", `{"text": "a"}`, "^[__text__ _a__$]", "end in .jsonl"},
 		{"a.txt", "prompt,completion\na,b", "^[prompt_completion\na_b$]", "end in .csv"},
@@ -144,7 +144,7 @@ func letterChat(turns, letters int) string {
 func TestOneWarningGivesTheLostAnswersOfAllSplits(t *testing.T) {
 	d := newLanguageData(t, "a.jsonl", letterChat(1, 9)+letterChat(3, 19)+letterChat(1, 99), 32, "")
 	d.spec.Test.Path = "a.jsonl"
-	for context, advice := range map[int]string{0: "to keep everything, use `--set data.length=128`", 110: "data.length=110", 64: "needs 105 tokens; for the most that the model reads, use `--set data.length=64`", 32: "split them"} {
+	for context, advice := range map[int]string{0: "to keep everything, use `--set data.length=128`", 110: "data.length=110", 64: "needs 105 tokens; to raise the limit to the model's maximum, use `--set data.length=64`", 32: "split the conversations"} {
 		d.spec.Options.(*Language).Context = context
 		_, _, seen := d.records(t)
 
@@ -154,7 +154,7 @@ func TestOneWarningGivesTheLostAnswersOfAllSplits(t *testing.T) {
 				ofLength = append(ofLength, w)
 			}
 		}
-		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost to the length of 32: 1 conversation skipped, and 1 conversation without")
+		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost because records are limited to 32 tokens: 1 conversation skipped, and 1 conversation without")
 		checkWarning(t, fmt.Sprint("context ", context), ofLength, advice)
 	}
 }

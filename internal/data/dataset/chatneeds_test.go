@@ -128,7 +128,7 @@ func TestOnlyADamagedFileOfChatsIsCalledSo(t *testing.T) {
 	const list = `[{"prompt": "a", "completion": "b"}]`
 	for content, want := range map[string]string{
 		string(packed([]byte(`{"a": ` + list + `, "b": ` + list + "}"))): "has the lists a, b",
-		string(packed([]byte(list))[:30]):                                "is not a whole gzip file",
+		string(packed([]byte(list))[:30]):                                "gzip file is incomplete",
 	} {
 		d := newLanguageData(t, "a.json.gz", content, 64, "")
 		_, _, err := Inspect(t.Context(), d.spec, d.root)
@@ -175,7 +175,7 @@ func TestOneWarningNamesPromptsThatNewerRulesReadDifferently(t *testing.T) {
 	spelled := strings.Repeat(`{"prompt": "[{'role': 'user', 'content': 'a'}]"}`+"\n", 2)
 
 	_, warnings := d.newPrompts(t, "new.jsonl", spelled)
-	checkWarning(t, "earlier rules", warnings, "data.rules=7")
+	checkWarning(t, "uses an older version of the parsing rules", warnings, "data.rules=7")
 	_, warnings = d.withNewestRules().newPrompts(t, "new.jsonl", spelled)
 	checkWarning(t, "the newest rules", warnings, "")
 	_, warnings = d.newPrompts(t, "new.jsonl", corrected(`"content": "bb", "train": false`))

@@ -20,7 +20,7 @@ func TestChatsInTables(t *testing.T) {
 		"named columns": {"a.tsv", "id\tr\tsystem\tq\n1\tb\ts\ta\n", named, []string{"^#s$\n?a$\n![b$]"}, ""},
 		"one name":      {"a.csv", "title\n\nPrompt;r\na;b\n", Language{Answer: "r"}, []string{"^?a$\n![b$]"}, ""},
 		"no answer":     {"a.csv", "q,r\na,\nc,d\n", named, []string{"^?c$\n![d$]"}, "1 conversation skipped"},
-		"names win":     {"a.jsonl", `{"text": "t", "q": "a", "r": true}`, named, []string{"^?a$\n![true$]"}, `not read, in 1 line (this is the first): "text"`},
+		"names win":     {"a.jsonl", `{"text": "t", "q": "a", "r": true}`, named, []string{"^?a$\n![true$]"}, `are ignored in 1 line (this is the first): "text"`},
 		"usual form":    {"a.jsonl", `{"prompt": "a", "completion": "b"}`, named, []string{"^?a$\n![b$]"}, ""},
 		"alpaca":        {"a.csv", "instruction,input,output\na,,b\nc,d,e\n", table, []string{"^?a$\n![b$]", "^?c\nd$\n![e$]"}, ""},
 		"documents":     {"a.csv", "id,text\n1,ab\n2,\n", table, []string{"^[ab$]"}, ""},
@@ -53,7 +53,7 @@ func tableData(t *testing.T, file, content string, o Language) languageData {
 
 func TestBadChatTables(t *testing.T) {
 	for content, want := range map[string]string{
-		"question,answer\na,b\n":                     `has no "answers"`,
+		"question,answer\na,b\n":                     `no key "answers"`,
 		"question,answers\na,b\n,c\n":                `line 3: "question" is empty`,
 		"question,answers,label\na,b,1\nc,d,False\n": "marks a bad answer",
 		"question,answers\na,b\nc\n":                 "has 1 field",

@@ -153,7 +153,7 @@ func TestWhatATemplateIgnoresIsNamed(t *testing.T) {
 	g := readChatGolden(t)
 	d, o := g.data(t, "smollm2", "a.json", asArray(t, chatFile(t, "reasoning.jsonl")+chatFile(t, "no-thinking.jsonl")))
 	_, _, seen := d.batch(t)
-	const want = `record 0: keys that are not read, in 4 records (this is the first): "messages[].reasoning_content", "chat_template_kwargs.enable_thinking"`
+	const want = `record 0: some keys are ignored in 4 records (this is the first): "messages[].reasoning_content", "chat_template_kwargs.enable_thinking"`
 	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, want) {
 		t.Errorf("warnings %v, want %s", w, want)
 	}

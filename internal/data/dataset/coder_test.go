@@ -77,7 +77,7 @@ func TestCoderOfOtherData(t *testing.T) {
 	unnamed := textManifest(4, "a")
 	unnamed.Input.Tokens++
 	for name, m := range map[string]*shard.Manifest{"longer": textManifest(5, "a"), "unnamed": unnamed, "empty": textManifest(4), "none": {}} {
-		if _, err := text.Coder(m); err == nil || !strings.Contains(err.Error(), "expected 4 tokens a record") {
+		if _, err := text.Coder(m); err == nil || !strings.Contains(err.Error(), "are in its vocabulary, and the job has 4 tokens per record") {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

@@ -145,10 +145,10 @@ func TestDateFeatures(t *testing.T) {
 			t.Errorf("%q: error %v, want %q", field, r.Err, want)
 		}
 	}
-	if got, _ := readColumn(t, spec, m, "x", "04/13/2024", "13/04/2024"); !strings.Contains(got[0], "another order") {
+	if got, _ := readColumn(t, spec, m, "x", "04/13/2024", "13/04/2024"); !strings.Contains(got[0], "a different order") {
 		t.Errorf("dates of both orders: %q", got)
 	}
-	if _, warnings := readColumn(t, spec, m, "x", "04/13/2024"); !strings.Contains(warnings, "show the order mdy") {
+	if _, warnings := readColumn(t, spec, m, "x", "04/13/2024"); !strings.Contains(warnings, "are written and read in the order mdy") {
 		t.Errorf("a date of the other order has the warnings %s", warnings)
 	}
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x,y\n01/02/2024,1\n03/04/2024,1\n")})
@@ -282,7 +282,7 @@ func TestAllColumnProblemsAtOnce(t *testing.T) {
   "day" has no type, but "2024-01-01" is not a number
   "size": 1 value is not a number, such as "n.a."
   "size" is missing in 1 row
-set in the data section:
+to fix this, set the following in the data section:
   columns:
     town: category
     code: ignore  # identifier: unique values

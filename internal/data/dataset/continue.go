@@ -28,7 +28,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
 		if before, now := max(old.Fit.Tokenizer, encoder.FirstSplitter), max(m.Fit.Tokenizer, encoder.FirstSplitter); before != now {
-			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; use %s",
+			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("the job uses tokenizer version %d, but the start weights were trained with version %d; use %s",
 				now, before, remedy.Set("data.tokenizer", before))}
 		}
 		maxSize := 0
@@ -104,7 +104,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	}
 	before, now := names(old), names(fit.Columns)
 	if !slices.Equal(slices.Sorted(slices.Values(before)), slices.Sorted(slices.Values(now))) {
-		return &Error{Path: "data.columns", Msg: fmt.Sprintf("the start weights are for the inputs %s, but the data have %s; correct columns, or add the first layer to start.skip",
+		return &Error{Path: "data.columns", Msg: fmt.Sprintf("the start weights were trained on the input columns %s, but the data has %s; correct data.columns, or add the first layer to start.skip",
 			wording.ClipList(before), wording.ClipList(now))}
 	}
 	// Start from the newly fitted columns, and restore everything that the weights depend on. The recorded range of
@@ -171,7 +171,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	m.Fit.Classes = joinCategories(old.Fit.Classes, m.Fit.Classes)
 	m.Input.Target.Classes = len(m.Fit.Classes)
 	if positive := s.hooks().Positive; positive != "" && m.Fit.Classes[len(m.Fit.Classes)-1] != positive {
-		return &Error{Path: "data.positive", Msg: fmt.Sprintf("is %q, but the start weights count %q as yes; remove positive, or add the last layer to start.skip",
+		return &Error{Path: "data.positive", Msg: fmt.Sprintf("the positive class is %q, but the start weights were trained with %q as the positive class; remove data.positive, or add the last layer to start.skip",
 			positive, old.Fit.Classes[len(old.Fit.Classes)-1])}
 	}
 	return nil
@@ -186,7 +186,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 func (s Spec) Given(columns []string) (m *shard.Manifest, err error) {
 	given := s.hooks().Given
 	if given == nil {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("records of format %s need training data", s.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("a model cannot read records of format %s without statistics from its training data", s.Format)}
 	}
 	m = &shard.Manifest{}
 	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {

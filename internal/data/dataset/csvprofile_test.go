@@ -140,8 +140,8 @@ func TestLeaks(t *testing.T) {
 		return fmt.Sprintf("%d,%d,%d.0,%v,%d,%d,s%d,%v", a, b, y, -math.Sqrt(float64(y)), y+noise(3, i)/100, y, y/100, y >= 1000)
 	})
 	for target, want := range map[string]string{
-		"y":     `a + b is the target "y"|a + b is the target "y"|is a copy of the target "y"|is a monotone function of the target "y"||||`,
-		"class": `||separates the classes of the target "class"|separates the classes of the target "class"|separates the classes of the target "class"|separates the classes of the target "class"|determines the target "class"|`,
+		"y":     `a + b equals the target "y"|a + b equals the target "y"|the column is a copy of the target "y"|the column is a monotone function of the target "y"||||`,
+		"class": `||the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone determines the target "class"|`,
 	} {
 		var got []string
 		for _, c := range profileOf(t, text, target).Columns {

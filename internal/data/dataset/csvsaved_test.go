@@ -117,7 +117,7 @@ func TestDecimal(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x;y\n1;3.527\n2;812\n3;2.410\n")})
 	section := map[string]any{"format": "csv", "train": "t.csv", "target": "y", "normalise_target": "none"}
 	_, _, err := Build(t.Context(), decodeSpec(t, section), root)
-	if want := "t.csv: column \"y\": \"3.527\" may be 3.527 or 3527; use `--set 'data.decimal=\".\"'` for 3.527, `--set 'data.decimal=\",\"'` for 3527"; err == nil || err.Error() != want {
+	if want := "t.csv: column \"y\": the number \"3.527\" is ambiguous, and may be 3.527 or 3527; use `--set 'data.decimal=\".\"'` for 3.527, `--set 'data.decimal=\",\"'` for 3527"; err == nil || err.Error() != want {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	for decimal, want := range map[string][]float32{".": {3.527, 812, 2.41}, ",": {3527, 812, 2410}} {

@@ -30,7 +30,7 @@ type FedReader struct {
 func NewFedReader(data Spec, sample *shard.Manifest, lanes, globalBatch int) (*FedReader, error) {
 	options, ok := data.Options.(*arrays.Arrays)
 	if !ok {
-		return nil, errors.New("dataset: only arrays can be fed")
+		return nil, errors.New("dataset: only a job with data of format arrays can receive its batches from a loader")
 	}
 	return &FedReader{lanes: lanes, globalBatch: globalBatch, encoder: arrays.NewFed(options, sample), batcher: newBatcher(sample)}, nil
 }

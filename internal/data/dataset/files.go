@@ -26,21 +26,21 @@ func filesOf(a nn.Args) Files {
 // checkFiles reports conflicting or missing settings in the train, test and validation sections of a job.
 func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 	if core.MainFile(s.Train) == "" {
-		bad("train", "names no file")
+		bad("train", "no training file is given; set the path of the training data")
 	}
 	checkShared("group", s.Test.Group, s.Validation.Group, bad)
 	checkShared("time", s.Test.Time, s.Validation.Time, bad)
 	checkShared("column", s.Test.Column, s.Validation.Column, bad)
 	checkShared("copies", s.Test.Copies, s.Validation.Copies, bad)
 	if h := s.holdout(); h.Group != "" && h.Time != "" {
-		bad(strings.TrimPrefix(h.Field("time"), "data."), "a split goes by group or by time; remove one of them")
+		bad(strings.TrimPrefix(h.Field("time"), "data."), "the data can be split by group or by time, but not by both; remove one of them")
 	}
 	for _, set := range []struct {
 		field string
 		files Files
 	}{{"test", s.Test}, {"validation", s.Validation}} {
 		if set.files.Stratify && s.holdout().Time != "" {
-			bad(set.field+".stratify", "cannot be combined with time, which keeps the rows of a time together; remove one of them")
+			bad(set.field+".stratify", "stratify cannot be combined with a split by time, which keeps rows with the same time together; remove one of them")
 		}
 		if given.Has(set.field) {
 			checkHeldOut(set.field, set.files, func(field, format string, args ...any) { bad(set.field+field, format, args...) })
@@ -60,31 +60,31 @@ func checkShared(key, test, validation string, bad core.Reporter) {
 func checkHeldOut(split string, f Files, bad core.Reporter) {
 	switch named := core.MainFile(f) != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
-		bad(".fraction", "the set has files of its own; give fraction or files, not both")
+		bad(".fraction", "this split has both its own files and a fraction of the training data; set only one of them")
 	case f.Folds != 0 && (named || f.Fraction != 0):
-		bad(".folds", "give only one of path, fraction and folds")
+		bad(".folds", "path, fraction and folds cannot be combined; set only one of them")
 	case f.Folds == 0 && f.Fold != 0:
-		bad(".fold", "needs folds, the number of all folds")
+		bad(".fold", "fold requires folds; set folds to the total number of folds")
 	case f.Folds != 0 && (f.Fold == 0 || f.Fold > f.Folds):
-		bad(".fold", "expected the fold to test, from 1 to %d; `lockstep cv` trains all of them", f.Folds)
+		bad(".fold", "fold must be the number of the fold to test on, from 1 to %d; `lockstep cv` trains all of them", f.Folds)
 	case named && f.Column != "":
-		bad(".column", "selects rows of the training file, but the set has files of its own; remove one of them")
+		bad(".column", "column holds out rows of the training file, but this split has its own files; remove either column or the files")
 	case named && core.HeldOut(f), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
-		bad("", "give only one of path, fraction, last and from")
+		bad("", "path, fraction, last and from cannot be combined; set only one of them")
 	case !named && !core.HeldOut(f):
-		bad("", "names no file; give one, or use %s to set aside a part of the training files", remedy.Set("data."+split+".fraction", 0.2))
+		bad("", "no file is given for this split; set its path, or use %s to hold out part of the training data", remedy.Set("data."+split+".fraction", 0.2))
 	case named && f.Stratify:
-		bad(".stratify", "goes with fraction; the set has files of its own")
+		bad(".stratify", "this setting only applies when a fraction of the training data is held out, but this split has its own files; remove it")
 	case named && f.Group != "":
-		bad(".group", "goes with fraction; the set has files of its own")
+		bad(".group", "this setting only applies when a fraction of the training data is held out, but this split has its own files; remove it")
 	case named && f.Copies != "":
-		bad(".copies", "goes with fraction; the set has files of its own")
+		bad(".copies", "this setting only applies when a fraction of the training data is held out, but this split has its own files; remove it")
 	case named && f.Time != "":
-		bad(".time", "goes with fraction; the set has files of its own")
+		bad(".time", "this setting only applies when a fraction of the training data is held out, but this split has its own files; remove it")
 	case named && core.MainFile(f) == "":
-		bad(".images", "missing: labels need their images")
+		bad(".images", "this split has a labels file but no images file; set images too")
 	case !named && (f.Skip != 0 || f.Take != 0):
-		bad("", "skip and take need files; train's apply before the fraction is set aside")
+		bad("", "skip and take only apply to a split that has its own files; set them in data.train, where they apply before the fraction is held out")
 	}
 }
 
@@ -144,8 +144,9 @@ func (s *Spec) Local() error {
 	if s.Name == "" || s.Scope.Sent() {
 		return nil
 	}
-	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a dataset of a cluster, and this reads files of this machine; "+
-		"train with `lockstep submit`, or read a copy here with %s and --data-root DIR", s.Name, remedy.Set("data.name", nil))}
+	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a dataset that is stored on a cluster, but this run reads local files; "+
+		"train with `lockstep submit`, or use %s and set the data root to a local copy (on the command line, with --data-root DIR)",
+		s.Name, remedy.Set("data.name", nil))}
 }
 
 // FilesBelow returns the sorted paths of all files from which the dataset is read. These are the files in the spec, the

@@ -115,7 +115,7 @@ func TestTypedValues(t *testing.T) {
 			"12345678901234567890.10||||-2|1969-12-31 22:59:59.25+00:00|2024-01-01|00:00:01|||||||[]|",
 		},
 		"types.xlsx": {"x|time|old|text|y", "0.3|13:45:00|1900-01-31|007|=A2*2", "1e-09||2024-02-29|two\nlines|#N/A",
-			"types.xlsx:0: sheet \"Sheet\" is read; use `--set data.sheet=NAME` to read another of Sheet, texts",
+			"types.xlsx:0: sheet \"Sheet\" is read; use `--set data.sheet=NAME` to read a different one. The sheets are Sheet, texts",
 			"types.xlsx:0: 1 formula may not have been calculated; open the workbook in a spreadsheet program and save it"},
 		"times.parquet": {"waits|trip.stops|trip.wait", "[90.5]|2|90.5"},
 		"times.xlsx":    {"hour|wait", "2024-01-01 01:00:00|90.5"},
@@ -144,7 +144,7 @@ func TestSheets(t *testing.T) {
 		o    CSV
 		want string
 	}{
-		{tables.Sniffing(CSV{}), "sheet \"Sales\" is read; use `--set data.sheet=NAME` to read another of About, Sales"},
+		{tables.Sniffing(CSV{}), "sheet \"Sales\" is read; use `--set data.sheet=NAME` to read a different one. The sheets are About, Sales"},
 		{tables.Sniffing(CSV{}), "|count|price|city|member|day|y\n|-3000|1.125|Köln|True|2024-01-30 06:30:00|0\n"},
 		{CSV{Sheet: "about"}, "Sales of 2024"},
 		{CSV{Sheet: "Sale"}, `has no sheet "Sale"; its sheets are About, Sales`},
@@ -169,12 +169,12 @@ func TestSeveralFilesAreOneTable(t *testing.T) {
 		"hive/year=2024/city=A%2FB/0.csv": "x,y\n1,2\n", "hive/year=2025/city=__HIVE_DEFAULT_PARTITION__/0.csv": "x,y\n3,4\n",
 		"odd/a.csv": "x,y\n1,2\n", "odd/b.csv": "id,y\n1,2\n", "a[1].csv": "x,y\n5,6\n", "cat.csv": "\ufeffx,y\n1,2\n\ufeffx,y\n3,4\n",
 	})
-	parts := "x|y 1|2 3|4,5 parts/10.csv:0: column \"z\" is ignored, as parts/2.csv does not have it"
+	parts := "x|y 1|2 3|4,5 parts/10.csv:0: column \"z\" is ignored, because parts/2.csv does not have it"
 	for name, want := range map[string]string{
 		"parts": parts, "parts/*.csv": parts, "p*/?.csv": "x|y 1|2", "a[1].csv": "x|y 5|6", "cat.csv": "x|y 1|2 3|4",
 		"hive": "x|y|year|city 1|2|2024|A/B 3|4|2025|", "hive/year=2025/**/*.csv": "x|y|city 3|4|",
-		"odd":    `odd/b.csv: has no column "x", but odd/a.csv has; its columns are id, y. Select the files of one table with a pattern such as train-*.csv`,
-		"*.xlsx": "*.xlsx: no file matches; paths are relative to the data root, which is the job file's directory unless given",
+		"odd":    `odd/b.csv: the table has no column "x", although odd/a.csv has it; its columns are id, y. Select the files of one table with a pattern such as train-*.csv`,
+		"*.xlsx": "*.xlsx: no file matches this pattern; paths are relative to the data root, which defaults to the job file's directory",
 	} {
 		lines, err := readTable(t, root, name, CSV{Target: "y"})
 		got := strings.Join(lines, " ")
@@ -233,7 +233,7 @@ func TestTypedFilesKeepPercentages(t *testing.T) {
 	files["t.csv"] = []byte("x,y\n15%,1\n20%,2\n")
 	root := writeFiles(t, files)
 	for _, changes := range []object{{"test": "t.parquet"}, {"test": "t.npy"}, {"train": "t.[cp]*"}} {
-		if _, _, err := Build(t.Context(), decodeSpec(t, tableSection(changes)), root); err == nil || !strings.Contains(err.Error(), "has another unit") {
+		if _, _, err := Build(t.Context(), decodeSpec(t, tableSection(changes)), root); err == nil || !strings.Contains(err.Error(), "has a different unit") {
 			t.Errorf("%v: got %v", changes, err)
 		}
 	}
@@ -244,15 +244,15 @@ func TestRemarksAndTotals(t *testing.T) {
 	for text, want := range map[string]string{
 		"k,y\na,1\nb,2\nTotal,3\n,\n":          "k|y a|1 b|2 t.csv:4: the last row begins with \"Total\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
 		"k,y\na,1\nb,2\nTotal,3\n,\nc,4\n":     "k|y a|1 b|2 Total|3 c|4",
-		"k,y\na,1\nb,2\nTotal,7\n":             `k|y a|1 b|2 Total|7 t.csv:4: the last row begins with "Total" but is not the sum of the others, so it is a record; remove it if it is not`,
+		"k,y\na,1\nb,2\nTotal,7\n":             `k|y a|1 b|2 Total|7 t.csv:4: the last row begins with "Total" but is not the sum of the others, so it is kept as a record; remove it if it is a total`,
 		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      "k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with \"Total\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
 		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": "k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with \"Summe\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
 		"k,y\nsum,1\nb,2\nsum,3\n":             "k|y sum|1 b|2 sum|3",
-		"k,y\na,1\nb,2,check this\n":           `k|y a|1 b|2 t.csv:3: "check this" is ignored, as is all beyond the last column`,
-		"k,y,Notes\na,1\nb,2,late\n":           "k|y|Notes a|1| b|2|late t.csv:0: column \"Notes\" is ignored as remarks; use `--set data.columns.Notes=text` to learn from it, or the type ignore",
-		"k,y\na,1\nb,2,5\n":                    "line 3: has 3 fields",
-		"y,k\n1,a\n2,Paris, France\n":          "line 3: has 3 fields",
-		"y,k,x\n1,a,2\n2,b\n":                  "line 3: has 2 fields",
+		"k,y\na,1\nb,2,check this\n":           `k|y a|1 b|2 t.csv:3: "check this" is ignored, like everything else after the last column`,
+		"k,y,Notes\na,1\nb,2,late\n":           "k|y|Notes a|1| b|2|late t.csv:0: column \"Notes\" is ignored, because it seems to hold remarks; use `--set data.columns.Notes=text` to learn from it, or give it the type ignore to confirm",
+		"k,y\na,1\nb,2,5\n":                    "line 3: the row has 3 fields",
+		"y,k\n1,a\n2,Paris, France\n":          "line 3: the row has 3 fields",
+		"y,k,x\n1,a,2\n2,b\n":                  "line 3: the row has 2 fields",
 	} {
 		lines, err := readTable(t, writeTree(t, map[string]string{"t.csv": text}), "t.csv", o)
 		if got := strings.Join(lines, " "); err == nil && got != want || err != nil && !strings.Contains(err.Error(), want) {
@@ -266,16 +266,16 @@ func TestCorruptAndOversizedTables(t *testing.T) {
 	bomb := bytes.Clone(book) // the central directory declares a sheet of 2 GiB
 	copy(bomb[bytes.LastIndex(bomb, []byte("xl/worksheets/sheet1.xml"))-22:], "\x00\x00\x00\x80")
 	for want, data := range map[string][]byte{
-		"corrupt Parquet file (it has no footer)": parquet[:len(parquet)/2],
-		"corrupt Parquet file":                    []byte("PAR1\x15\x02\x19\xfc\xff\xff\xff\xff\x07\x09\x00\x00\x00PAR1"), // a list of 2^31 fields
-		"corrupt Excel workbook":                  book[:len(book)/2],
-		"to 2048 MiB, which is too large":         bomb,
-		"without a password":                      []byte("\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00"),
-		"pickled Python objects":                  tableFile(t, "objects.npy"),
-		"declares 99999999999 rows of 6 bytes":    bytes.Replace(array, []byte("(4, 3), }          "), []byte("(99999999999, 3), }"), 1),
-		"is it transposed?":                       bytes.Replace(array, []byte("(4, 3), }          "), []byte("(4, 99999999999), }"), 1),
-		"is not a whole zstd file":                tableFile(t, "same-pandas.csv.zst")[:100],
-		"unpacks to more than 1032 times":         []byte("\x28\xb5\x2f\xfd\x80\x00\x00\x00\x00\x80\x0b\x00\x00a"),
+		"corrupt Parquet file (it has no footer)":                 parquet[:len(parquet)/2],
+		"corrupt Parquet file":                                    []byte("PAR1\x15\x02\x19\xfc\xff\xff\xff\xff\x07\x09\x00\x00\x00PAR1"), // a list of 2^31 fields
+		"corrupt Excel workbook":                                  book[:len(book)/2],
+		"to 2048 MiB when it is decompressed, which is too large": bomb,
+		"without a password":                                      []byte("\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00"),
+		"pickled Python objects":                                  tableFile(t, "objects.npy"),
+		"declares 99999999999 rows of 6 bytes":                    bytes.Replace(array, []byte("(4, 3), }          "), []byte("(99999999999, 3), }"), 1),
+		"check whether the array is transposed":                   bytes.Replace(array, []byte("(4, 3), }          "), []byte("(4, 99999999999), }"), 1),
+		"zstd file is incomplete":                                 tableFile(t, "same-pandas.csv.zst")[:100],
+		"unpacks to more than 1032 times":                         []byte("\x28\xb5\x2f\xfd\x80\x00\x00\x00\x00\x80\x0b\x00\x00a"),
 	} {
 		_, err := readTable(t, writeFiles(t, map[string][]byte{"t": data}), "t", CSV{})
 		if err == nil || !strings.Contains(err.Error(), want) {

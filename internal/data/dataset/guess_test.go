@@ -71,7 +71,7 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 		{"x", list("[%d, %d]"), "list", "vector", "use `--set data.columns.x=list` if they are sets of tags"},
 		{"x", list("[%d%d]"), "list", "list", "use `--set data.columns.x=vector`"},
 		{"x", list("['%d', '%d']"), "list", "list", ""},
-		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", `is not read as vectors, as record 2 has "[1.5, 2]" after lists of 1 number`},
+		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", `the column is not read as vectors, because record 2 has "[1.5, 2]" after lists of 1 number`},
 		{"x", orEmpty(list("[%d.5, %d]")), "list", "vector", ""},
 		{"x", orEmpty(list("[%d, %d]")), "list", "list", "use `--set data.columns.x=vector`"},
 

@@ -79,8 +79,8 @@ func TestSummaryOfPictures(t *testing.T) {
 	if got, want := seen.Train.Pictures.String(), "images are 14 to 40 pixels high and 3 to 21 wide; 1 rotated by their EXIF orientation; 1 with transparent parts"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	for i, want := range []string{"data.train: .: images are left out: 1 broken: a/3.jpg; replace them",
-		"data.train: .: images are left out: 1 in no folder of a class: loose.jpg; move them into one"} {
+	for i, want := range []string{"data.train: .: some images are left out: 1 broken: a/3.jpg; replace them",
+		"data.train: .: some images are left out: 1 in no folder of a class: loose.jpg; move them into one"} {
 		if got := seen.Warnings[i].String(); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
@@ -158,8 +158,8 @@ func TestBrokenPictures(t *testing.T) {
 		return map[string]any{"format": "images", "train": ".", "size": 4, "broken": broken}
 	}
 	for broken, want := range map[float64]string{
-		0:   "a/2.jpg: is a JPEG file that ends too early; copy it again; 2 of 8 images are not in a format that lockstep reads; data.broken leaves out a fraction of such images",
-		0.3: "a/2.jpg: is a JPEG file that ends too early; copy it again; 3 of 8 images cannot be read, more than the fraction 0.3 of data.broken",
+		0:   "a/2.jpg: is a truncated JPEG file; copy it again; 2 of 8 images are not in a format that lockstep reads; to skip unreadable images, set data.broken to the largest fraction that may be skipped",
+		0.3: "a/2.jpg: is a truncated JPEG file; copy it again; 3 of 8 images cannot be read, which exceeds the fraction of 0.3 that data.broken allows",
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, section(broken)), root); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("broken: %v: %v, want %s", broken, err, want)

@@ -109,10 +109,10 @@ func concludeBitDepth(s *Summary, spec Spec) {
 
 		switch {
 		case h.BlackLevel == 0 && p.BlackLevel > 0 && gains(h.BitDepth) && p == s.Train:
-			addWarning(s, name, p.File, "the 16-bit images have values only from %d to %d, and lose their contrast; use %s and %s", low, high,
+			addWarning(s, name, p.File, "the 16-bit images have values only from %d to %d, so they lose contrast when they are converted to 8 bits; use %s and %s", low, high,
 				remedy.Set(h.PixelFields+"black_level", low), remedy.SetInEdition(h.PixelFields+"bit_depth", offsetDepth, 12))
 		case h.BitDepth == 0 && p.BitDepth > 0 && p == s.Train:
-			addWarning(s, name, p.File, "the 16-bit images use only %d bits, and become dark or black; use %s", p.BitDepth, remedy.SetInEdition(h.PixelFields+"bit_depth", p.BitDepth, 11))
+			addWarning(s, name, p.File, "the 16-bit images use only %d bits, so they become dark or black when they are converted to 8 bits; use %s", p.BitDepth, remedy.SetInEdition(h.PixelFields+"bit_depth", p.BitDepth, 11))
 		case h.BitDepth > 0 && h.BitDepth < counts.Depth(0):
 			addWarning(s, name, p.File, "%d of %d 16-bit images exceed %d bits, and their higher values become white; to keep those, use %s",
 				counts.Above(h.BitDepth), all, h.BitDepth, remedy.Set(h.PixelFields+"bit_depth", counts.Depth(0)))

@@ -140,16 +140,18 @@ func TestImagesRefuses(t *testing.T) {
 	cut := files["pets/train/dog/b.png"][:40]
 	section := map[string]any{"format": "images", "train": map[string]any{"path": "p", "under": "pets/train"}, "size": 2}
 	tested := with(section, map[string]any{"test": map[string]any{"path": "p", "under": "pets/test"}})
+	elsewhere := with(section, map[string]any{"train": map[string]any{"path": "p", "under": "elsewhere"}})
 	for want, c := range map[string]struct {
 		files   map[string][]byte
 		section map[string]any
 	}{
-		"p: pets/train/dog/b.png: is a PNG file that ends too early; copy it again; data.broken leaves":                                      {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
-		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                                                     {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
-		"p: is neither a tar archive nor a folder":                                                                                           {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
-		"p: record 0: is cut off at pets/test/dog/d.png":                                                                                     {map[string][]byte{"p": archive(t, files)[:1300]}, section},
-		"p: record 0: is not a whole gzip file":                                                                                              {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
-		`p: has no image in a folder of a class under "elsewhere"; check path, under, skip and take; its first image is pets/test/dog/d.png`: {map[string][]byte{"p": archive(t, files)}, with(section, map[string]any{"train": map[string]any{"path": "p", "under": "elsewhere"}})},
+		"p: pets/train/dog/b.png: is a truncated PNG file; copy it again; to skip unreadable images, set data.broken": {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
+		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                              {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
+		"p: the path is neither a tar archive nor a folder":                                                           {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
+		"p: record 0: the archive is truncated at pets/test/dog/d.png":                                                {map[string][]byte{"p": archive(t, files)[:1300]}, section},
+		"p: record 0: the gzip file is incomplete":                                                                    {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
+		`p: no images were found in class folders under "elsewhere"`:                                                  {map[string][]byte{"p": archive(t, files)}, elsewhere},
+		"is pets/test/dog/d.png": {map[string][]byte{"p": archive(t, files)}, elsewhere},
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, c.section), writeFiles(t, c.files)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -203,7 +205,7 @@ func TestImageLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	section["train"] = "p"
-	refused("cat/a.png: is a link; pack it with tar --dereference")
+	refused("cat/a.png: is a link, which cannot be read from an archive; create the archive with tar --dereference")
 }
 
 // with2 returns files with one added or replaced; another of its folder's split is

@@ -51,5 +51,5 @@ func continueInteractions(m, old *shard.Manifest, reused bool) error {
 	if !reused || slices.Equal(m.Fit.Classes, old.Fit.Classes) {
 		return nil
 	}
-	return &Error{Path: "start.weights", Msg: "a recommender cannot continue from a model of other data; train it anew on all rows, without start weights"}
+	return &Error{Path: "start.weights", Msg: "a recommender cannot continue from a model that was trained on other data; remove start.weights, and train from scratch on all rows"}
 }

@@ -84,7 +84,7 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 		t.Errorf("the test set has histories, or popular items have %v", test.Naive)
 	}
 	s, err = StreamRecords(spec, root+"/users.csv", train)
-	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", `10:  |  > (who "10" is not in the training data, and gets the most popular items)`)
+	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", `10:  |  > (who "10" is not in the training data, so the most popular items are recommended)`)
 	values, err := NewValues(spec, train)
 	check(cutsOf(t, values.Stream(map[string]any{"who": 8.0}, 9), err, train), "8: ca | ca > ", "9: a | a > ")
 
@@ -107,9 +107,9 @@ func TestNewRecordsExtendHistories(t *testing.T) {
 		}
 	}
 	s, err := StreamRecords(spec, root+"/items.csv", train)
-	check(s, err, `new: ec | ec > (what "z" is not in the training data, and does not count)`, "9: ad | ad > ", "8: ca | ca > ")
+	check(s, err, `new: ec | ec > (what "z" is not in the training data, so it is not used as history)`, "9: ad | ad > ", "8: ca | ca > ")
 	s, err = StreamRecords(spec, root+"/rated.csv", train)
-	check(s, err, `9: ed | aedc > (what "b" lacks its user or its time, and does not count)`, "bad record in line 6")
+	check(s, err, `9: ed | aedc > (what "b" lacks its user or its time, so it is not used as history)`, "bad record in line 6")
 
 	type row = map[string]any
 	values, err := NewValues(spec, train)
@@ -119,7 +119,7 @@ func TestNewRecordsExtendHistories(t *testing.T) {
 	check(values.Stream(9), nil, "9: a | a > ") // nothing is remembered
 
 	train.Fit.Interactions.Extensible = false
-	const ignored = `9: a | a > (column "what" is ignored by a model of release 0.4; train it anew to count these items as history)`
+	const ignored = `9: a | a > (column "what" is ignored, because the model was trained with lockstep 0.4; retrain the model to use these items as history)`
 	values, err = NewValues(spec, train)
 	check(values.Stream(row{"who": 9, "what": "d"}), err, ignored)
 	s, err = StreamRecords(spec, root+"/items.csv", train)
@@ -191,21 +191,21 @@ func TestWhatIsSaidOfInteractions(t *testing.T) {
 		table   string
 		changes map[string]any
 	}{
-		`1 row without a value of "who": left out; the first is in line 7`: {ratings, nil},
-		"only 3 of 8 ratings count as liked":                               {ratings + "7,c,2024-01-05,1\n", map[string]any{"min_rating": 4.5}},
-		"4 of 12 rows repeat an item of their user":                        {ratings + "9,a,2024-01-05,5\n9,a,2024-01-06,5\n", nil},
-		"in the order of their ids":                                        {sorted, nil},
-		"look like days that lack a year":                                  {"who,what,day,stars\n1,a,24-Jan,5\n1,b,3-Feb,5\n1,c,4-Feb,5\n", nil},
-		"if it is the day, write them":                                     {"who,what,day,stars\n1,a,Jan-24,5\n1,b,Feb-03,5\n1,c,Feb-14,5\n", nil},
-		"as the sum of the others]":                                        {"who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,c,3,5\nTotal,,,\n", nil}, // without a field that the format lacks
-		`has no column "wht"`:                                              {ratings, map[string]any{"item": "wht"}},
-		`column "who" is also the user`:                                    {ratings, map[string]any{"item": "who"}},
-		"needs the column of ratings":                                      {ratings, map[string]any{"rating": nil, "min_rating": 1}},
-		`rating "stars": "good" is not a number`:                           {ratings + "9,b,2024-01-05,good\n", nil},
-		`column "day": "soon"`:                                             {ratings + "9,b,soon,1\n", nil},
-		"check that the column names users":                                {"who,what,day,stars\n1,a,1,1\n2,b,1,1\n", nil},
-		"has no row with both":                                             {"who,what,day,stars\n1,,1,1\n", nil},
-		"that is new to them":                                              {ratings, map[string]any{"test": "t.csv"}},
+		`left out 1 row with no value in column "who"; the first is in line 7`: {ratings, nil},
+		"only 3 of 8 ratings count as liked":                                   {ratings + "7,c,2024-01-05,1\n", map[string]any{"min_rating": 4.5}},
+		"4 of 12 rows repeat an earlier user-item pair":                        {ratings + "9,a,2024-01-05,5\n9,a,2024-01-06,5\n", nil},
+		"in the order of their ids":                                            {sorted, nil},
+		"look like days that lack a year":                                      {"who,what,day,stars\n1,a,24-Jan,5\n1,b,3-Feb,5\n1,c,4-Feb,5\n", nil},
+		"if it is the day, write them":                                         {"who,what,day,stars\n1,a,Jan-24,5\n1,b,Feb-03,5\n1,c,Feb-14,5\n", nil},
+		"as the sum of the others]":                                            {"who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,c,3,5\nTotal,,,\n", nil}, // without a field that the format lacks
+		`has no column "wht"`:                                                  {ratings, map[string]any{"item": "wht"}},
+		`column "who" is already used as the user column`:                      {ratings, map[string]any{"item": "who"}},
+		"min_rating requires a rating column":                                  {ratings, map[string]any{"rating": nil, "min_rating": 1}},
+		`rating "stars": "good" is not a number`:                               {ratings + "9,b,2024-01-05,good\n", nil},
+		`column "day": "soon"`:                                                 {ratings + "9,b,soon,1\n", nil},
+		"check that the column identifies users":                               {"who,what,day,stars\n1,a,1,1\n2,b,1,1\n", nil},
+		"no row has a value in both":                                           {"who,what,day,stars\n1,,1,1\n", nil},
+		"nothing to evaluate":                                                  {ratings, map[string]any{"test": "t.csv"}},
 	} {
 		spec, err := Decode(with(ratingsSection, c.changes))
 		var seen *Summary
@@ -239,7 +239,7 @@ func TestRowsWithoutAUserKeepTheirAnswers(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "items.csv": []byte("who,what\n,a\n9,d\n,c\n")})
 	spec, train, _ := build(t, ratingsSection, root)
 	s, err := StreamRecords(spec, root+"/items.csv", train)
-	const nobody = `:  |  > (who "" is not in the training data, and gets the most popular items)`
+	const nobody = `:  |  > (who "" is not in the training data, so the most popular items are recommended)`
 	if diff := cmp.Diff([]string{nobody, "9: ad | ad > ", nobody}, cutsOf(t, s, err, train)); diff != "" {
 		t.Error(diff)
 	}

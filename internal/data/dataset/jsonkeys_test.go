@@ -65,7 +65,7 @@ func TestFoldersOfJSONByRules(t *testing.T) {
 		if got, err := readTable(t, root, "t", CSV{Rules: rules}); err != nil || !slices.Equal(got, want) {
 			t.Errorf("rules %d: %q, %v", rules, got, err)
 		}
-		if _, err := readTable(t, root, "odd", CSV{Rules: rules}); !strings.Contains(fmt.Sprint(err), `about.json: has no column "c"`) {
+		if _, err := readTable(t, root, "odd", CSV{Rules: rules}); !strings.Contains(fmt.Sprint(err), `about.json: the table has no column "c"`) {
 			t.Errorf("rules %d: a file of another table gives %v", rules, err)
 		}
 	}

@@ -35,7 +35,7 @@ func hasShards(ctx context.Context, dir datacache.Dir, names []string) bool {
 func RemakeShards(ctx context.Context, spec Spec, root string, m *shard.Manifest, names map[string]bool) error {
 	o, ok := spec.Options.(*Images)
 	if !ok {
-		return fmt.Errorf("dataset: workers keep no shards of format %s", spec.Format)
+		return fmt.Errorf("dataset: workers cannot rebuild shards of format %s; this is a bug in lockstep", spec.Format)
 	}
 	from, err := spec.splitOf(m)
 	if err != nil {

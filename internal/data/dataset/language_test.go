@@ -148,7 +148,7 @@ func TestTruncationKeepsTheAnswer(t *testing.T) {
 		t.Errorf("skipped %v, cut %d, warnings %v", s, seen.Train.Text.Cut, seen.Warnings)
 	}
 	d := newLanguageData(t, "a.jsonl", line("a", "answer"), 8, "")
-	if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "no answer fits 8 tokens") {
+	if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "no answer fits within the limit of 8 tokens") {
 		t.Error(err)
 	}
 }
@@ -178,7 +178,7 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"prompt": "a", "completion": "b", "label": false}`:                "marks a bad answer",
 		`{"prompt": "a", "completion": "b", "label": 0}`:                    `"label": 0, which marks a bad answer`,
 		`{"prompt": "a", "completion": "b", "system": 1}`:                   `"system" is not a string`,
-		`{"system": "a", "messages": [{"role": "system", "content": "b"}]}`: "another system message",
+		`{"system": "a", "messages": [{"role": "system", "content": "b"}]}`: "key and a system message",
 		`{"messages": []}`: "must be a list",
 		`{"messages": [{"role": "robot", "content": "a"}]}`:                                  `role "robot"`,
 		`{"messages": [{"role": "user", "content": null}]}`:                                  `"content" is missing`,

@@ -57,7 +57,7 @@ func TestSplitFoldersAsClasses(t *testing.T) {
 	section := map[string]any{"format": "images", "train": "p", "size": 1}
 	wantWarnings(t, section, images("train/dark", "train/light", "test/dark", "test/light"), "use `--set 'data.test={path: p, under: test}'` and `--set 'data.train={path: p, under: train}'`")
 	wantWarnings(t, section, images("train", "bus"))
-	wantWarnings(t, with(section, map[string]any{"test": "p"}), images("car", "bus"), "20 of 20 test records (100 %) have the inputs of a training record")
+	wantWarnings(t, with(section, map[string]any{"test": "p"}), images("car", "bus"), "20 of 20 test records (100 %) have the same inputs as a training record")
 }
 
 // Forty patients have eight equal rows each.
@@ -82,9 +82,9 @@ func TestGroupSplit(t *testing.T) {
 	all(t, open(t, spec, root, test, "")) // a worker finds the same records: their checksums hold
 
 	for want, test := range map[string]map[string]any{
-		`did you mean "patient"?`:  {"fraction": 0.2, "group": "patent"},
-		"goes with fraction":       {"path": "t.csv", "group": "patient"},
-		"leaves none for training": {"fraction": 0.99, "group": "patient"},
+		`did you mean "patient"?`:                   {"fraction": 0.2, "group": "patent"},
+		"this setting only applies when a fraction": {"path": "t.csv", "group": "patient"},
+		"so no rows are left for training":          {"fraction": 0.99, "group": "patient"},
 	} {
 		spec, err := Decode(with(section, map[string]any{"test": test}))
 		if err == nil {
@@ -123,8 +123,8 @@ func TestLeaksOfWordsGapsAndSeries(t *testing.T) {
 	columns := object{"note": "text", "status": "category", "y": "category"}
 	table := object{"format": "csv", "train": "t.csv", "target": "y", "missing": "mean", "columns": columns}
 
-	wantWarnings(t, with(table, object{"inputs": object{"a": []any{"x"}, "b": []any{"note"}}, "columns": with(columns, object{"status": "ignore"})}), root, `words such as "closed" give`)
+	wantWarnings(t, with(table, object{"inputs": object{"a": []any{"x"}, "b": []any{"note"}}, "columns": with(columns, object{"status": "ignore"})}), root, `words such as "closed" reveal`)
 	wantWarnings(t, with(table, object{"columns": with(columns, object{"x": "ignore", "fee": "ignore", "status": "ignore"})}), root)
-	wantWarnings(t, with(table, object{"columns": with(columns, object{"note": "ignore", "status": "ignore"})}), root, "single out one value")
+	wantWarnings(t, with(table, object{"columns": with(columns, object{"note": "ignore", "status": "ignore"})}), root, "reveal one value")
 	wantWarnings(t, with(table, object{"format": "series", "window": 2, "columns": with(columns, object{"note": "ignore", "fee": "ignore"})}), root, "status: t.csv: determines")
 }

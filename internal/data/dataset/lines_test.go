@@ -247,14 +247,14 @@ func TestLinesOfNewRecords(t *testing.T) {
 	for _, c := range []struct{ text, records, warning string }{
 		{"a,b\n1,5\n-,-\n2,6\n", "2:1 3:- 4:2", ""},
 		{"a,b\n1,5\n---,---\n2,6\n--,--\n3,7\n", "2:1 3:---! 4:2 5:-- 6:3", ""},
-		{"a,b\n---,---\n1,5\n", "3:1", "line 2: a line that frames the table gets no answer"},
+		{"a,b\n---,---\n1,5\n", "3:1", "line 2: border lines of the table are skipped and get no prediction"},
 		{"a,b\r1,5\r\n2,6\n3,7\r4,8\n", "2:1 3:2 4:3 5:4", ""},
 		{"|a|b|\n|-|---|\n|1|5|\n| | |\n|2|6|\n", "3:1 4: 5:2", ""},
 		{"a,b\n1,5\n2,6\nTotal,11\n", "2:1 3:2", `line 4: the last row begins with "Total"`},
-		{"a,b\n1,5\nx,6\n,\n", "2:1 3:x!", "line 4: the empty rows from here to the end get no answer"},
+		{"a,b\n1,5\nx,6\n,\n", "2:1 3:x!", "line 4: the empty rows from here to the end of the file get no prediction"},
 		{"a,b,c\n1,5,\"x\n2,6,y\n,,\n3,7,z\n", "2:! 3:2 4: 5:3", ""},
 		{"a,b,c\n1,5,\"x\n2,6,y\n3,7,\"z\"\n4,8,z\n", "2:! 3:2 4:3 5:4", ""},
-		{"a\tc\tb\n1\t\"x\t5\n2\ty\t6\n3\t24\"\t7\n4\tz\t8\n", "2:1 5:4", "line 2: a quote makes one row of the 3 lines up to line 4"},
+		{"a\tc\tb\n1\t\"x\t5\n2\ty\t6\n3\t24\"\t7\n4\tz\t8\n", "2:1 5:4", "line 2: a quotation mark joins the 3 lines up to line 4"},
 		{"a,b,c\n1,5,\"x\ny, z, or w\"\n", "2:1", ""},
 	} {
 		records, warnings := newRecordsOf(t, object{"missing": "mean"}, "t.csv", []byte(c.text))
@@ -277,11 +277,11 @@ func TestAProfileLosesNoRowsSilently(t *testing.T) {
 		"Sales\nk,y\n" + rows(2, "p,%d\n") + rows(10, "p,%d,\n"):                                      "k 12 [1 above the names of the columns, in line 1] []",
 		"k,y\n" + rows(12, "p%d,two words,\n"):                                                        "k 12 [] [",
 		"Sales,draft\nk,x,y,z\n" + rows(12, "p,1,%d,2\n"):                                             "k 12 [1 above the names of the columns, in line 1] []",
-		"k,y\n" + rows(7, "p,%d,4,5\n"):                                                               `p 6 [1 above the names of the columns, in line 1] [{ t.csv: the row that begins with "p" is read as the names`,
+		"k,y\n" + rows(7, "p,%d,4,5\n"):                                                               `p 6 [1 above the names of the columns, in line 1] [{ t.csv: the row that begins with "p" is read as the header, which leaves out`,
 		"k,y\r" + rows(11, "p,%d\r") + "q,1\n":                                                        "k 12 [] []",
 		"k,y\r\"two\nlines\",1\r" + rows(11, "p,%d\r"):                                                "k 12 [] []",
 		"k\r\ty\r\n" + rows(12, "p\r\t%d\r\n"):                                                        "k 12 [] []",
-		"k,y\n\"best,1\n" + rows(4, "p,%d\n") + "24\",2\n" + rows(6, "p,%d\n"):                        "k 7 [] [{ t.csv: line 2: a quote makes one row of the 6 lines up to line 7",
+		"k,y\n\"best,1\n" + rows(4, "p,%d\n") + "24\",2\n" + rows(6, "p,%d\n"):                        "k 7 [] [{ t.csv: line 2: a quotation mark joins the 6 lines up to line 7",
 		"y,k\n" + rows(3, "%d,\"one\ntwo\"\n") + "1,\"one\n2, 3\"\n" + rows(8, "%d,\"p, q and r\"\n"): "y 12 [] []",
 	} {
 		p, err := Profile(t.Context(), decodeSpec(t, object{"format": "table", "train": "t.csv", "columns": object{}}), writeTree(t, map[string]string{"t.csv": text}))
@@ -295,9 +295,9 @@ func TestAProfileLosesNoRowsSilently(t *testing.T) {
 
 func TestRowsThatAreTooLongGetARemedy(t *testing.T) {
 	for text, want := range map[string]string{
-		"k,y\nMazda,1,2\nFiat,3,4\nFord,5,6\n":                 "line 2: has 3 fields, but the table has 2 columns",
-		",time,y\n0,May,3:14,18\n1,May,3:15,\n2,May,3:16,19\n": "add the name that it lacks",
-		"k,y\r\np,1\r\np,2\rp,3\r\np,4\r\n":                    "line 3: has 3 fields, but the table has 2 columns; the file mixes line ends",
+		"k,y\nMazda,1,2\nFiat,3,4\nFord,5,6\n":                 "line 2: the row has 3 fields, but the table has 2 columns",
+		",time,y\n0,May,3:14,18\n1,May,3:15,\n2,May,3:16,19\n": "add the missing column name to the header, for example for a column",
+		"k,y\r\np,1\r\np,2\rp,3\r\np,4\r\n":                    "line 3: the row has 3 fields, but the table has 2 columns; the file mixes line endings",
 	} {
 		_, err := Profile(t.Context(), decodeSpec(t, object{"format": "table", "train": "t.csv", "columns": object{}}), writeTree(t, map[string]string{"t.csv": text}))
 		if !strings.Contains(fmt.Sprint(err), want) {

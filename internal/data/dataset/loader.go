@@ -125,15 +125,15 @@ func (l *Loader) Close() {
 // are out of range.
 func (f *feed) check() error {
 	if f.sampler.Records() != f.reader.set.m.Records {
-		return fmt.Errorf("dataset: the sampler has %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)
+		return fmt.Errorf("dataset: the sampler has %d records, but the dataset has %d", f.sampler.Records(), f.reader.set.m.Records)
 	}
 	for i, lane := range f.lanes {
 		if lane < 0 || lane >= f.sampler.Lanes() || i > 0 && lane <= f.lanes[i-1] {
-			return fmt.Errorf("dataset: lanes %v: must ascend below %d", f.lanes, f.sampler.Lanes())
+			return fmt.Errorf("dataset: the lanes %v must be in ascending order and less than %d", f.lanes, f.sampler.Lanes())
 		}
 	}
 	if f.epoch < 0 || f.step < 0 || f.step > f.sampler.StepsPerEpoch() {
-		return fmt.Errorf("dataset: no step %d of epoch %d", f.step, f.epoch)
+		return fmt.Errorf("dataset: step %d of epoch %d does not exist", f.step, f.epoch)
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*
 	}
 	if t.Records != m.Records {
 		err := &Error{Path: which.Path, File: core.MainFile(which.Files), Msg: fmt.Sprintf(
-			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, m.Records)}
+			"the file has %d records, but it had %d when the job was submitted; restore it or submit the job again", t.Records, m.Records)}
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil

@@ -52,11 +52,11 @@ func TestNewRecordsHaveTheirOwnFormat(t *testing.T) {
 	}{
 		{"point between commas", nil, german, "x,n\n2.125,1\n", "[2.125 1]"},
 		{"comma between semicolons", nil, english, "x;n\n2,125;1\n", "[2.125 1]"},
-		{"point between semicolons", nil, german, "x;n\n2.125;1\n3;1\n", `column "x": "2.125" may be 2.125 or 2125`},
+		{"point between semicolons", nil, german, "x;n\n2.125;1\n3;1\n", `column "x": the number "2.125" is ambiguous, and may be 2.125 or 2125`},
 		{"decimal of another dialect", comma, german, "x,n\n2.125,1\n", "[2.125 1]"},
 		{"decimal of the same dialect", comma, german, "x;n\n2.125;1\n", "[2125 1]"},
 		{"the file's own evidence", comma, german, "x;n\n2.125;1.5\n", "[2.125 1.5]"},
-		{"other rows never scale by 1000", nil, german, "x,n\n2.125,1\n\"2,5\",1\n", `column "x": "2.125" may be`},
+		{"other rows never scale by 1000", nil, german, "x,n\n2.125,1\n\"2,5\",1\n", `column "x": the number "2.125" is ambiguous, and may be`},
 		{"one column of decimal commas", nil, "x,y\n1,1\n9,2\n", "x\n2,5\n3\n", "[2.5] [3]"},
 		{"headerless with semicolons", headerless, "1,1\n9,2\n", "5;100\n6;200\n", "[5] [6]"},
 		{"headerless with decimal commas", headerless, "1,1\n9,2\n", "1,5;100\n", "[1.5]"},
@@ -87,7 +87,7 @@ func TestHeaderlessTexts(t *testing.T) {
 		"good, bad\nbad, good\n": "", "good; bad\n": "", "good; bad\nbad\n": "",
 	} {
 		_, warnings := readNew(t, more, train, records)
-		if warned := len(warnings) > 0 && strings.Contains(warnings[0], fmt.Sprintf("although all have %q", sign)); warned != (sign != "") || sign == "" && warnings != nil {
+		if warned := len(warnings) > 0 && strings.Contains(warnings[0], fmt.Sprintf("although every line contains %q", sign)); warned != (sign != "") || sign == "" && warnings != nil {
 			t.Errorf("%q: warnings %q", records, warnings)
 		}
 	}
@@ -114,7 +114,7 @@ func TestRecordWarnings(t *testing.T) {
 		{"tokens", kind("text"), "x,y\ngood film,1\nbad film,2\n", "x\ngood book\nein guter film\n",
 			[]string{`3 column "x": the vocabulary lacks 2 of 3 tokens; unless the text consists of names, check its language and encoding`}},
 		{"assumed notation", nil, "x,n,y\n1.5,1,1\n9.5,2,2\n", "x\tn\n2.125\t1\n",
-			[]string{`2 column "x": "2.125" was read with decimals; set data.decimal if its sign separates thousands`}},
+			[]string{`2 column "x": "2.125" was read as a decimal number; set data.decimal if its point or comma separates thousands`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, got := readNew(t, c.more, c.train, c.records)

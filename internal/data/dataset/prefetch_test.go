@@ -49,7 +49,7 @@ func TestLargeTablesDoNotDependOnCores(t *testing.T) {
 		}
 	}
 	_, _, err := Build(t.Context(), decodeSpec(t, with(section, map[string]any{"train": "bad.csv"})), root)
-	if want := "line 12004: has a quote that is not closed"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "line 12004: the row has a quote that is not closed"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
@@ -74,7 +74,7 @@ func TestProfileDoesNotDependOnCores(t *testing.T) {
 	}
 	c := tables[0].Columns
 	got := fmt.Sprintln(tables[0].Rows, c[0].Reason, c[1].Missing, c[1].Examples, c[2].Reason, c[3].Distinct, c[3].Leak)
-	if want := `20000 identifier: row numbers 5000 [{a 10000} {b 5000}] identifier: unique codes 1000 is a monotone function of the target "y"` + "\n"; got != want {
+	if want := `20000 identifier: row numbers 5000 [{a 10000} {b 5000}] identifier: unique codes 1000 the column is a monotone function of the target "y"` + "\n"; got != want {
 		t.Errorf("got %swant %s", got, want)
 	}
 }

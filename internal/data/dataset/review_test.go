@@ -45,7 +45,7 @@ func TestListsOfNumbersOrDecimals(t *testing.T) {
 
 func TestClassesThatDifferByCase(t *testing.T) {
 	table := profileOf(t, rowsOf("x,y", 60, func(i int) string { return fmt.Sprint(noise(2, i), ",", []string{"Yes", "yes", "No", "no."}[i%4]) }), "y")
-	if got := fmt.Sprint(table.Warnings); !strings.Contains(got, `"Yes" and "yes"; write those alike in the file if there should be 2`) {
+	if got := fmt.Sprint(table.Warnings); !strings.Contains(got, `"Yes" and "yes"; spell them the same way in the file if there should be only 2`) {
 		t.Errorf("the warnings are %s", got)
 	}
 }
@@ -183,7 +183,7 @@ func TestACachedReviewSeesNewImages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(fmt.Sprint(p.Warnings), "lack the extension")
+		return strings.Contains(fmt.Sprint(p.Warnings), "lack the file extension")
 	}
 	if warns() {
 		t.Error("there is a warning without images")

@@ -90,11 +90,11 @@ func TestWindows(t *testing.T) {
 func TestBadTimes(t *testing.T) {
 	for text, want := range map[string]string{
 		"2024-01-01,1\n2024-01-02,1\n2024-01-05,1\n2024-01-06,1\n": "t.csv: line 4: 2 points in time are missing before 2024-01-05, and there are 1 gap in all; use `--set data.missing=drop` (or last, mean or zero)",
-		"2024-01-01,1\n2024-01-02,1\n2024-01-01,1\n":               "t.csv: line 4: has the same time as line 2; remove one, or name the columns that tell series apart in by",
+		"2024-01-01,1\n2024-01-02,1\n2024-01-01,1\n":               "t.csv: line 4: this row has the same time as line 2; remove one of them, or, if the file holds several series, set data.by to the columns that identify them",
 		"01/02/2024,1\n02/02/2024,1\n03/02/2024,1\n":               "t.csv: dates such as 01/02/2024 may begin with the day or the month; use `--set data.dates=dmy` or `--set data.dates=mdy`",
-		"10:00,1\n11:00,1\n":                                       `t.csv: line 2: column "day": "10:00" is a time of day without a date; name the column of the date too`,
+		"10:00,1\n11:00,1\n":                                       `t.csv: line 2: column "day": "10:00" is a time of day without a date; add the date column too`,
 		"soon,1\n":                                                 `t.csv: line 2: column "day": "soon" is not a time; correct it`,
-		"1,1\n2024-01-01,1\n":                                      `t.csv: line 3: column "day": "2024-01-01" is written in another way than other times`,
+		"1,1\n2024-01-01,1\n":                                      `t.csv: line 3: column "day": "2024-01-01" has a different format than other times`,
 		"1,1\n,2\n":                                                `t.csv: line 3: column "day": "" is not a time`,
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte("day,n\n" + text)})
@@ -119,7 +119,7 @@ func TestNewWindows(t *testing.T) {
 	})
 	for missing, want := range map[string][]string{
 		"drop": {"1 2 1/2/2024 9 8", "3 5 1/5/2024 2 points in time are missing before 2024-01-05; fill in what the window needs",
-			`3 6 1/6/2024 column "n" is missing ("?"); fill it in`, `4 7 1/7/2024 column "n" is missing ("?")`, "5 8 1/8/2024 7 8", `2 4 1/1/2024 series "B" has 1 row, but a record is a window of 2`},
+			`3 6 1/6/2024 column "n" is missing ("?"); fill it in`, `4 7 1/7/2024 column "n" is missing ("?")`, "5 8 1/8/2024 7 8", `2 4 1/1/2024 series "B" has 1 row, but the model reads a window of 2`},
 		"last": {"1 2 1/2/2024 9 8", "3 5 1/5/2024 8 5", "3 6 1/6/2024 5 5", "4 7 1/7/2024 5 7", "5 8 1/8/2024 7 8", `2 4 1/1/2024 series "B" has 1 row`},
 	} {
 		spec, train, _ := build(t, with(visitSection, map[string]any{"missing": missing}), root)
@@ -219,9 +219,9 @@ func TestWarningsOfTime(t *testing.T) {
 		section map[string]any
 		want    []string
 	}{
-		"sorted": {visitSection, []string{"data.time: t.csv: line 7: is earlier than the row before it; the rows were sorted",
-			"data.time: t.csv: line 9: comes after a gap in time; fill in what you can, missing: drop decides about the rest",
-			"data.missing: t.csv: 2 of 6 windows are left out as they lack a value; fill in the missing values"}},
+		"sorted": {visitSection, []string{"data.time: t.csv: line 7: this row is earlier than the row before it, so the rows were sorted by time",
+			"data.time: t.csv: line 9: this row comes after a gap in time; fill in the missing rows if you can. Otherwise data.missing (drop) determines how they are handled",
+			"data.missing: t.csv: 2 of 6 windows are left out because they contain a missing value; fill in the missing values"}},
 		"not named": {with(plain, map[string]any{"columns": map[string]any{"day": "ignore", "shop": "ignore"}}),
 			[]string{"data.time: t.csv: column \"day\" shows gaps or steps back in time, but rows are taken as evenly spaced; use `--set data.time=day`, and data.by if there are several series"}},
 		"counted": {with(plain, map[string]any{"train": "count.csv", "columns": map[string]any{"day": "ignore", "no": "ignore"}}),

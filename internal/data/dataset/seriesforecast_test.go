@@ -70,7 +70,7 @@ func TestForecastRecords(t *testing.T) {
 		"stride":       {fields{"stride": 2}, counting(1, 7), []string{"1 2>3, 3 4>5, 5 6>7"}},
 		"known":        {fields{"known": "p"}, promotions, []string{"1 0 1 2 1 0>3, 2 1 0 3 0 1>4"}},
 		"known steps":  {fields{"known": "p", "horizon": []any{1, 2}}, promotions, []string{"1 0 0 2 1 1>3 4"}},
-		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, []string{"data.window: is 2, but its rows must hold what is known of 3 steps; give at least 3"}},
+		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, []string{"data.window: the window has 2 rows, but with known columns or calendar features it needs one row for each of the 3 forecast steps; set it to at least 3"}},
 		"calendar":     {fields{"calendar": "weekday", "window": 1}, counting(6, 8), []string{"6 0 0 0 0 0 0 1>7, 7 1 0 0 0 0 0 0>8"}},
 		"missing step": {fields{"horizon": []any{1, 2}, "missing": "last"}, "t,n\n1,1\n2,2\n3,3\n5,5\n6,6\n7,7\n",
 			[]string{"1 2>3 NaN, 2 3>NaN 5, 3 5>6 7"}},
@@ -81,17 +81,17 @@ func TestForecastRecords(t *testing.T) {
 		"dates": {fields{"test": fields{"from": "2024-01-07"}, "validation": fields{"from": "6 Jan 2024"}, "horizon": 2}, counting(1, 7),
 			[]string{"1 2>4, 2 3>5", "3 4>6", "4 5>7"}},
 		"no date": {fields{"test": fields{"from": "soon"}}, counting(1, 7),
-			[]string{`data.test.from: "soon" is not a time as the column has them; expected one such as 2024-01-07`}},
+			[]string{`data.test.from: "soon" does not match the format of the time column; expected a time such as 2024-01-07`}},
 		"too late": {fields{"test": fields{"from": "2025-01-01"}}, counting(1, 7),
-			[]string{"t.csv: has no rows for this set; check skip, take, fraction, last and from"}},
+			[]string{"t.csv: no rows are left for this split; check the settings skip, take, fraction, last and from"}},
 		"too few": {fields{"test": fields{"last": 1}, "horizon": []any{1, 2}}, counting(1, 7),
-			[]string{"t.csv: makes no records for this set: it needs 2 rows after 2 earlier ones; hold out more rows"}},
+			[]string{"t.csv: this split is too short: one forecast needs 2 rows after 2 earlier ones; hold out more rows"}},
 		"doubled hour": {nil, "t,n\n2023-10-29 01:00,1\n2023-10-29 02:00,2\n2023-10-29 02:00,3\n2023-10-29 03:00,4\n2023-10-29 04:00,5\n", []string{"1 2>3, 2 3>4, 3 4>5"}},
 		"doubled half hours": {nil, "t,n\n2023-11-05 00:30,1\n2023-11-05 01:00,2\n2023-11-05 01:30,3\n2023-11-05 01:00,4\n2023-11-05 01:30,5\n2023-11-05 02:00,6\n",
 			[]string{"1 2>3, 2 3>4, 3 4>5, 4 5>6"}},
 		"skipped hour": {nil, "t,n\n2024-03-31 00:00,1\n2024-03-31 01:00,2\n2024-03-31 03:00,3\n2024-03-31 04:00,4\n", []string{"1 2>3, 2 3>4"}},
 		"doubled on a Monday": {nil, "t,n\n2023-10-30 01:00,1\n2023-10-30 02:00,2\n2023-10-30 02:00,3\n",
-			[]string{"t.csv: line 4: has the same time as line 3; remove one, or name the columns that tell series apart in by. " +
+			[]string{"t.csv: line 4: this row has the same time as line 3; remove one of them, or, if the file holds several series, set data.by to the columns that identify them. " +
 				"To sum the rows of each hour, as for sales, train with `--set data.period=hour`"}},
 		"compact hours": {nil, "t,n\n2023110622,1\n2023110623,2\n2023110700,3\n2023110701,4\n", []string{"1 2>3, 2 3>4"}},
 		"ISO weeks":     {nil, "t,n\n2020-W52,1\n2020-W53,2\n2021-W01,3\n", []string{"1 2>3"}},
@@ -238,10 +238,10 @@ func TestForecastTimes(t *testing.T) {
 func TestForecastOfHistory(t *testing.T) {
 	const train = "t,s,p,n\n1,A,0,1\n2,A,1,2\n3,A,0,3\n4,A,1,6\n"
 	const history = "t,s,p,n\n1,A,0,1\n2,A,1,2\n3,A,0,3\n4,A,7,\n5,A,8,\n6,A,9,\n" + "1,B,0,1\n2,B,1,2\n3,B,7,\n" + "1,C,1,5\n2,C,7,\n3,C,8,\n" + "1,D,1,\n"
-	const lacking = `series "B" lacks "p" for 4; add rows with the known columns and empty targets for the next 2 steps`
-	for missing, short := range map[string]string{"error": `series "C" has 1 row, but a record is a window of 2`, "last": "C: 2 to 3: [3 0.5 7 5 1 8]"} {
+	const lacking = `series "B" has no value of the known column "p" for 4; add rows with the known columns and empty targets for the next 2 steps`
+	for missing, short := range map[string]string{"error": `series "C" has 1 row, but the model reads a window of 2`, "last": "C: 2 to 3: [3 0.5 7 5 1 8]"} {
 		got := forecastsOf(t, map[string]any{"by": "s", "known": "p", "horizon": []any{1, 2}, "missing": missing}, train, history)
-		if diff := cmp.Diff([]string{"A: 4 to 5: [2 1 7 3 0 8]", lacking, short, `series "D" has 0 rows, but a record is a window of 2`}, got); diff != "" {
+		if diff := cmp.Diff([]string{"A: 4 to 5: [2 1 7 3 0 8]", lacking, short, `series "D" has 0 rows, but the model reads a window of 2`}, got); diff != "" {
 			t.Errorf("missing: %s: %s", missing, diff)
 		}
 	}
@@ -269,8 +269,8 @@ func TestForecastOfValues(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"2024-02-05[2 1 5 1 0 0 0 0 0 0]", `lacks "p" for 2024-02-05; add rows with the known columns and empty targets for the next 1 step`,
-		`has no date in column "t" of the last row with a target; the model reads the calendar`}
+	want := []string{"2024-02-05[2 1 5 1 0 0 0 0 0 0]", `the series has no value of the known column "p" for 2024-02-05; add rows with the known columns and empty targets for the next 1 step`,
+		`the model uses calendar features, so the last row with a target must have a date in column "t"`}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -305,13 +305,13 @@ func TestFloatsFindSeriesAndTagsInTheirSpelling(t *testing.T) {
 func TestBadForecastOptions(t *testing.T) {
 	type fields = map[string]any
 	for want, section := range map[string]fields{
-		"data.horizon: is [3 1]; expected one step":           {"horizon": []any{3, 1}},
-		`data.known: column "n" is a target`:                  {"known": "n"},
-		`data.known: column "t" is not an input`:              {"known": "t"},
-		"data.calendar: needs evenly spaced times":            {"calendar": "hour", "time": nil},
-		"data.horizon: is a range, but the target":            {"horizon": []any{1, 2}, "columns": fields{"n": "category"}},
-		"data.test: give only one of path, fraction, last an": {"test": fields{"last": 3, "fraction": 0.2}},
-		"data.test.from: needs the column of time":            {"test": fields{"from": "2024"}, "time": nil},
+		"data.horizon: [3 1] is not a valid horizon; expected one step":            {"horizon": []any{3, 1}},
+		`data.known: column "n" is a target`:                                       {"known": "n"},
+		`data.known: column "t" is not an input`:                                   {"known": "t"},
+		"data.calendar: calendar features require a column of evenly spaced times": {"calendar": "hour", "time": nil},
+		"data.horizon: a range of steps requires a numeric target":                 {"horizon": []any{1, 2}, "columns": fields{"n": "category"}},
+		"data.test: path, fraction, last and from":                                 {"test": fields{"last": 3, "fraction": 0.2}},
+		"data.test.from: from requires a time column":                              {"test": fields{"from": "2024"}, "time": nil},
 	} {
 		if _, err := Decode(with(plainSeries, section)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nwant %s", err, want)

@@ -140,11 +140,11 @@ func TestWarningsOfPeriods(t *testing.T) {
 		section    fields
 		text, want string
 	}{
-		{fields{"regular": false}, sparse, "59 % of the days have no row: rows count as evenly spaced, and forecasts are per row, not per day. If no row means 0"},
-		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: they count as unknown, not as 0. If no row means 0, as for sales, use `--set data.period=day` and `--set data.gaps=zero`"},
+		{fields{"regular": false}, sparse, "59 % of the days have no row: rows count as evenly spaced, and forecasts are per row, not per day. If a period without rows means 0"},
+		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: they count as unknown, not as 0. If a period without rows means 0, as for sales, use `--set data.period=day` and `--set data.gaps=zero`"},
 		{fields{"regular": false}, events, "the days have several rows each"},
 		{fields{"period": "day"}, sparse, "87 of 147 days have no row and count as 0"},
-		{fields{"period": "day", "gaps": "zero"}, sparse + "2025-01-01,1\n", "has no row at all from 2024-05-27 to 2024-12-31"},
+		{fields{"period": "day", "gaps": "zero"}, sparse + "2025-01-01,1\n", "there are no rows from 2024-05-27 to 2024-12-31"},
 		{fields{"period": "day", "gaps": "zero"}, sparse, ""},
 		{nil, spaced(60, 24), ""},
 	} {
@@ -164,8 +164,8 @@ func TestHistoryOfAnotherFrequency(t *testing.T) {
 		workdays += fmt.Sprintf("2024-01-%02d,1\n", day)
 	}
 	for _, c := range []struct{ period, train, history, want string }{
-		{"", spaced(12, 1), spaced(12, 24), "the rows are 1 day apart, but those that the model was trained on 1 hour; give one row every 1 hour"},
-		{"", spaced(12, 24), spaced(48, 1), "are 1 hour apart, but those that the model was trained on 1 day; give one row every 1 day, or train with `--set data.period=day`"},
+		{"", spaced(12, 1), spaced(12, 24), "the rows are 1 day apart, but the model was trained on rows that are 1 hour apart; provide one row every 1 hour"},
+		{"", spaced(12, 24), spaced(48, 1), "are 1 hour apart, but the model was trained on rows that are 1 day apart; provide one row every 1 day, or train with `--set data.period=day`"},
 		{"", workdays, spaced(14, 24), "the rows include weekends, but the model was trained on workdays"},
 		{"", spaced(12, 24), gappy, "the window lacks 4 of its 8 rows, so the forecast relies on filled-in values"},
 		{"", spaced(12, 24), strings.Replace(counting(1, 12), "2024-01-09,9\n", "", 1), ""},
@@ -208,14 +208,14 @@ func TestValuesOfAnotherFrequency(t *testing.T) {
 func TestBadPeriodOptions(t *testing.T) {
 	type fields = map[string]any
 	for want, section := range map[string]fields{
-		"data.gaps: needs a period":             {"gaps": "zero"},
-		"data.combine: needs a period":          {"combine": fields{"n": "mean"}},
-		"data.period: needs the column of time": {"period": "day", "time": nil},
-		"remove regular: false":                 {"period": "day", "regular": false},
-		"no target is a sum or a count":         {"period": "day", "gaps": "zero", "combine": fields{"n": "mean"}},
-		"data.combine.t: is in time or by":      {"period": "day", "combine": fields{"t": "last"}},
-		"but the column is a category":          {"period": "day", "combine": fields{"c": "sum"}, "columns": fields{"c": "category"}},
-		"data.columns.t: is the time":           {"period": "day", "columns": fields{"t": "number"}},
+		"data.gaps: this setting only applies when the rows are resampled to a period":    {"gaps": "zero"},
+		"data.combine: this setting only applies when the rows are resampled to a period": {"combine": fields{"n": "mean"}},
+		"data.period: a period requires a time column":                                    {"period": "day", "time": nil},
+		"regular: false":                   {"period": "day", "regular": false},
+		"no target is aggregated that way": {"period": "day", "gaps": "zero", "combine": fields{"n": "mean"}},
+		"data.combine.t: this column is listed in data.time or data.by": {"period": "day", "combine": fields{"t": "last"}},
+		"but the column is a category":                                  {"period": "day", "combine": fields{"c": "sum"}, "columns": fields{"c": "category"}},
+		"data.columns.t: the time column":                               {"period": "day", "columns": fields{"t": "number"}},
 	} {
 		if _, err := Decode(with(plainSeries, section)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nwant %s", err, want)

@@ -143,7 +143,7 @@ func NewSpec(n nn.Node) (Spec, error) {
 	checkFiles(spec, a, bad)
 	spec.Options = all[i].Decode(a, bad)
 	if spec.Splitter == core.FirstSplitter && spec.needsExactSplit() {
-		bad("splitter", "1 has no folds, no split by time, and stratifies only the classes of a test set; remove it")
+		bad("splitter", "splitter version 1 does not support folds or a split by time, and can only stratify a test set by class; remove data.splitter")
 	}
 	if len(errs) > 0 {
 		return Spec{}, errs

@@ -151,11 +151,11 @@ func TestRandomColumnsKeepTheirUnit(t *testing.T) {
 func TestProfileWarnsOfUnitsAndOrder(t *testing.T) {
 	some := func(i int) int { return noise(1, i) % 40 }
 	for want, field := range map[string]func(int) string{
-		"mixes units (kg, lb)":             func(i int) string { return fmt.Sprint(some(i), []string{" kg", " lb", " kg"}[i%3]) },
-		"mixes units (k, none)":            func(i int) string { return fmt.Sprint(some(i), []string{"k", "", "k"}[i%3]) },
-		"may be of either century":         func(i int) string { return fmt.Sprintf("03/14/%02d", (58+i*57/200)%100) },
-		"is ignored, as its integers":      formatted("%d", func(i int) int { return 1 + i + i/4 }),
-		"ignore` if they only number them": formatted("%d", func(i int) int { return 10 * i }),
+		"mixes units (kg, lb)":                        func(i int) string { return fmt.Sprint(some(i), []string{" kg", " lb", " kg"}[i%3]) },
+		"mixes units (k, none)":                       func(i int) string { return fmt.Sprint(some(i), []string{"k", "", "k"}[i%3]) },
+		"whose century is ambiguous":                  func(i int) string { return fmt.Sprintf("03/14/%02d", (58+i*57/200)%100) },
+		"the column is ignored, because its integers": formatted("%d", func(i int) int { return 1 + i + i/4 }),
+		"ignore` if they are only row numbers":        formatted("%d", func(i int) int { return 10 * i }),
 	} {
 		table := profileOf(t, rowsOf("x,z,y", 200, func(i int) string { return fmt.Sprint(field(i), ",", noise(2, i), ",", noise(3, i)) }), "y")
 		if len(table.Warnings) != 1 || !strings.Contains(table.Warnings[0].Message, want) {

@@ -234,7 +234,7 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 		return nil, core.Public(err)
 	}
 	if t.Records == 0 {
-		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "has no records"}
+		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "the file has no records"}
 	} else if err = cutShards(s, t, m, PreshuffleNever); err == nil {
 		_, err = seal(ctx, s, t, m, recordstore.Target{})
 	}

@@ -74,7 +74,7 @@ func TestStreamOfASplit(t *testing.T) {
 				t.Errorf("numbers (-table +stream):\n%s", diff)
 			}
 			s.Keep = []string{"di"}
-			if err := s.Each(t.Context(), nil); err == nil || !strings.Contains(err.Error(), `no column "di" to keep; did you mean "id"?`) {
+			if err := s.Each(t.Context(), nil); err == nil || !strings.Contains(err.Error(), `no column "di" to copy to the output; did you mean "id"?`) {
 				t.Errorf("another column: %v", err)
 			}
 		})
@@ -159,14 +159,15 @@ func TestValues(t *testing.T) {
 		value   any
 		want    string
 	}{
-		"typo":         {csvSection, row{"area": 1, "were": "north", "age": 1}, `record 0: has no column "where"; rename "were" if it is a misspelling; give null (nil in Go) for a missing value`},
-		"a number":     {csvSection, 7, "is a int; expected a map[string]any with the columns area, where, age"},
-		"a slice":      {csvSection, row{"area": []int{1}, "where": "north", "age": 1}, `column "area" is a []int; expected a number, text, a bool or nil`},
+		"typo":         {csvSection, row{"area": 1, "were": "north", "age": 1}, `record 0: the record has no column "where"; rename "were" if it is a misspelling; use null (nil in Go) for a missing value`},
+		"a number":     {csvSection, 7, "area, where, age, but it is a number"},
+		"a slice":      {csvSection, row{"area": []int{1}, "where": "north", "age": 1}, `column "area" has an unsupported type: it is a list of integers`},
+		"a list":       {csvSection, row{"area": []any{1, 2}, "where": "north", "age": 1}, `column "area" must be one number, but it is a list`},
 		"a category":   {csvSection, row{"area": 1, "where": "nort", "age": 1}, `category "nort" is not in the training set`},
-		"short window": {series, []row{first}, "expected a []map[string]any of 2 rows"},
+		"short window": {series, []row{first}, "window of 2 rows, but the record has 1 row"},
 		"few pixels":   {idxSection, []byte{1}, "has 1 pixel, but the model reads 8"},
-		"large image":  {idxSection, image.NewGray(image.Rect(0, 0, 9, 9)), "is an image of 9 x 9 pixels"},
-		"text":         {idxSection, "seven", "expected an image.Image, or a []byte of its 8 pixels"},
+		"large image":  {idxSection, image.NewGray(image.Rect(0, 0, 9, 9)), "the image has 9 x 9 pixels"},
+		"text":         {idxSection, "seven", "8 pixels, but it is a string"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec, train, _ := build(t, c.section, root)

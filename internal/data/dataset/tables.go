@@ -28,7 +28,7 @@ func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 		tables.SetOutputs(&o, outputs, bad)
 		s.Options = &o
 	} else if i := slices.IndexFunc(outputs, func(o Output) bool { return o.Mask != "" }); i >= 0 {
-		bad(fmt.Sprintf("outputs[%d].mask", i), "needs format csv, but the data has format %s; remove it", s.Format)
+		bad(fmt.Sprintf("outputs[%d].mask", i), "a mask requires data of format csv, but the data has format %s; remove the mask", s.Format)
 	}
 	if len(errs) > 0 {
 		return s, errs
@@ -48,7 +48,7 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	case *Series:
 		o, o.Dates = options.CSV, options.Dates
 	default:
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("%q is not a format of tables; expected csv or series", spec.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("%q is not a table format; expected csv or series", spec.Format)}
 	}
 	if err := spec.Local(); err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.T
 func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
-		return &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
+		return &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires csv", spec.Format)}
 	}
 	if err := spec.Local(); err != nil {
 		return err
@@ -169,7 +169,7 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires csv", spec.Format)}
 	}
 	if err := spec.Local(); err != nil {
 		return nil, err
@@ -246,7 +246,7 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 func localSeries(spec Spec) (*Series, error) {
 	o, ok := spec.Options.(*Series)
 	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected series", spec.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires series", spec.Format)}
 	}
 	return o, spec.Local()
 }

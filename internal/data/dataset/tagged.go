@@ -41,7 +41,7 @@ func (s Spec) AsTagged(ctx context.Context, root string) *Tagged {
 func (s Spec) Tags(ctx context.Context, root string) ([]string, error) {
 	o, ok := s.Options.(*Tagged)
 	if !ok {
-		return nil, &Error{Path: "data.format", Msg: "is " + s.Format + ", which has no tags"}
+		return nil, &Error{Path: "data.format", Msg: "data of format " + s.Format + " has no tags; token classification requires the format tagged"}
 	}
 	if len(o.Tags) > 0 {
 		return o.Tags, nil

@@ -60,12 +60,12 @@ func TestTaggedFiles(t *testing.T) {
 		{"a.csv", "w,t\n\"['a', \"\"it's\"\"]\",\"['O', 'B-X']\"\nb c,O O\n", fields{"words": "w", "target": "t"}, "a/O it's/B-X | b/O c/O"},
 
 		{"a.conll", "a O\nb c O\n", nil, `line 2: "b c O" has 3 columns, but the first word has 2`},
-		{"a.conll", "a\nb\n", nil, "line 1: has no column of tags"},
+		{"a.conll", "a\nb\n", nil, "line 1: there is no tag column next to the word"},
 		{"a.conll", "a O\n", fields{"target": "lemma"}, `has no column "lemma"`},
-		{"a.conll", "\n", nil, "has no tagged words"},
-		{"a.conll", "a O\n\nb B-Y\n", fields{"tags": []any{"O", "B-X"}}, `line 3: the tag "B-Y" is not one of`},
-		{"a.jsonl", `{"tokens": ["a"], "tags": ["O"]}` + "\n" + `{"tokens": ["a", "b"], "tags": ["O"]}`, nil, "line 2: has 2 words but 1 tag"},
-		{"a.jsonl", `{"tokens": ["a"], "tags": [2]}`, fields{"tags": []any{"O", "B-X"}}, "the tag 2 has no name"},
+		{"a.conll", "\n", nil, "no tagged words"},
+		{"a.conll", "a O\n\nb B-Y\n", fields{"tags": []any{"O", "B-X"}}, `line 3: the tag "B-Y" is unknown to the model, whose tags`},
+		{"a.jsonl", `{"tokens": ["a"], "tags": ["O"]}` + "\n" + `{"tokens": ["a", "b"], "tags": ["O"]}`, nil, "line 2: the sentence has 2 words but 1 tag"},
+		{"a.jsonl", `{"tokens": ["a"], "tags": [2]}`, fields{"tags": []any{"O", "B-X"}}, "the tag 2 is out of range"},
 		{"a.jsonl", `{"tokens": [null], "tags": ["O"]}`, nil, `column "tokens" has the element null`},
 		{"a.jsonl", `{"tokens": ["a"], "pos": ["O"]}`, nil, "has no column ner_tags or tags or labels"},
 	} {
@@ -81,7 +81,7 @@ func TestTaggedWarnings(t *testing.T) {
 	if err != nil || seen.Train.Records != 2 {
 		t.Fatal(seen, err)
 	}
-	if _, header, err := readTagged(t, "a.conll", "word tag\na B-X\n", nil); err != nil || !strings.Contains(fmt.Sprint(header.Warnings), `the tag "tag" among`) {
+	if _, header, err := readTagged(t, "a.conll", "word tag\na B-X\n", nil); err != nil || !strings.Contains(fmt.Sprint(header.Warnings), `the tag "tag" does not follow`) {
 		t.Errorf("a header gives %v, %v", header, err)
 	}
 	for _, want := range []string{"1 sentence of more than 16 tokens", "1 word without a token", "numbers without names"} {

@@ -67,7 +67,7 @@ func (s *Spec) storedTokenizer(root, input string) (*tokenizer.Tokenizer, error)
 		return nil, err
 	}
 	if m == nil || m.Fit.TokenizerOf(input) == nil {
-		return nil, fmt.Errorf("has no tokenizer for the input %s; remove start.standalone", input)
+		return nil, fmt.Errorf("the model file does not contain a tokenizer for the input %s; remove start.standalone", input)
 	}
 	return m.Fit.TokenizerOf(input).Loaded, nil
 }
@@ -79,7 +79,7 @@ func checkTokenizer(t Tokenizer) error {
 	case !hasEmbeddings(t):
 		return fmt.Errorf("the tokenizer has %d tokens, but the model has embeddings for %d; use the tokenizer that it was trained with", t.Loaded.VocabSize(), t.Size)
 	case t.Length <= special:
-		return fmt.Errorf("a length of %d leaves no room for text beside the special tokens; raise it", t.Length)
+		return fmt.Errorf("a length of %d tokens is used up by the special tokens, so no text fits; increase the length", t.Length)
 	}
 	return nil
 }

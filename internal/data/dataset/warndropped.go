@@ -62,7 +62,7 @@ func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, 
 	if len(worst) > 1 {
 		cause = "a column has no value: " + tables.ListCounts(worst)
 	}
-	addWarning(s, "missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, advice)
+	addWarning(s, "missing", file, "%d of %d rows are left out because %s; %s", dropped, rows, cause, advice)
 }
 
 func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {

@@ -94,7 +94,7 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) && (full || p.File != s.Train.File) {
 			advice := "train on texts like these"
 			if full {
-				advice = "raise vocabulary, or " + advice
+				advice = "increase data.vocabulary, or " + advice
 			}
 			amount := fmt.Sprintf("%d of %d tokens", t.Unknown, t.Tokens)
 			once.Add(name, core.Topic{Kind: "unknown tokens", Amount: amount},
@@ -105,10 +105,10 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 		return
 	}
 	if len(pretrained) > 0 && all.Cut > 0 {
-		addWarning(s, "length", s.Train.File, "%d of %d texts are truncated to %d tokens, the longest has %d; length sets the limit, up to the model's maximum",
+		addWarning(s, "length", s.Train.File, "%d of %d texts are truncated to %d tokens (the longest has %d); you can increase data.length up to the model's maximum",
 			all.Cut, all.Texts, pretrained[0].Length, all.Longest)
 	} else if float64(all.Cut) > manyCut*float64(all.Texts) {
-		addWarning(s, "length", s.Train.File, "%d of %d texts have more than %d tokens and are cut, the longest has %d; use %s to read all",
+		addWarning(s, "length", s.Train.File, "%d of %d texts have more than %d tokens and are truncated (the longest has %d); use %s to keep them whole",
 			all.Cut, all.Texts, length, all.Longest, remedy.Set("data.length", all.Longest))
 	}
 }
@@ -131,12 +131,12 @@ func warnClasses(s *Summary, spec Spec) {
 			rare = append(rare, fmt.Sprintf("%q has %d", c.Name, c.Count))
 		}
 		if c.Count == s.Train.Records {
-			addWarning(s, "train", s.Train.File, "all records have the class %q, so that there is nothing to learn; add records of others", c.Name)
+			addWarning(s, "train", s.Train.File, "all records have the class %q, so there is nothing to learn; add records of other classes", c.Name)
 			return
 		}
 	}
 	if t := targetOf(s.Train); t != nil && t.Low != nil && *t.Low == *t.High {
-		addWarning(s, "target", s.Train.File, "is %v in all records, so that there is nothing to learn; is it the right column?", *t.Low)
+		addWarning(s, "target", s.Train.File, "the target is %v in all records, so there is nothing to learn; check that it is the right column", *t.Low)
 	}
 	if inventory.MayHaveNoLabel(names) && Has(spec.Format, "skip_unlabeled") {
 		addWarning(s, "skip_unlabeled", s.Train.File, "-1 is trained as a class; if it means no label, use %s", remedy.SetInEdition("data.skip_unlabeled", true, 12))
@@ -144,7 +144,7 @@ func warnClasses(s *Summary, spec Spec) {
 	if len(rare) == 0 {
 		return
 	}
-	addWarning(s, "train", s.Train.File, "few records of a class: %s; add some, or leave the class out", firstThree(rare))
+	addWarning(s, "train", s.Train.File, "some classes have very few records: %s; add more records, or remove these classes", firstThree(rare))
 }
 
 // firstThree joins up to three items, and appends the number of the remaining ones.
@@ -161,7 +161,7 @@ func warnFew(s *Summary, once *core.SplitWarnings) {
 		if !core.NotesOf(p).Trained && p.Records < core.MinRows {
 			amount := wording.Plural(int(p.Records), "record")
 			once.Add(name, core.Topic{Kind: "few records", Amount: amount},
-				warningf(name, p.File, "has only %s in this set, so that its results are a matter of chance; add some, or set aside a larger fraction", amount))
+				warningf(name, p.File, "this split has only %s, so its metrics are unreliable; add more records, or hold out a larger fraction", amount))
 		}
 	}
 }
@@ -213,7 +213,7 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 			}
 			values := fmt.Sprintf("from %v to %v", *c.Low, *c.High)
 			once.Add(name, core.Topic{Kind: "range of " + c.Name, Amount: values},
-				warningf(name, p.File, "column %q goes %s, but from %v to %v in the training set; is it in another unit?", c.Name, values, *train.Low, *train.High))
+				warningf(name, p.File, "column %q ranges %s, but from %v to %v in the training set; check that both use the same unit", c.Name, values, *train.Low, *train.High))
 		}
 	}
 	if more := outside - tables.MaxWarnedColumns; wide && more > 0 {
@@ -295,5 +295,5 @@ func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 		advice += ", or keep them in one split with " + remedy.Set("data."+name+".copies", core.CopiesTogether)
 	}
 	once.Add(name, core.Topic{Kind: "trained inputs", Amount: fmt.Sprintf("%s of %d records", count, p.Records)},
-		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))
+		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the same inputs as a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))
 }

@@ -16,7 +16,7 @@ func TestStratifiedValidationMakesNoClassRare(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(seen.Warnings); strings.Contains(got, "few records of a class") != rare {
+		if got := fmt.Sprint(seen.Warnings); strings.Contains(got, "some classes have very few records") != rare {
 			t.Errorf("%d records per class: warnings %s", perClass, got)
 		}
 	}

@@ -28,22 +28,22 @@ func TestWarnings(t *testing.T) {
 	}{
 		{"ordinary", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", square(i), 'a'+i%3, square(i+5)) }, nil, ""},
 		{"constant number", "x,town,y", func(i int) string { return fmt.Sprintf("7,%c,%d", 'a'+i%3, square(i)) }, nil,
-			"data.columns.x: t.csv: has the same value in all training rows"},
+			"data.columns.x: t.csv: the column has the same value in all training rows"},
 		{"constant word", "x,town,y", func(i int) string { return fmt.Sprintf("%d,a,%d", square(i), square(i+5)) }, nil,
-			"data.columns.town: t.csv: has the same value in all training rows"},
+			"data.columns.town: t.csv: the column has the same value in all training rows"},
 		{"index", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", i+100, 'a'+i%3, square(i)) }, nil,
-			"data.columns.x: t.csv: counts the rows"},
+			"data.columns.x: t.csv: the column only numbers the rows"},
 		{"id", "shop_id,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", 9000+square(i), 'a'+i%3, square(i+5)) }, nil,
-			"data.columns.shop_id: t.csv: looks like an id"},
+			"data.columns.shop_id: t.csv: the column looks like an ID, whose numeric value has no meaning"},
 		{"a scale is no id", "PID,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", square(i)%7, 'a'+i%3, square(i+5)) }, nil, ""},
 		{"names", "x,town,y", func(i int) string { return fmt.Sprintf("%d,town %d,%d", square(i), i, square(i+5)) }, nil,
-			"data.columns.town: t.csv: has 60 categories in 60 rows"},
+			"data.columns.town: t.csv: the column has 60 categories in 60 rows"},
 		{"copy of the target", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%[1]d", square(i), 'a'+i%3) }, nil,
-			`data.columns.x: t.csv: is a copy of the target "y"`},
+			`data.columns.x: t.csv: the column is a copy of the target "y"`},
 		{"remarks are no leak", "x,town,y,notes", func(i int) string { return fmt.Sprintf("%d,%c,%d,call back", square(i), 'a'+i%3, square(i+5)) }, nil,
-			`column "notes" is ignored as remarks`},
+			`column "notes" is ignored, because it seems to hold remarks`},
 		{"target in other words", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%s,%d", square(i), []string{"no", "yes"}[i%2], i%2) },
-			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `data.columns.town: t.csv: determines the target "y"`},
+			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `data.columns.town: t.csv: the column alone determines the target "y"`},
 		{"code for missing", "x,town,y", func(i int) string {
 			return fmt.Sprintf("%d,%c,%d", []int{-999, square(i), i % 7}[i%3], 'a'+i%4, square(i+5))
 		}, nil,
@@ -51,27 +51,27 @@ func TestWarnings(t *testing.T) {
 		{"hardly there", "x,town,y", func(i int) string {
 			return []string{"", fmt.Sprint(square(i))}[i%2] + fmt.Sprintf(",%c,%d", 'a'+i%3, square(i+5))
 		},
-			map[string]any{"missing": "mean"}, "data.columns.x: t.csv: has no value in 30 of 60 rows"},
+			map[string]any{"missing": "mean"}, "data.columns.x: t.csv: the column has no value in 30 of 60 rows"},
 		{"hardly left", "x,town,y", func(i int) string {
 			return []string{"", fmt.Sprint(square(i))}[i%2] + fmt.Sprintf(",%c,%d", 'a'+i%3, square(i+5))
 		},
-			map[string]any{"missing": "drop"}, `data.missing: t.csv: 30 of 60 rows are left out as column "x" has no value`},
+			map[string]any{"missing": "drop"}, `data.missing: t.csv: 30 of 60 rows are left out because column "x" has no value`},
 		{"case", "x,town,y", func(i int) string {
 			return fmt.Sprintf("%d,%s,%d", square(i), []string{"Ulm", "ulm", "Bonn"}[i%3], square(i+5))
 		}, nil,
-			`data.columns.town: t.csv: "Ulm" and "ulm" are two categories`},
+			`data.columns.town: t.csv: "Ulm" and "ulm" are read as two categories`},
 		{"failed formula", "x,town,y", func(i int) string {
 			return fmt.Sprintf("%d,%s,%d", square(i), []string{"Ulm", "#REF!", "Bonn"}[i%3], square(i+5))
 		}, nil,
-			`data.columns.town: t.csv: "#REF!" is a category of its own`},
+			`data.columns.town: t.csv: "#REF!" is read as a category`},
 		{"line break", "x,town,y", func(i int) string {
 			return fmt.Sprintf("%d,%s,%d", square(i), []string{"Ulm", "\"Ulm\nDonau\"", "Bonn"}[i%3], square(i+5))
-		}, nil, `data.columns.town: t.csv: "Ulm\nDonau" is a category of its own`},
+		}, nil, `data.columns.town: t.csv: "Ulm\nDonau" is read as a category`},
 		{"one class", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,yes", square(i), 'a'+i%3) },
 			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `all records have the class "yes"`},
-		{"one value", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,5", square(i), 'a'+i%3) }, nil, "data.target: t.csv: is 5 in all records"},
+		{"one value", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,5", square(i), 'a'+i%3) }, nil, "data.target: t.csv: the target is 5 in all records"},
 		{"rare class", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", square(i), 'a'+i%3, min(i%2+i/59, 2)) },
-			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `few records of a class: "2" has 1`},
+			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `some classes have very few records: "2" has 1`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			root := writeFiles(t, map[string][]byte{"t.csv": []byte(lines(c.header, 60, c.row))})
@@ -101,9 +101,9 @@ func TestSharedRecords(t *testing.T) {
 		want string
 	}{
 		{"all new", number, 200, ""},
-		{"half", number, 150, "50 of 100 test records (50 %) have the inputs of a training record"},
+		{"half", number, 150, "50 of 100 test records (50 %) have the same inputs as a training record"},
 		{"a trend", func(i int) string { return fmt.Sprintf("%d,%d", 2*i+i%3, i%5) }, 200, ""},
-		{"another unit", func(i int) string { return fmt.Sprintf("%d,%d", (2*i+i%3)*(1+i/200*1000), i%5) }, 200, `column "x" goes from`},
+		{"another unit", func(i int) string { return fmt.Sprintf("%d,%d", (2*i+i%3)*(1+i/200*1000), i%5) }, 200, `column "x" ranges from`},
 		{"few values", func(i int) string { return fmt.Sprintf("%d,%d", i%4, i%5) }, 200, ""},
 	} {
 		root := writeFiles(t, map[string][]byte{

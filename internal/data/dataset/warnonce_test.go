@@ -29,7 +29,7 @@ func TestSplitsShareAWarning(t *testing.T) {
 		{"one file, one encoding", map[string][]byte{"t.csv": western(0)}, heldOut, "windows-1252", ""},
 		{"two files", map[string][]byte{"t.csv": western(0), "u.csv": western(300)}, map[string]any{"test": "u.csv"}, "windows-1252", " (also in u.csv)"},
 		{"few records", map[string][]byte{"t.csv": table(plain)},
-			map[string]any{"test": map[string]any{"fraction": 0.02}, "validation": map[string]any{"fraction": 0.01}}, "a matter of chance", " (also in the test set: 4 records)"},
+			map[string]any{"test": map[string]any{"fraction": 0.02}, "validation": map[string]any{"fraction": 0.01}}, "its metrics are unreliable", " (also in the test set: 4 records)"},
 		{"windows", map[string][]byte{"t.csv": gaps},
 			with(heldOut, map[string]any{"format": "series", "time": "t", "window": 3, "missing": "drop"}), "windows are left out", " (also in the validation set: "},
 	} {

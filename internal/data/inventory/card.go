@@ -115,7 +115,7 @@ func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	configs, err := readCard(f.root)
 	if err != nil {
 		problem, _, _ := strings.Cut(err.Error(), "\n")
-		l.note("the configs of its "+cardName+" cannot be read ("+problem+"), so the names of the files decide", "correct its header")
+		l.note("the configs in its "+cardName+" cannot be read ("+problem+"), so the splits are chosen by file name", "correct its YAML header")
 	}
 
 	var names []string
@@ -135,7 +135,7 @@ func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	case len(preferred) > 0:
 		return ofConfig(preferred[0], files), true
 	case len(present) > 1 && len(l.Splits) < 2 && l.Ambiguous == "":
-		reason := "has the configurations " + suggest.Shortened(names) + " in its " + cardName + "; name the subfolder or the files of one instead"
+		reason := "has the configurations " + suggest.Shortened(names) + " in its " + cardName + "; use the subfolder or the files of one configuration instead"
 		return unclear(slices.ContainsFunc(present, hasHeldOut), reason), true
 	}
 	return l, false
@@ -176,7 +176,7 @@ func ofDeclared(splits map[string][]string, all []string) Layout {
 	for _, name := range names {
 		pattern := patternOf(splits[name], all)
 		if pattern == "" {
-			return unclear(hasHeldOut(splits), fmt.Sprintf("has the split %q in its %s, whose files fit no single pattern; move them into a subfolder of that name", name, cardName))
+			return unclear(hasHeldOut(splits), fmt.Sprintf("has the split %q in its %s, but no single pattern matches its files; move them into a subfolder that is named after the split", name, cardName))
 		}
 		if _, taken := nameOf[pattern]; !taken || SplitOf(name) == Train {
 			nameOf[pattern] = name
@@ -189,7 +189,7 @@ func ofDeclared(splits map[string][]string, all []string) Layout {
 	}
 	l := assign(patterns, func(pattern string) string { return nameOf[pattern] }, true)
 	if len(l.Splits) == 0 && l.Ambiguous == "" {
-		return unclear(hasHeldOut(splits), "has the splits "+suggest.Shortened(names)+" in its "+cardName+", but no single one for training; name the files to train on instead, such as "+patterns[0])
+		return unclear(hasHeldOut(splits), "has the splits "+suggest.Shortened(names)+" in its "+cardName+", but it is unclear which one is for training; specify the files to train on instead, such as "+patterns[0])
 	}
 	return l
 }

@@ -63,7 +63,7 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	case len(arrows) > 0 && !c.Images && !slices.ContainsFunc(f.tables, func(name string) bool { return stemOf(name) != "state" }):
 		c.Err = f.arrowError(folder, arrows)
 	case h.Language && len(f.documents) > 0 && len(f.tables)+len(f.archives) == 0 && !f.hasImages:
-		c.Err = fmt.Errorf("has only documents such as %s; to read them as text, name them by a pattern, such as '%s'",
+		c.Err = fmt.Errorf("has only documents such as %s; to read them as text, select them with a pattern, such as '%s'",
 			f.documents[0], Within(folder, "**/*"+filekind.Extension(f.documents[0])))
 	case c.ImageParts:
 		c.Layout = f.Parts(ctx)
@@ -110,7 +110,7 @@ func (f *Folder) arrowError(folder string, arrows []string) error {
 			break
 		}
 	}
-	return errors.New("has Arrow data, which are not read; for each part:\n  " + strings.Join(lines, "\n  "))
+	return errors.New("has Arrow files, which lockstep cannot read; convert each part to Parquet:\n  " + strings.Join(lines, "\n  "))
 }
 
 // reads reports whether the named file belongs to any split.
@@ -178,8 +178,8 @@ func (l *Layout) nameFormats(files []string) error {
 		}
 		l.Splits[split] = patternOf(some, files)
 		if l.Splits[split] == "" {
-			return fmt.Errorf("has files of several formats: %s; name those of one with a pattern, such as '*%s', or the column to predict with --target",
-				suggest.Shortened(withShardsJoined(some)), filekind.Extension(some[0]))
+			return fmt.Errorf("has files of several formats: %s; select the files of one format with a pattern, such as '*%s', or specify the column to predict%s",
+				suggest.Shortened(withShardsJoined(some)), filekind.Extension(some[0]), remedy.OnCommandLine("specify it with --target"))
 		}
 	}
 	return nil
@@ -246,7 +246,7 @@ func (c *Contents) Summary() string {
 
 // Warnings returns warnings about the data in the folder that are left out or may be misinterpreted.
 func (c *Contents) Warnings(folder string) (all []finding.Finding) {
-	lack := "no subfolder of a training class"
+	lack := "no subfolder that is named after a training class"
 	if c.Tables {
 		lack = "no values of the target"
 	} else if c.ImageParts {

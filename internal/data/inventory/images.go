@@ -135,7 +135,7 @@ func (f *Folder) noteCopies(l *Layout) {
 		inner := f.folders[name].unwrapped(classes)
 		shared := filter(inner.classes(), func(class string) bool { return class != name && f.folders[class] != nil })
 		if len(shared) > 1 && 2*len(shared) >= len(classes) && ExactSplitOf(name) == "" {
-			l.note(f.folders[name].path+" looks like a copy of the folder that it lies in, and counts as one more class", "move it out of the folder")
+			l.note(f.folders[name].path+" looks like a copy of its parent folder, but counts as one more class", "move it out of the folder")
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (l *Layout) note(problem, advice string) {
 }
 
 func (l *Layout) suspect(names []string) {
-	l.note("the training data include "+suggest.Shortened(names)+", which may be meant to be held out",
+	l.note("the training data include "+suggest.Shortened(names)+", which may be meant for testing or validation",
 		"if so, move that out of the folder"+remedy.OnCommandLine("you can then name it with --test"))
 }
 

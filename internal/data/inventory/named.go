@@ -106,11 +106,11 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 	case len(names) > 0:
 		return names, nil
 	case pattern != "":
-		return nil, noFiles("no file matches; paths are relative to the data root, which is the job file's directory unless given")
+		return nil, noFiles("no file matches this pattern; paths are relative to the data root, which defaults to the job file's directory")
 	case skipped != "":
-		return nil, noFiles("is a folder without tables, as names that begin with _ are skipped; name a file, such as " + path.Join(given, skipped))
+		return nil, noFiles("is a folder without tables, because names that begin with _ are skipped; specify a file, such as " + path.Join(given, skipped))
 	}
-	return nil, noFiles("is a folder without tables; name a file, or a folder that has some")
+	return nil, noFiles("is a folder without tables; specify a table file, or a folder that contains tables")
 }
 
 // Matches reports whether a file name equals the given path, lies below it, or matches it as a glob pattern. An empty
@@ -169,7 +169,7 @@ func Parts(ctx context.Context, r Root, name, under string, unlabeled bool) (Par
 	}
 	set.Names, set.Unread = partsAmong(names), ofClass(names, filekind.Zip|filekind.Archive)
 	if pattern != "" && len(set.Names) == 0 {
-		return set, noFiles("matches no tar archive or Parquet file; paths are relative to the data root, and loose images are named by their folder")
+		return set, noFiles("matches no tar archive or Parquet file; paths are relative to the data root, and for individual image files you must specify their folder instead of a pattern")
 	}
 	return set, nil
 }

@@ -146,7 +146,7 @@ func byNames(dir string, files []string) Layout {
 		wide := l.Splits[split]
 		l.Splits[split] = narrowed(wide, files)
 		if l.Splits[split] == "" {
-			return unclear(len(l.Splits) > 1, "has the shards "+wide+", which no pattern tells from other files; move them into a subfolder "+split)
+			return unclear(len(l.Splits) > 1, "has the shards "+wide+", but no pattern selects them without other files; move them into a subfolder named "+split)
 		}
 	}
 	return l
@@ -229,7 +229,7 @@ func assign(names []string, stem func(string) string, declared bool) Layout {
 		l.Splits[split] = plainest(found, stem)[0]
 	}
 	if held := filter([]string{l.Splits[Validation], l.Splits[Test]}, func(name string) bool { return name != "" }); guessed && len(held) > 0 {
-		l.note("only a keyword says to hold out "+suggest.Shortened(held), "to train on all files, name them by a pattern")
+		l.note("a keyword in the name is the only reason to hold out "+suggest.Shortened(held), "to train on all files, select them with a pattern")
 	}
 	used := slices.Collect(maps.Values(l.Splits))
 	l.Unused = filter(names, func(name string) bool { return !slices.Contains(used, name) })

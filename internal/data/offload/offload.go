@@ -93,11 +93,11 @@ func (r *Runner) Run(ctx context.Context, t Task) (result []byte, err error) {
 	defer panics.Catch(&err)
 	encoder, err := r.encoderOf(t.Setup)
 	if err != nil {
-		return nil, fmt.Errorf("the setup of the task: %w", err)
+		return nil, fmt.Errorf("reading the setup of the encoding task: %w", err)
 	}
 	items, err := unpack(t.Input, filesOf)
 	if err != nil {
-		return nil, fmt.Errorf("the input of the task: %w", err)
+		return nil, fmt.Errorf("reading the input of the encoding task: %w", err)
 	}
 	results, err := encoder.encodeAll(ctx, items)
 	if err != nil {

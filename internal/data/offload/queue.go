@@ -35,7 +35,7 @@ const largePool = 4
 // sizeEvery is how often, in batches, the queue asks how many tasks the other machines can run at once.
 const sizeEvery = 8
 
-var errWrong = errors.New("another machine has encoded a batch wrongly")
+var errWrong = errors.New("another machine encoded a batch of the data incorrectly")
 
 // maxMemory limits the memory, in bytes, for the images that are being decoded at once. Queued batches may take another
 // 50% of that.

@@ -68,7 +68,7 @@ func TestIdentifiersAreTestedAgainstTheTarget(t *testing.T) {
 		{"order_id", false, description, "ignore", "columns.order_id=text"},
 		{"subject", true, func(i, kind int) string { return fmt.Sprint(shopOf(kind), " ", i) }, "ignore", "columns.subject=text"},
 		{"article", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), "-", scattered(i)) }, "ignore", "columns.article=text"},
-		{"glued", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), scattered(i)) }, "ignore", "a column of their own"},
+		{"glued", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), scattered(i)) }, "ignore", "into a separate column"},
 		{"zip", false, func(i, kind int) string { return fmt.Sprintf("%d%d", kind, scattered(i)) }, "ignore", "columns.zip=number"},
 		{"ticket", false, func(i, kind int) string { return []string{"", fmt.Sprint("q_", scattered(i))}[kind/2] }, "ignore", "missing values predict"},
 		{"row", true, func(i, _ int) string { return fmt.Sprint(i) }, "ignore", ""},
@@ -181,7 +181,7 @@ func TestWarningsOfAJobNeitherRepeatNorMislead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Warnings()); strings.Count(got, " alike ") != 1 || strings.Contains(got, "raise vocabulary") != (size == 10) {
+		if got := fmt.Sprint(j.Warnings()); strings.Count(got, " alike ") != 1 || strings.Contains(got, "increase data.vocabulary") != (size == 10) {
 			t.Errorf("with %d tokens: %s", size, got)
 		}
 	}

@@ -199,11 +199,11 @@ func TestContinueWithOtherSpellings(t *testing.T) {
 // What cannot go on is refused with a remedy; a new head goes by the new data alone.
 func TestContinueRefuses(t *testing.T) {
 	for _, c := range []struct{ name, table, columns, override, want string }{
-		{"another column", "height,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "", "the start weights are for the inputs size (number), town (category), but the data have height (number)"},
+		{"another column", "height,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "", "the start weights were trained on the input columns size (number), town (category), but the data has height (number)"},
 		{"too few outputs", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n", "town: category", "", "old.safetensors has 2 classes, which the new model keeps; the data add c; give the last layer 3 outputs"},
 		{"the outputs of the old model", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n3,Ulm,d\n", "town: category", "", "the data add c, d; give the last layer 4 outputs"},
 		{"another head", "size,town,kind\n1,Ulm,b\n2,Ulm,c\n", "town: category", `start.skip=2\..*`, ""},
-		{"another positive class", "size,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "data.positive=a", `the start weights count "b" as yes`},
+		{"another positive class", "size,town,kind\n1,Ulm,a\n2,Ulm,b\n", "town: category", "data.positive=a", `the start weights were trained with "b" as the positive class`},
 	} {
 		root := t.TempDir()
 		writeTable(t, root, "size,town,kind\n10,Ulm,a\n20,Bonn,b\n")
@@ -239,7 +239,7 @@ func TestContinueDamaged(t *testing.T) {
 		{`{"shape":[0]}`, `{"classes":["a","a","b"]}`, "old.safetensors has 3 classes, which the new model keeps; give the last layer 3 outputs"},
 		{`{"shape":[-5],"tokens":-1,"target":{"kind":"class","classes":-3}}`, `{"vocabulary":["x"]}`, ""},
 		{`{"shape":[3]}`, `{"columns":[{"name":"size","type":"number"}]}`, `is damaged: column "size" has the scale 0`},
-		{`{"shape":[1000000000000,1000000000],"target":{"classes":1000000000000}}`, `{"columns":[` + numbers + `]}`, "the start weights are for the inputs size (number), but"},
+		{`{"shape":[1000000000000,1000000000],"target":{"classes":1000000000000}}`, `{"columns":[` + numbers + `]}`, "the start weights were trained on the input columns size (number), but"},
 		{`{"shape":[3],"tokens":5,"target":{"shape":[7]}}`, `{"columns":[` + numbers + `,{"name":"town","type":"category","categories":["Ulm","Ulm",""]}],"vocabulary":[]}`, ""},
 	} {
 		root := t.TempDir()

@@ -133,7 +133,7 @@ func TestModelThatContinuesEveryMonth(t *testing.T) {
 	}
 
 	hubtest.Write(t, root, "t.csv", days(0, 365, "Z"))
-	if resolved, _ := submit(t, root, "name: next\ndata: {train: t.csv}\nmodel: 0.safetensors"); warningsOf(resolved, "learned local times") == nil {
+	if resolved, _ := submit(t, root, "name: next\ndata: {train: t.csv}\nmodel: 0.safetensors"); warningsOf(resolved, "was trained on local times") == nil {
 		t.Errorf("times in UTC have the warnings %v", resolved.Warnings())
 	}
 
@@ -211,7 +211,7 @@ func TestRepeatedPhrasesAreTextsAndSpacedVectorsAreNamed(t *testing.T) {
 		noError(t, err)
 
 		warnings := fmt.Sprint(table.Warnings)
-		if got := table.Column("name").Type; got != want || strings.Count(warnings, "numbers between spaces") != 1 {
+		if got := table.Column("name").Type; got != want || strings.Count(warnings, "space-separated numbers") != 1 {
 			t.Errorf("version %s: name is a %s, want %s; warnings: %s", version, got, want, warnings)
 		}
 	}

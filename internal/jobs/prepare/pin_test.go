@@ -87,7 +87,7 @@ func TestSpecialTokensAreAddedOnce(t *testing.T) {
 		offsets   []int
 		truncated string
 	}{
-		{"{text: text, category: category}", []int32{2, 4, 5, 6, 7, 3, 2, 10, 3}, []int{0, 6, 9}, "1 of 2 texts are truncated to 6 tokens, the longest has 7"},
+		{"{text: text, category: category}", []int32{2, 4, 5, 6, 7, 3, 2, 10, 3}, []int{0, 6, 9}, "1 of 2 texts are truncated to 6 tokens (the longest has 7"},
 		{"{other: text, text: text, category: category}", []int32{2, 0, 9, 0, 3, 0, 4, 1, 5, 1, 3, 1, 2, 0, 11, 0, 3, 0, 10, 1, 3, 1}, []int{0, 6, 11}, "the longest has 9"},
 	} {
 		j, err := prepareFineTuning(t, root, fineTuning, "data.columns="+c.columns, "data.length=6")
@@ -142,7 +142,7 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		"model.mode=half":                   "frozen",
 		"model.output=tokens":               "not a language model",
 		"data.length=100":                   "reads at most 74 tokens",
-		"data.length=2":                     "leaves no room for text",
+		"data.length=2":                     "no text fits",
 		"data.columns={category: category}": "has 0 columns of type text",
 		"data.columns={text: text, other: category, category: category}":    "name it in data.inputs",
 		"data={format: text, train: texts.csv}":                             "format",

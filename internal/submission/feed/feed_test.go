@@ -86,7 +86,7 @@ func TestBadFrames(t *testing.T) {
 		"pause 3\n":    "of the same release",
 		"end -1\n":     "not the header of a batch",
 		"batch 0 -1\n": "not the header of a batch",
-		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "has no arrays",
+		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "no arrays",
 	} {
 		f := New(nil, io.Discard)
 		pipe.Read(strings.NewReader(input), f, nil)

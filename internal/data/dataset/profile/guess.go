@@ -132,16 +132,16 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 	case c.doubt != "":
 		t.warn(c.name, "%s", c.doubt)
 	case out.Type != Vector && c.vectors.Length < 0 && !c.config.Series && c.fraction(decimalsShape.MatchString) >= 0.5:
-		t.warnOf(finding.Suspect, c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or use %s",
+		t.warnOf(finding.Suspect, c.name, "the column is not read as vectors, because %s; write all values like [0.5, 1.25] and with the same length, or use %s",
 			c.notVector, remedy.Column(c.name, "ignore"))
 	case (out.Type == Text || out.Type == Category || out.Type == Ignore) && out.Distinct > 1 && !c.config.Series && c.fraction(isSpacedVector) >= 0.5:
-		t.warn(c.name, "has numbers between spaces, which are not read as vectors; write them like [0.5, 1.25], or use %s", remedy.Column(c.name, "ignore"))
+		t.warn(c.name, "the column has space-separated numbers, which are not read as vectors; write them like [0.5, 1.25], or use %s", remedy.Column(c.name, "ignore"))
 	case (out.Type == Text || out.Type == Ignore) && out.Distinct > 1 && !c.target && c.fraction(objectsShape.MatchString) >= 0.5:
-		advice := "give those that matter columns of their own"
+		advice := "move the fields that matter into separate columns"
 		if out.Type == Ignore {
 			advice += ", or use " + remedy.Column(c.name, "text") + " to read them as words"
 		}
-		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; %s", advice)
+		t.warn(c.name, "the column has lists of objects, whose fields are not read as numbers or categories; %s", advice)
 	case c.mayBeAmounts(out):
 		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else use %s",
 			c.notNumbers.examples[0], remedy.Column(c.name, out.Type))

@@ -78,8 +78,8 @@ func (p *Profiler) keepAnInput(t *Table) {
 func (c *column) warnOrder(t *Table, out Column) {
 	switch {
 	case out.Finding == finding.RowNumbers:
-		t.warn(c.name, "is ignored, as its integers follow the order of the rows; use %s if they are a measurement", remedy.Column(c.name, "number"))
+		t.warn(c.name, "the column is ignored, because its integers follow the order of the rows like row numbers; use %s if they are a measurement", remedy.Column(c.name, "number"))
 	case out.Type == Number && c.config.Types[c.name] == "" && out.Leak == "" && c.followsRows():
-		t.warnOf(finding.Suspect, c.name, "its integers follow the order of the rows; use %s if they only number them", remedy.Column(c.name, "ignore"))
+		t.warnOf(finding.Suspect, c.name, "the column's integers follow the order of the rows; use %s if they are only row numbers", remedy.Column(c.name, "ignore"))
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // CoerceRemedy is the suggested fix at the end of the warning about invalid values.
-const CoerceRemedy = "list the column in coerce to take them as missing"
+const CoerceRemedy = "list the column in data.coerce to treat such values as missing"
 
 // Config describes the table that a Profiler is given.
 type Config struct {
@@ -171,9 +171,9 @@ func (t *Table) warnOf(kind finding.Kind, column, format string, args ...any) {
 func (t *Table) warnTarget(c Column) {
 	switch {
 	case c.Task == "":
-		t.warn(c.Name, "cannot be predicted (%s); expected a target of numbers, classes or lists of labels", c.Reason)
+		t.warn(c.Name, "the column cannot be predicted (%s); the target must hold numbers, classes or lists of labels", c.Reason)
 	case len(c.Markers) > 0:
-		t.warn(c.Name, "%q counts as a class; list it in missing_words if it marks a missing value", c.Markers[0])
+		t.warn(c.Name, "%q counts as a class; list it in data.missing_words if it marks a missing value", c.Markers[0])
 	case c.Missing > 0:
 		t.Warnings = append(t.Warnings, Warning{Column: c.Name, Kind: finding.NoTarget,
 			Message: "the target is missing in " + wording.Plural(int(c.Missing), "row") + ", which cannot be trained on"})
@@ -197,7 +197,7 @@ func (p *Profiler) settleDates(t *Table) {
 		if times := c.dates.times; times.Settle(p.config.Dates, "") != nil {
 			t.Dates = cmp.Or(order, cell.MonthFirst)
 			if order == "" {
-				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; use %s if the day is", remedy.Set("data.dates", "dmy"))
+				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; use %s if the day comes first", remedy.Set("data.dates", "dmy"))
 			}
 		}
 		out.First, out.Last = c.dates.span(cmp.Or(t.Dates, p.config.Dates))

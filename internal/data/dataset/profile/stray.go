@@ -30,7 +30,7 @@ func (c *column) warnSpellings(t *Table, out Column) {
 		}
 	}
 	if len(pairs) > 0 {
-		t.warnOf(finding.Spellings, c.name, "some of its %d classes differ only by case, spaces or a period, such as %s; write those alike in the file if there should be %d",
+		t.warnOf(finding.Spellings, c.name, "some of its %d classes differ only by case, spaces or a period, such as %s; spell them the same way in the file if there should be only %d",
 			out.Distinct, pairs[0], out.Distinct-int64(len(pairs)))
 	}
 }

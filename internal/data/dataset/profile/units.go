@@ -48,6 +48,6 @@ func (c *column) warnUnits(t *Table, out Column) {
 				names[i] = "none"
 			}
 		}
-		t.warn(c.name, "is not read as numbers, as it mixes units (%s); write all in one unit", strings.Join(names, ", "))
+		t.warn(c.name, "the column is not read as numbers, because it mixes units (%s); convert all values to one unit", strings.Join(names, ", "))
 	}
 }

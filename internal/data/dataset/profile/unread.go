@@ -37,13 +37,13 @@ func (c *column) warnUnread(t *Table, out Column) {
 	switch d := &c.dates; {
 	case d.times.MayBeCodes():
 	case d.century && d.count >= minRows:
-		t.warn(c.name, "is not read as dates, as its years of two digits may be of either century; write them with four")
+		t.warn(c.name, "the column is not read as dates, because the century of its two-digit years is ambiguous; write years with four digits")
 	case d.mixed != "" && c.fraction(dateShape().MatchString) >= 0.5:
-		t.warn(c.name, "is not read as dates, as some begin with the day and some with the month, such as %q; write all like 2024-01-31", d.mixed)
+		t.warn(c.name, "the column is not read as dates, because some begin with the day and some with the month, such as %q; write all dates like 2024-01-31", d.mixed)
 	case many && c.notDates.count > 0 && (c.fraction(dateShape().MatchString) >= 0.5 || !d.compact && 2*d.count >= c.present):
-		t.warn(c.name, "is not read as dates, because of values such as %q; write all like 2024-01-31, or %s", c.notDates.examples[0], c.setting(out, Date, d.count))
+		t.warn(c.name, "the column is not read as dates, because of values such as %q; write all dates like 2024-01-31, or %s", c.notDates.examples[0], c.setting(out, Date, d.count))
 	case many && c.notNumbers.count > 0 && !c.code && (c.fraction(numberShape().MatchString) >= 0.5 || 2*c.numbers.Present >= c.present):
-		t.warn(c.name, "is not read as numbers, because of values such as %q; write all like -1234.5 in one unit, or %s", c.notNumbers.examples[0], c.setting(out, Number, c.numbers.Present))
+		t.warn(c.name, "the column is not read as numbers, because of values such as %q; write all numbers like -1234.5 in one unit, or %s", c.notNumbers.examples[0], c.setting(out, Number, c.numbers.Present))
 	}
 }
 

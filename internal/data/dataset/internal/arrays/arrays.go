@@ -80,7 +80,7 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Arrays{Inputs: a.Texts("inputs"), Target: a.Text("target"), Classes: a.Int("classes")}
 	for i, name := range o.Inputs {
 		if name == "" || slices.Contains(o.Inputs[:i], name) {
-			bad("inputs", "%q is empty or listed twice; remove it", name)
+			bad("inputs", "the input name %q is empty or listed twice; remove it", name)
 		}
 	}
 	if a.Has("ignore") {
@@ -88,9 +88,9 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 	}
 	switch {
 	case o.Classes > 0 && o.Target == "":
-		bad("classes", "needs target, the array that holds the classes")
+		bad("classes", "classes requires a target; set data.target to the array that holds the classes")
 	case o.Ignore != nil && o.Classes == 0:
-		bad("ignore", "needs classes, the number of classes")
+		bad("ignore", "ignore only applies to classification; set data.classes to the number of classes")
 	}
 	o.Tokens, o.Lengths = decodeSizes(a, "tokens", bad), decodeSizes(a, "lengths", bad)
 	return o
@@ -102,7 +102,7 @@ func decodeSizes(a nn.Args, field string, bad core.Reporter) (byName map[string]
 	sizes, inputs := a.Weights(field), a.Texts("inputs")
 	if list := a.Floats(field); len(list) > 0 {
 		if len(list) != len(inputs) {
-			bad(field, "does not name its inputs; write it as {ids: %.0f}, or give a number for each name in inputs", list[0])
+			bad(field, "the list does not have one number for each name in data.inputs; complete it, or name the inputs, as in {ids: %.0f}", list[0])
 			return nil
 		}
 		sizes = map[string]float64{}

@@ -152,9 +152,9 @@ func (e *encoder) advice(v float64) string {
 	case e.Role == shard.RoleClass && !whole:
 		return ", which is not a class; correct it, or remove data.classes if the target holds numbers"
 	case e.Role == shard.RoleClass && v < 0:
-		return fmt.Sprintf(", but the classes are 0 to %d; correct it, or use %s to leave such targets out", e.ids-1, remedy.Set("data.ignore", int64(v)))
+		return fmt.Sprintf(", but the classes are 0 to %d; correct it, or use %s to ignore such targets", e.ids-1, remedy.Set("data.ignore", int64(v)))
 	case e.Role == shard.RoleClass:
-		return fmt.Sprintf(", but the classes are 0 to %d; correct it, raise data.classes, or use %s to leave such targets out",
+		return fmt.Sprintf(", but the classes are 0 to %d; correct it, raise data.classes, or use %s to ignore such targets",
 			e.ids-1, remedy.Set("data.ignore", int64(v)))
 	case e.Type == shard.U8:
 		return ", but the training array holds bytes or booleans; save both with the same dtype"

@@ -70,7 +70,7 @@ func open(ctx context.Context, e *core.Env, s core.Split) (*archive, error) {
 		err = a.addFile(ctx, e, s.Files.Path, "")
 	}
 	if err == nil && len(a.arrays) == 0 && a.lone == nil {
-		err = a.at.Errorf("has no arrays; give a safetensors or .npz file, or a folder of NAME.npy files")
+		err = a.at.Errorf("no arrays were found; use a safetensors or .npz file, or a folder of NAME.npy files")
 	}
 	if err != nil {
 		return nil, errors.Join(cmp.Or(ctx.Err(), err), a.close())
@@ -131,17 +131,17 @@ func npyArray(f *datafile.File, name string, r io.ReaderAt, size int64) *array {
 func (a *archive) addZip(f *datafile.File, r io.ReaderAt, size int64) error {
 	z, err := zip.NewReader(r, size)
 	if err != nil {
-		return f.Errorf("is not a whole .npz file (%v); copy it again", err)
+		return f.Errorf("the .npz file is incomplete or damaged (%v); copy it again", err)
 	}
 	for _, entry := range z.File {
 		name, ok := strings.CutSuffix(entry.Name, filekind.Array.Extension())
 		switch {
 		case strings.HasSuffix(entry.Name, "/data.pkl"):
-			return f.Errorf("was written by torch.save; save the tensors with safetensors.torch.save_file")
+			return f.Errorf("the file was written by torch.save, which is not supported for data; save the tensors with safetensors.torch.save_file")
 		case !ok || name == "":
 			continue
 		case a.arrays[name] != nil:
-			return f.Errorf("has the array %q twice; save it again", name)
+			return f.Errorf("the file has the array %q twice; save it again", name)
 		}
 		x := &array{name: name, file: f, entry: entry}
 		a.arrays[name], x.err = x, x.readEntryHeader(size)
@@ -152,7 +152,7 @@ func (a *archive) addZip(f *datafile.File, r io.ReaderAt, size int64) error {
 // readEntryHeader reads and checks the header of an array in a zip file. size is the size of the whole zip file.
 func (x *array) readEntryHeader(size int64) error {
 	if x.entry.UncompressedSize64/maxRatio > uint64(size) {
-		return errors.New("is larger than its file can hold; copy the file again")
+		return errors.New("declares more data than its file can hold, so the file is damaged; copy the file again")
 	}
 	r, err := x.entry.Open()
 	if err != nil {
@@ -206,12 +206,12 @@ func tensorArray(f *datafile.File, t safetensors.Entry) *array {
 // invalid, or if it does not match the given size of the array's data.
 func (x *array) measure(bytes int64) error {
 	if len(x.Shape) == 0 {
-		return errors.New("is a single number, but axis 0 must count the records; repeat it for each record")
+		return errors.New("is a single number, but its first axis must have one entry per record; repeat the number for each record")
 	}
 	x.records, x.count = x.Shape[0], 1
 	for _, n := range x.Shape[1:] {
 		if n <= 0 || n > maxElements/int64(x.count) {
-			return fmt.Errorf("has the shape %s, but a record must have 1 to %d numbers; axis 0 must count the records", x.shapeText(), maxElements)
+			return fmt.Errorf("has the shape %s, but a record must have 1 to %d numbers; the first axis must have one entry per record", x.shapeText(), maxElements)
 		}
 		x.shape, x.count = append(x.shape, int(n)), x.count*int(n)
 	}
@@ -219,7 +219,7 @@ func (x *array) measure(bytes int64) error {
 		return fmt.Errorf("has %d records; expected 1 to %d", x.records, math.MaxInt32)
 	}
 	if want := x.records * x.stride(); want != bytes {
-		return fmt.Errorf("has the shape %s, which takes %d bytes, but it has %d; copy the file again", x.shapeText(), want, bytes)
+		return fmt.Errorf("has the shape %s, which needs %d bytes, but it has %d, so the file is damaged; copy the file again", x.shapeText(), want, bytes)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (o *Arrays) inputNames(a *archive) ([]string, error) {
 		names = slices.DeleteFunc(core.SortedKeys(a.arrays), func(name string) bool { return name == o.Target })
 	}
 	if len(names) == 0 {
-		return nil, a.at.Errorf("has only the target %q; add an array of inputs", o.Target)
+		return nil, a.at.Errorf("the only array is the target %q; add at least one input array", o.Target)
 	}
 	for i, sizes := range []map[string]int{o.Tokens, o.Lengths} {
 		for _, name := range core.SortedKeys(sizes) {
@@ -84,7 +84,7 @@ func (a *archive) find(inputs []string, target string) (all []*array, err error)
 		names = append(names, target)
 	}
 	if a.lone != nil && len(names) > 1 {
-		return nil, a.at.Errorf("holds one array, but %s are needed; give a safetensors or .npz file, or a folder of NAME.npy files", wording.ClipList(names))
+		return nil, a.at.Errorf("the file holds a single array, but the job needs %s; use a safetensors or .npz file, or a folder of NAME.npy files", wording.ClipList(names))
 	}
 	for _, name := range names {
 		x := a.arrays[name]
@@ -94,11 +94,11 @@ func (a *archive) find(inputs []string, target string) (all []*array, err error)
 		switch {
 		case x == nil:
 			known := core.SortedKeys(a.arrays)
-			return nil, a.at.Errorf("has no array %q, only %s%s", name, wording.ClipList(known), suggest.DidYouMean(name, known))
+			return nil, a.at.Errorf("there is no array %q; the arrays are %s%s", name, wording.ClipList(known), suggest.DidYouMean(name, known))
 		case x.err != nil:
 			return nil, x.file.Errorf("%v %v", x, x.err)
 		case all != nil && x.records != all[0].records:
-			return nil, x.file.Errorf("%v has %s, but %v has %d; axis 0 must count the same records in every array that data.inputs and data.target name",
+			return nil, x.file.Errorf("%v has %s, but %v has %d; all arrays in data.inputs and data.target must have the same length along the first axis",
 				x, wording.Plural(int(x.records), "record"), all[0], all[0].records)
 		}
 		all = append(all, x)
@@ -135,7 +135,7 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 		// If each record has one class, it does not matter whether the N labels have the shape (N) or (N, 1).
 		case i == len(inputs) && o.Classes > 0 && x.count == 1 && shapes.Size(want) == 1:
 		case !slices.Equal(got, want):
-			return nil, x.file.Errorf("%v has the shape %s, but its training records have %s; reshape it, so that axis 0 counts records of that shape",
+			return nil, x.file.Errorf("%v has the shape %s, but each training record has the shape %s; reshape it to one such record per entry of the first axis",
 				x, x.shapeText(), wording.Shape(want))
 		}
 	}
@@ -155,7 +155,7 @@ func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	t := m.Input.Target
 	switch count := shapes.Size(t.Shape); {
 	case len(all) == 0:
-		return nil, errors.New("the model was not trained on arrays; use the job that it was trained by")
+		return nil, errors.New("the model was not trained on arrays; use the job that trained it")
 	case labelled && t.Kind == shard.Value:
 		all = append(all, shard.Plane{Role: shard.RoleY, Type: shard.F32, Count: count})
 	case labelled && t.Kind == shard.Class:

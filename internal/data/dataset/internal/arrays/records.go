@@ -14,7 +14,7 @@ import (
 
 func (o *Arrays) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) (err error) {
 	if len(s.Keep) > 0 {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has arrays, not columns that could be kept; the predictions are in the order of the records"}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "the data consists of arrays, so there are no columns to copy to the output; match the predictions to the records by their order"}
 	}
 	a, err := open(ctx, e, s)
 	if err != nil {
@@ -95,7 +95,7 @@ func addRecords(ctx context.Context, e *core.Env, plan *partition.Plan, s core.S
 	}
 	for field, h := range []partition.Holdout{plan.Test, plan.Validation} {
 		if h.Stratify {
-			return &core.Error{Path: fmt.Sprintf("data.%s.stratify", []string{"test", "validation"}[field]), Msg: "needs one class for each record; remove it"}
+			return &core.Error{Path: fmt.Sprintf("data.%s.stratify", []string{"test", "validation"}[field]), Msg: "stratify requires a target with exactly one class per record; remove stratify"}
 		}
 	}
 	for record := first; record < end; record++ {

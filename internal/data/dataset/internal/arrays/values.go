@@ -20,7 +20,7 @@ func (o *Arrays) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	encode := func(record any) (_ core.Record, err error) {
 		named, ok := record.(map[string]any)
 		if !ok && len(encoders) > 1 {
-			return core.Record{}, fmt.Errorf("is not an object; give one with the inputs %s", wording.ClipList(inputsOf(m)))
+			return core.Record{}, fmt.Errorf("the record must be an object with the inputs %s", wording.ClipList(inputsOf(m)))
 		}
 		for _, e := range encoders {
 			value := record
@@ -28,7 +28,7 @@ func (o *Arrays) values(m *shard.Manifest) (core.ValueEncoder, error) {
 				value = named[e.Name]
 			}
 			if value == nil {
-				return core.Record{}, fmt.Errorf("has no input %q; give it numbers of shape %s", e.Name, wording.Shape(e.shape))
+				return core.Record{}, fmt.Errorf("the input %q is missing; add it as an array of shape %s", e.Name, wording.Shape(e.shape))
 			}
 			var fits bool
 			if flat, fits = flatten(flat[:0], reflect.ValueOf(value), e.shape, e.Count); !fits {

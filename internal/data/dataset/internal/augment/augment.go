@@ -85,7 +85,7 @@ func (s *augmentSite) requireMovablePixels(kind string) bool {
 		return false
 	}
 	if i := slices.IndexFunc(s.targets, func(t nn.Target) bool { return len(t.Shape) > 1 }); i >= 0 {
-		s.fail("", "%s moves the pixels of the input, but not those of the target, which has the shape %s; remove it, and add the changed copies to the data",
+		s.fail("", "%s moves the pixels of the input, but not those of the target, which has the shape %s; remove it, and add augmented copies to the dataset yourself",
 			kind, wording.Shape(s.targets[i].Shape))
 	}
 	return true
@@ -147,7 +147,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 			}
 		}
 		if n.Kind == mixupName && slices.ContainsFunc(fitted[:max(len(fitted)-1, 0)], mixes) {
-			site.fail("", "mixup is given twice; once is enough")
+			site.fail("", "mixup is listed twice; remove one")
 		}
 		errs = append(errs, site.errs...)
 	}

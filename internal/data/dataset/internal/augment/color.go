@@ -25,9 +25,9 @@ func colorKind() augmentKind {
 			v := [3]float64{s.Float("brightness"), s.Float("contrast"), s.Float("saturation")}
 			switch {
 			case s.requireImage("colour") && s.in.Shape[0] != 3 && v[2] > 0:
-				s.fail("saturation", "needs red, green and blue, but the images have %s", wording.Plural(s.in.Shape[0], "channel"))
+				s.fail("saturation", "saturation requires RGB images, but the images have %s", wording.Plural(s.in.Shape[0], "channel"))
 			case v == [3]float64{}:
-				s.fail("", "colour changes nothing; give brightness, contrast or saturation")
+				s.fail("", "colour has no effect, because all of its strengths are 0; set brightness, contrast or saturation")
 			}
 			return eachImage(func(p *canvas, row int, d draws) {
 				w := d.block(row, 0)
@@ -118,7 +118,7 @@ func eraseKind() augmentKind {
 			s.requireImage("erase")
 			least, most := s.Float("least"), s.Float("most")
 			if least > most {
-				s.fail("most", "is %v, below least, %v", most, least)
+				s.fail("most", "most (%v) must not be smaller than least (%v)", most, least)
 			}
 			stretch, probability := log(s.Float("ratio")), s.Float("probability")
 			return eachImage(func(p *canvas, row int, d draws) {

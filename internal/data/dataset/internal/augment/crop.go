@@ -49,7 +49,7 @@ func cropKind() augmentKind {
 		fit: func(s *augmentSite) augmenter {
 			pad, fill := s.Int("padding"), s.Text("fill")
 			if s.requireMovablePixels("crop") && pad >= min(s.in.Shape[1], s.in.Shape[2]) {
-				s.fail("padding", "is %d, which could shift an image of %d x %d out of sight", pad, s.in.Shape[1], s.in.Shape[2])
+				s.fail("padding", "a padding of %d could shift an image of %d x %d completely out of the crop; make it smaller than the image's height and width", pad, s.in.Shape[1], s.in.Shape[2])
 			}
 			return eachImage(func(p *canvas, row int, d draws) {
 				w := d.block(row, 0)

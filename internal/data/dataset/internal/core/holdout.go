@@ -160,12 +160,12 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	}
 	if h.IsRestricted() && sizes[partition.InTraining] > 0 {
 		return &Error{Path: "data.unseen", File: file, Msg: fmt.Sprintf(
-			"too few records are known to be new to the start model, which leaves none for %s. Name files of new records in data.test "+
+			"too few records are known to be new to the start model, so there are none for %s. Specify files with new records in data.test "+
 				"and data.validation. If the model has seen none of the records, use %s", empty, remedy.Set("data.unseen.below", 1))}
 	}
 	if h.Column != "" && h.Test.Folds == 0 {
 		return &Error{Path: h.ColumnField(), File: file, Msg: fmt.Sprintf(
-			"column %q leaves no rows for %s; mark some rows that have a target for it, or hold out a fraction instead", h.Column, empty)}
+			"column %q leaves no rows for %s; use the column to assign some labeled rows to that set, or hold out a fraction instead", h.Column, empty)}
 	}
 	advice, key := "lower the fraction", "group"
 	if h.Test.Folds > 0 {
@@ -176,7 +176,7 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	}
 	if column := h.Group + h.Time; column != "" {
 		return &Error{Path: h.Field(key), File: file, Msg: fmt.Sprintf(
-			"column %q has too few values, which leaves none for %s; name a column with more values, or %s", column, empty, advice)}
+			"column %q has too few distinct values, so no rows are left for %s; choose a column with more distinct values, or %s", column, empty, advice)}
 	}
 	if h.Test.Folds > 0 {
 		return &Error{Path: "data.test.folds", File: file, Msg: fmt.Sprintf("fold %d of %d leaves no records for %s; %s", h.Test.Fold, h.Test.Folds, empty, advice)}

@@ -162,6 +162,6 @@ func SameInput(m *shard.Manifest, dims []int, tokens int) error {
 		}
 		return fmt.Sprintf("%d tokens of %d", shapes.Size(dims), tokens)
 	}
-	return fmt.Errorf("the model was trained on records of %s, but the job makes %s of one; use the job that it was trained by",
+	return fmt.Errorf("the model was trained on records of %s, but this job produces records of %s; use the job that trained it",
 		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))
 }

@@ -109,7 +109,7 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 		if l.records == 1 {
 			w.Message = fmt.Sprintf("column %q is missing in the only row", finding.At(w.Field).Column)
 		}
-		w.Message += ", but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps"
+		w.Message += ", but was never missing in training, so these predictions are unreliable; fill it in, or train on data in which it is sometimes missing"
 		all = append(all, w)
 	}
 

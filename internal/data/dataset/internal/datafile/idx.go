@@ -41,13 +41,13 @@ func (s *File) ReadIDXHeader(r io.Reader, what string, least, most int) (IDXHead
 		return h, s.headerError(err)
 	}
 	if b[0] != 0 || b[1] != 0 {
-		return h, s.Errorf("does not begin as an IDX file: its first bytes are % x, expected 00 00 08; give a file of the MNIST family", b[:])
+		return h, s.Errorf("this is not an IDX file: its first bytes are % x instead of 00 00 08; use a file in the format of MNIST", b[:])
 	}
 	if b[2] != 8 {
-		return h, s.Errorf("holds numbers of IDX type 0x%02x; only bytes (0x08) can be read", b[2])
+		return h, s.Errorf("the file holds numbers of IDX type 0x%02x; only bytes (0x08) can be read", b[2])
 	}
 	if n := int(b[3]); n < least || n > most {
-		return h, s.Errorf("has %s, %s have %d to %d; are images and labels exchanged?", wording.Plural(n, "dimension"), what, least, most)
+		return h, s.Errorf("the file has %s, but %s must have %d to %d; check whether the images and labels files are swapped", wording.Plural(n, "dimension"), what, least, most)
 	}
 	size := int64(1)
 	for i := range int(b[3]) {
@@ -75,7 +75,7 @@ func (s *File) ReadIDXHeader(r io.Reader, what string, least, most int) (IDXHead
 
 func (s *File) headerError(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return s.Errorf("ends inside its header; copy it again")
+		return s.Errorf("the file is truncated inside its header; copy it again")
 	}
 	return s.Unreadable(err)
 }
@@ -85,10 +85,10 @@ func (s *File) CheckIDXSize(h IDXHeader) error {
 	want := h.Bytes + h.Records*h.RecordBytes()
 	switch {
 	case s.Size < want:
-		return s.RecordErrorf((s.Size-h.Bytes)/h.RecordBytes(), "the file ends here: its header gives %d records, %d bytes, but it has %d bytes; copy it again",
+		return s.RecordErrorf((s.Size-h.Bytes)/h.RecordBytes(), "the file is truncated: its header declares %d records (%d bytes), but it has %d bytes; copy it again",
 			h.Records, want, s.Size)
 	case s.Size > want:
-		return s.Errorf("has %s after its last record: the header gives %d records, %d bytes; copy it again", wording.Plural(int(s.Size-want), "byte"), h.Records, want)
+		return s.Errorf("the file has %s after its last record, although its header declares only %d records (%d bytes); copy it again", wording.Plural(int(s.Size-want), "byte"), h.Records, want)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (s *File) CopyIDX(r io.Reader, h IDXHeader, lo, hi int64, out io.Writer) er
 		n, err := io.CopyN(run.w, r, run.n)
 		done += n
 		if err == io.EOF {
-			return s.RecordErrorf(done/size, "the file ends here: its header gives %d records; copy it again", h.Records)
+			return s.RecordErrorf(done/size, "the file is truncated: its header declares %d records; copy it again", h.Records)
 		}
 		if err != nil {
 			return s.copyError(err)
@@ -113,7 +113,7 @@ func (s *File) CopyIDX(r io.Reader, h IDXHeader, lo, hi int64, out io.Writer) er
 	}
 	switch n, err := io.CopyN(io.Discard, r, 1); {
 	case n > 0:
-		return s.Errorf("has bytes after its last record: the header gives %d records; copy it again", h.Records)
+		return s.Errorf("the file has extra bytes after its last record, although its header declares only %d records; copy it again", h.Records)
 	case err != io.EOF:
 		return s.copyError(err)
 	}

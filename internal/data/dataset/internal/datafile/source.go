@@ -76,10 +76,10 @@ func (s *File) cannotOpen(full string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		e.Msg = "no such file"
 		if full != s.Name {
-			e.Msg += ": " + full + "; paths are relative to the data root, which is the job file's directory unless given"
+			e.Msg += ": " + full + "; paths are relative to the data root, which defaults to the job file's directory"
 		}
 		if _, braced, ok := strings.Cut(s.Name, "{"); ok && strings.Contains(braced, "..") {
-			e.Msg += "; write * instead of a range in braces"
+			e.Msg += "; ranges in braces are not supported, so use * instead"
 		}
 	}
 	e.Err = err
@@ -121,7 +121,7 @@ func (s *File) Unreadable(err error) error {
 	case errors.Is(err, filekind.ErrWindow):
 		e.Msg = filekind.ErrWindow.Error()
 	case s.IsPacked():
-		e.Msg = fmt.Sprintf("is not a whole %s file (%v); copy it again", s.packing.Name, err)
+		e.Msg = fmt.Sprintf("the %s file is incomplete or damaged (%v); copy it again", s.packing.Name, err)
 	}
 	e.Err = err
 	return e
@@ -134,7 +134,7 @@ func (s *File) Errorf(format string, args ...any) *Error {
 
 // NoColumnf returns an Error about a column that the file lacks.
 func (s *File) NoColumnf(format string, args ...any) *Error {
-	e := s.Errorf("has no column "+format, args...)
+	e := s.Errorf("the table has no column "+format, args...)
 	e.Err = finding.NoColumn
 	return e
 }
@@ -175,7 +175,7 @@ func (s *File) NotUTF8(line int, where, text string) *Error {
 	if s.Decoded != nil && s.Decoded.Encoding() != textfile.UTF8 {
 		return s.LineErrorf(line, "%s%q is not UTF-8; use %s", where, word, textfile.Readings(word))
 	}
-	return s.LineErrorf(line, "%s%q is not UTF-8, as the rest of the file is; correct it", where, word)
+	return s.LineErrorf(line, "%s%q is not valid UTF-8, although the rest of the file is; correct it", where, word)
 }
 
 // WithContext returns a reader that reports progress to ctx, and fails once ctx has ended.

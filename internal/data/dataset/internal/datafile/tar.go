@@ -14,7 +14,7 @@ import (
 var ErrNotTar = errors.New("is not a tar archive")
 
 // errLink is the error for reading a link in an archive. A link has no content of its own.
-var errLink = errors.New("is a link; pack it with tar --dereference --hard-dereference")
+var errLink = errors.New("is a link, which cannot be read from an archive; create the archive with tar --dereference --hard-dereference")
 
 // Tar reads the files of a tar archive in order. If the archive is not compressed, it seeks past the files that are not
 // read.
@@ -67,9 +67,9 @@ func (t *Tar) Next() (name string, size int64, err error) {
 		case t.header == nil && (short || errors.Is(err, tar.ErrHeader)):
 			return "", 0, ErrNotTar
 		case short:
-			return "", 0, t.file.Errorf("is cut off at %s; copy it again", t.header.Name)
+			return "", 0, t.file.Errorf("the archive is truncated at %s; copy it again", t.header.Name)
 		case errors.Is(err, tar.ErrHeader):
-			return "", 0, t.file.Errorf("is damaged after %s; copy it again", t.header.Name)
+			return "", 0, t.file.Errorf("the archive is damaged after %s; copy it again", t.header.Name)
 		case err != nil:
 			return "", 0, t.file.Unreadable(err)
 		}
@@ -94,17 +94,17 @@ func (t *Tar) Read(p []byte) (int, error) {
 // the compressed stream is wrong.
 func (t *Tar) CheckEnd() error {
 	if t.stream.exhausted {
-		return t.file.Errorf("is cut off: it lacks the end marker of a tar archive; copy it again, or close the writer that makes it")
+		return t.file.Errorf("the tar archive is truncated: its end marker is missing; copy it again, or make sure that the program that writes it closes it")
 	}
 
 	zeros, err := io.Copy(zeroWriter{}, t.stream)
 	switch {
 	case errors.Is(err, errNotZero):
-		return t.file.Errorf("has unread data after an end marker, so it is damaged or concatenated; copy it again, or unpack it with tar --ignore-zeros")
+		return t.file.Errorf("the archive has more data after its end marker, so it is damaged or concatenated; copy it again, or unpack it with tar --ignore-zeros")
 	case err != nil:
 		return t.file.Unreadable(err)
 	case zeros >= t.maxPadding():
-		return t.file.Errorf("ends in %d zero bytes, as an unfinished download does; copy it again, or pack it with tar's default blocking factor", zeros)
+		return t.file.Errorf("the archive ends in %d zero bytes, which suggests an unfinished download; copy it again, or pack it with tar's default blocking factor", zeros)
 	}
 	return nil
 }

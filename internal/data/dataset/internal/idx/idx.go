@@ -105,11 +105,11 @@ func (o *IDX) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Mani
 // have another shape, if only one of the two sets has labels, or if a label is out of range.
 func (o *IDX) check(ctx context.Context, t *core.Table, dims []int, s core.Split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
-		return &core.Error{Path: s.Path + ".images", File: s.Files.Images, Msg: "has images of shape " + wording.Shape(dims) +
-			", the training images have " + wording.Shape(m.Input.Shape)}
+		return &core.Error{Path: s.Path + ".images", File: s.Files.Images, Msg: "the images have the shape " + wording.Shape(dims) +
+			", but the training images have " + wording.Shape(m.Input.Shape)}
 	}
 	if len(t.Columns) != len(m.Planes) {
-		return &core.Error{Path: s.Path + ".labels", File: s.Files.Images, Msg: "labels are given for one of train and test only; give both or none"}
+		return &core.Error{Path: s.Path + ".labels", File: s.Files.Images, Msg: "only one of the training and test sets has labels; set labels for both or for neither"}
 	}
 	if len(t.Columns) < 2 {
 		return nil
@@ -123,7 +123,7 @@ func (o *IDX) check(ctx context.Context, t *core.Table, dims []int, s core.Split
 	if o.Classes > 0 {
 		return src.RecordErrorf(lo+at, "label %d is out of range: data.classes is %d, so labels are 0 to %d", most, o.Classes, o.Classes-1)
 	}
-	return src.RecordErrorf(lo+at, "label %d is not in the training set, whose labels are 0 to %d; set data.classes if it is right",
+	return src.RecordErrorf(lo+at, "label %d is not in the training set, whose labels are 0 to %d; if the label is correct, set data.classes to the number of classes",
 		most, m.Input.Target.Classes-1)
 }
 
@@ -158,8 +158,8 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 		}
 		t.Columns = append(t.Columns, labels)
 		if lh.Records != h.Records {
-			err := &core.Error{Path: s.Path + ".labels", File: s.Files.Labels, Msg: "holds " + wording.Plural(int(lh.Records), "label") + ", but " +
-				s.Files.Images + " holds " + wording.Plural(int(h.Records), "image") + "; give two files of the same set"}
+			err := &core.Error{Path: s.Path + ".labels", File: s.Files.Labels, Msg: "the file holds " + wording.Plural(int(lh.Records), "label") + ", but " +
+				s.Files.Images + " holds " + wording.Plural(int(h.Records), "image") + "; the images and labels files must belong to the same split"}
 			return nil, nil, errors.Join(err, t.Close())
 		}
 	}
@@ -210,7 +210,7 @@ func (o *IDX) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	dims := m.Input.Shape
 	return images.Values(m, images.Rules(new(images.Images)), func(out []byte, img *imagefile.Image) error {
 		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != img.Height || dims[2] != img.Width {
-			return fmt.Errorf("is an image of %d x %d pixels, but the model reads records of shape %s", img.Height, img.Width, wording.Shape(dims))
+			return fmt.Errorf("the image has %d x %d pixels, but the model reads records of shape %s", img.Height, img.Width, wording.Shape(dims))
 		}
 		pixels := &images.Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
 		images.Encoder(pixels).Encode(out, img)

@@ -122,7 +122,7 @@ func attachLabels(members []member, samples map[string]*sample) []member {
 		m.label, m.flaw = s.label, s.flaw
 		s.images++
 		if s.images > 1 {
-			m.label, m.flaw = "", "another image has the same key; give each image a key of its own"
+			m.label, m.flaw = "", "another image has the same WebDataset key (its name without the extension); give each image a unique key"
 		}
 	}
 	return slices.Clone(slices.DeleteFunc(members, func(m member) bool {

@@ -27,7 +27,7 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 
 	if len(s.Keep) > 0 {
 		p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path,
-			Message: fmt.Sprintf("is read as images, not as a table, so column %q cannot be kept and stays empty; join the predictions by their file or row number", s.Keep[0])})
+			Message: fmt.Sprintf("the data is read as images, not as a table, so column %q cannot be copied to the output and stays empty; join the predictions by their file or row number", s.Keep[0])})
 	}
 	// Records for prediction have no summary, so attach the split's warnings to the first record.
 	if s.Path == datafile.NewRecords {
@@ -91,7 +91,7 @@ func (p *imagePass) add(file File) error {
 			return refuse(file.bad(p.s, nil, "class %q is not in the training set; %s", file.class, foldersWin))
 		}
 		if slices.ContainsFunc(p.m.Fit.Classes, func(class string) bool { return unicode15.NFC.String(class) == unicode15.NFC.String(file.class) }) {
-			return refuse(file.bad(p.s, nil, "class %q has another Unicode form in the training set; use %s", file.class, remedy.SetInEdition("data.decoder", NewestDecoder, 12)))
+			return refuse(file.bad(p.s, nil, "class %q is in the training set, but with a different Unicode normalization; use %s", file.class, remedy.SetInEdition("data.decoder", NewestDecoder, 12)))
 		}
 		return refuse(file.bad(p.s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, p.m.Fit.Classes)))
 	}
@@ -138,12 +138,12 @@ func (p *imagePass) depthWarning(result offload.Result) string {
 	switch bits, depth := result.Original.Bits, cmp.Or(p.o.BitDepth, 16); {
 	case bits == 0 || !p.s.Unlabelled:
 	case p.o.BlackLevel > 0 && (bits > depth || slices.Max(result.Pixels) < 1<<blackBits):
-		return fmt.Sprintf("has values outside of those that the model reads, %d to %d; lower ones become black, and higher ones white", p.o.BlackLevel, p.o.BlackLevel+1<<depth-1)
+		return fmt.Sprintf("the image has pixel values outside the range that the model reads, %d to %d; lower ones become black, and higher ones white", p.o.BlackLevel, p.o.BlackLevel+1<<depth-1)
 	case bits > depth:
-		return fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)
+		return fmt.Sprintf("the image uses %d bits per pixel, but the model reads %d; higher values become white", bits, depth)
 	// The measured bit depth is never less than 8, so check the pixels too in order to catch darker images.
 	case bits < depth && (bits-(depth-8) <= blackBits || slices.Max(result.Pixels) < 1<<blackBits):
-		return fmt.Sprintf("uses at most %d bits, but the model reads %d, so it becomes black; scale it like the training images", bits, depth)
+		return fmt.Sprintf("the image uses at most %d bits per pixel, but the model reads %d, so the image becomes black; scale it like the training images", bits, depth)
 	}
 	return ""
 }

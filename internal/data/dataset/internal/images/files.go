@@ -125,7 +125,7 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 			unlabeled++
 			return nil
 		case byLabel && m.label == "":
-			return file.bad(s, nil, "has no class: %s", cmp.Or(m.flaw, "the archive has no .cls or .json file of that name; add one"))
+			return file.bad(s, nil, "the image has no class: %s", cmp.Or(m.flaw, "the archive has no .cls or .json file of that name; add one"))
 		case byLabel:
 			class = m.label
 		case !inFolder:
@@ -158,7 +158,7 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 	}
 
 	if err == nil && number == 0 && unlabeled > 0 {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no class: every label is missing or -1; leave out this split", Err: errNoLabels}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "no image has a class, because every label is missing or -1; remove this split from the job", Err: errNoLabels}
 	}
 	return err
 }
@@ -214,14 +214,19 @@ func (r rules) isImage(file inventory.File) bool {
 // noFiles returns the error for a split without images. If there are images elsewhere under the split's path, the
 // message mentions the first one.
 func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
-	msg := fmt.Sprintf("has no image in a folder of a class under %q; check path, under, skip and take", s.Files.Under)
+	msg := "no images were found in class folders"
+	if s.Files.Under != "" {
+		msg += fmt.Sprintf(" under %q", s.Files.Under)
+	}
+	msg += "; put the images into one subfolder per class, such as cats/1.jpg, and check the settings path, under, skip and take"
+
 	everywhere := s
 	everywhere.Files.Under, everywhere.Unlabelled = "", true
 	err := o.allFiles(ctx, e, everywhere, func(f File) error {
-		msg += "; its first image is " + f.place()
+		msg += ". The first image found anywhere in this path is " + f.place()
 		if f.part != "" && !strings.Contains(f.Name, "/") {
-			msg = "has no classes: " + f.place() + " is in no folder of its archive, and WebDataset needs a .cls or .json file of the same name; " +
-				"if each archive is a class, unpack each into a folder of its name"
+			msg = "the images have no classes: " + f.place() + " is not in a class folder, and has no .cls or .json file of the same name as in WebDataset; " +
+				"if each archive is one class, unpack it into a folder that is named after the class"
 		}
 		return io.EOF // Stop after the first image.
 	})
@@ -331,13 +336,13 @@ func (l *leftOut) check(read int64) error {
 	if l.broken == 0 || float64(l.broken) <= l.maxFraction*float64(all) {
 		return nil
 	}
-	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.maxFraction)
+	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, which exceeds the fraction of %v that data.broken allows", l.broken, all, l.maxFraction)
 }
 
 // explain adds advice to the error about a split's first broken image. If several images are in an unsupported format,
 // it also reports how many.
 func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *datafile.Error) error {
-	const advice = "; data.broken leaves out a fraction of such images"
+	const advice = "; to skip unreadable images, set data.broken to the largest fraction that may be skipped"
 	// The image is in an archive or a Parquet file. Counting would mean reading all of them again, so skip it.
 	if first.HasRecord {
 		return first.Append(advice)

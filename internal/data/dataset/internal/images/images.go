@@ -117,7 +117,7 @@ func Decode(a nn.Args, bad core.Reporter) core.Options {
 		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: DecodePixels(a, bad)}
 	size := a.Ints("size")
 	if len(size) != 1 && len(size) != 2 {
-		bad("size", "has %s; expected height and width, or one number for both", wording.Plural(len(size), "number"))
+		bad("size", "the size has %s; expected height and width, or one number for both", wording.Plural(len(size), "number"))
 		return o
 	}
 	o.Height, o.Width = size[0], size[len(size)-1]
@@ -297,7 +297,7 @@ func Encoder(o *Images) imagefile.Resize {
 // training images.
 func (o *Images) given(m *shard.Manifest, _ []string) (err error) {
 	if o.Normalise {
-		return &core.Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
+		return &core.Error{Path: "data.normalise", Msg: "normalise measures the training images, but there are none; set mean and std instead"}
 	}
 	m.Input.Shape = []int{ChannelCount(o), o.Height, o.Width}
 	m.Fit.Decoder = cmp.Or(o.Decoder, defaultDecoder)

@@ -125,7 +125,7 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 	}
 	defer src.Close() // Ignore the error: the file was only read.
 	if strings.HasPrefix(src.Head(), "version https://git-lfs") {
-		return nil, src.Errorf("is a Git LFS pointer, not the data; run `git lfs pull` in its folder")
+		return nil, src.Errorf("the file is a Git LFS pointer, not the data itself; run `git lfs pull` in its folder")
 	}
 	if isParquet(src) {
 		return listRows(ctx, src, !s.Unlabelled)
@@ -138,11 +138,11 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 	case !errors.Is(err, datafile.ErrNotTar):
 		return members, err
 	case !l.single:
-		return nil, src.Errorf("%v, it begins with %.40q; copy it again", err, src.Head())
+		return nil, src.Errorf("%v (it begins with %.40q); copy it again", err, src.Head())
 	case s.Unlabelled:
-		return nil, src.Errorf("is neither a tar archive nor a folder; give an image, or a folder, .tar or .tar.gz of images")
+		return nil, src.Errorf("the path is neither a tar archive nor a folder; use an image, or a folder, .tar or .tar.gz of images")
 	}
-	return nil, src.Errorf("is neither a tar archive nor a folder; give a folder of classes, or a .tar or .tar.gz of it")
+	return nil, src.Errorf("the path is neither a tar archive nor a folder; use a folder with one subfolder per class, or a .tar or .tar.gz of such a folder")
 }
 
 // usesLabels reports whether the classes come from labels instead of folder names. Labels are used if there are any.
@@ -212,7 +212,7 @@ type partReader struct {
 // seekFunc skips ahead to the given file of an archive, or row of a Parquet file, and returns its content.
 type seekFunc func(member) ([]byte, error)
 
-var errChanged = errors.New("has changed while it was read; try again")
+var errChanged = errors.New("the file changed while it was being read; try again")
 
 func (r *partReader) read(m member) ([]byte, error) {
 	if r.src == nil && r.err == nil {

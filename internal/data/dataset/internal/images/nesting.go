@@ -29,9 +29,9 @@ type nesting struct {
 func (n nesting) warning(field string) string {
 	switch {
 	case n.deeper != "":
-		return fmt.Sprintf("folders such as %s are not read as classes; if they are, unpack them into one folder", n.deeper)
+		return fmt.Sprintf("folders such as %s are not read as classes; if they are meant to be classes, unpack them into one folder", n.deeper)
 	case n.doubtful != "":
-		return fmt.Sprintf("the classes are folders such as %s; if they are the top folders instead, use %s", n.doubtful, remedy.Set(field+".under", "."))
+		return fmt.Sprintf("folders such as %s are read as the classes; if the top-level folders are the classes instead, use %s", n.doubtful, remedy.Set(field+".under", "."))
 	}
 	return ""
 }
@@ -95,8 +95,8 @@ func hasSeveralLabels(parts [][]member, folder string) bool {
 }
 
 func splitsError(s core.Split, train, other, alternative string) error {
-	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("its archives have the splits %s and %s; "+
-		"name each in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
+	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the archives contain the splits %s and %s; "+
+		"select each split in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
 }
 
 // foldersAt returns the sorted paths of the folders that contain images and lie at the given depth, where 0 is the top

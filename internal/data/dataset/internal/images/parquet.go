@@ -29,7 +29,7 @@ func openRows(ctx context.Context, src *datafile.File) (*parquetfile.Images, err
 		return nil, cmp.Or[error](ctx.Err(), src.Errorf("%v", err))
 	}
 	if rows.Rows > max(size, 1<<20) {
-		return nil, src.Errorf("declares %d images in %d bytes; copy or write it again", rows.Rows, size)
+		return nil, src.Errorf("the file is damaged: it declares %d images, but has only %d bytes; copy or write it again", rows.Rows, size)
 	}
 	return rows, nil
 }
@@ -62,7 +62,7 @@ func seekRows(ctx context.Context, src *datafile.File) (seekFunc, error) {
 			file, err = rows.NextFile()
 		}
 		if err == nil && len(file) == 0 {
-			err = errors.New("has no image bytes; if the file has paths of images, read it as a table, with the label as its target")
+			err = errors.New("the row contains no image data; if the file holds image paths instead, read it as a table, with the label column as the target")
 		}
 		return bytes.Clone(file), err
 	}, err

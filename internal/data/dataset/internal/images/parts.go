@@ -41,10 +41,10 @@ func partWarnings(names []string) (all []string) {
 	}
 
 	if len(names) < declared {
-		all = append(all, fmt.Sprintf("has only %d of the %d parts that their names count; download the others", len(names), declared))
+		all = append(all, fmt.Sprintf("only %d of the %d shards that the file names indicate are present; download the others", len(names), declared))
 	}
 	if first, other := inventory.Mixed(names); other != "" {
-		all = append(all, fmt.Sprintf("%s and %s are read as one split; name each split by a pattern, such as train-*", first, other))
+		all = append(all, fmt.Sprintf("%s and %s are read as one split; if they are different splits, select each with a pattern, such as train-*", first, other))
 	}
 	return all
 }

@@ -39,7 +39,7 @@ func PixelFields() []nn.Field {
 func DecodePixels(a nn.Args, bad core.Reporter) Pixels {
 	p := Pixels{Unit: a.Text("scale") == "unit", Normalise: a.Bool("normalise"), Mean: a.Floats("mean"), Std: a.Floats("std")}
 	if p.Normalise && len(p.Mean)+len(p.Std) > 0 {
-		bad("normalise", "mean or std is given too; give them, or normalise: true to measure them")
+		bad("normalise", "normalise cannot be combined with mean or std; either set mean and std, or let normalise measure them")
 	}
 	return p
 }
@@ -78,7 +78,8 @@ func GivenChannels(o Pixels, dims []int) ([]shard.Column, error) {
 		x    []float64
 	}{{"mean", o.Mean}, {"std", o.Std}} {
 		if len(f.x) > 1 && len(f.x) != n {
-			return nil, &core.Error{Path: "data." + f.name, Msg: wording.Plural(len(f.x), "number") + " for " + wording.Plural(n, "channel")}
+			return nil, &core.Error{Path: "data." + f.name, Msg: fmt.Sprintf("%s has %s, but the images have %s; give one number, or one per channel",
+				f.name, wording.Plural(len(f.x), "number"), wording.Plural(n, "channel"))}
 		}
 	}
 	unit := 1.0

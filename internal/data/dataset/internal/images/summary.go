@@ -60,7 +60,7 @@ const (
 	skipUnlabeled    = "labeled -1 or not at all"
 )
 
-const foldersWin = "the folders of a single archive are its classes; to use its .cls or .json labels, add * to its path"
+const foldersWin = "in a single archive, the folder names are used as the classes; to use its .cls or .json labels, add * to its path"
 
 // warnImages adds warnings about skipped images and unused labels to the split summary p. It does nothing if p is nil.
 // The listing of the split's archives, l, may be nil.
@@ -72,12 +72,12 @@ func warnImages(p *core.Part, field string, l *listing) {
 		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.About(p, topic, core.Warning{Field: field, File: p.File, Message: message}))
 	}
 
-	remedies := map[string]string{SkipOutsideClass: "move them into one", SkipBroken: "replace them",
+	remedies := map[string]string{SkipOutsideClass: "move them into a class folder", SkipBroken: "replace them",
 		skipUnlabeled: "if -1 is a class, use " + remedy.Set("data.skip_unlabeled", false),
-		skipArchive:   "a split is either loose images, or .tar, .tar.gz and .tar.zst files, which a pattern can name"}
+		skipArchive:   "a split cannot mix image files and archives; to read .tar, .tar.gz or .tar.zst files, select them with a pattern"}
 	for _, s := range p.Skipped {
 		if remedy, meant := remedies[s.Reason]; meant {
-			warn(core.Topic{Kind: s.Reason}, fmt.Sprintf("images are left out: %v; %s", s, remedy))
+			warn(core.Topic{Kind: s.Reason}, fmt.Sprintf("some images are left out: %v; %s", s, remedy))
 		}
 	}
 

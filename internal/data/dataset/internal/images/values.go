@@ -46,11 +46,11 @@ func Values(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img 
 			return core.NewRecord(out), draw(out, img)
 		case []byte:
 			if len(v) != len(out) {
-				return core.Record{}, fmt.Errorf("has %s, but the model reads %d: %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
+				return core.Record{}, fmt.Errorf("the image has %s, but the model reads %d, in the shape %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
 			}
 			return core.NewRecord(v), nil
 		}
-		return core.Record{}, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
+		return core.Record{}, fmt.Errorf("the record must be an image or a byte slice of its %d pixels, but it is %s", len(out), wording.Kind(record))
 	}
 	return func(ctx context.Context, _ iter.Seq[any]) core.EncodeValue {
 		return func(record any) (core.Record, error) { return encode(ctx, record) }

@@ -126,13 +126,13 @@ func (x *extender) complete(r core.Record) (core.Record, error) {
 		r.Warnings = append(r.Warnings, core.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
 	}
 	if len(u.history) == 0 {
-		warn("data.user", "%s %q is not in the training data, and gets the most popular items", x.o.User, wording.Clip(r.User))
+		warn("data.user", "%s %q is not in the training data, so the most popular items are recommended", x.o.User, wording.Clip(r.User))
 	}
 	if u.leftOut != "" {
-		warn("data.item", "%s %s, and does not count", x.o.Item, u.leftOut)
+		warn("data.item", "%s %s, so it is not used as history", x.o.Item, u.leftOut)
 	}
 	if x.r.at[itemColumn] >= 0 && !fit.Interactions.Extensible {
-		warn("data.item", "column %q is ignored by a model of release 0.4; train it anew to count these items as history", x.o.Item)
+		warn("data.item", "column %q is ignored, because the model was trained with lockstep 0.4; retrain the model to use these items as history", x.o.Item)
 	}
 	return r, u.err
 }

@@ -200,7 +200,7 @@ func (l *log) index() index {
 	return x
 }
 
-var errDamaged = errors.New("the histories in the model file are damaged; copy or train it again")
+var errDamaged = errors.New("the user histories in the model file are damaged; copy the file again, or retrain the model")
 
 // find returns the history of a user, or nil if the user is unknown. items is the total number of items. find returns
 // errDamaged if the index is malformed, or if it refers to an item that does not exist.

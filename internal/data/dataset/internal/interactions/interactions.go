@@ -123,16 +123,16 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 	if a.Has("min_rating") {
 		o.MinRating = new(a.Float("min_rating"))
 		if o.Rating == "" {
-			bad("min_rating", "needs the column of ratings; name it in rating, or remove min_rating")
+			bad("min_rating", "min_rating requires a rating column; set data.rating, or remove min_rating")
 		}
 	}
 	columns := o.columns()
 	for i, name := range columns {
 		switch first := slices.Index(columns[:], name); {
 		case name == "" && i <= itemColumn:
-			bad(roles()[i], "is empty; name a column")
+			bad(roles()[i], "the column name is empty; set it to a column of the table")
 		case name != "" && first < i:
-			bad(roles()[i], "column %q is also the %s; name another", name, roles()[first])
+			bad(roles()[i], "column %q is already used as the %s column; choose a different one", name, roles()[first])
 		}
 	}
 	return o
@@ -150,7 +150,7 @@ func (o *Interactions) fit(ctx context.Context, e *core.Env, s core.Split, m *sh
 		size += 3 * (len(item) + 4) // The manifest of each of the three splits contains the item IDs.
 	}
 	if size > maxFit {
-		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the histories of %d users and the ids of %d items take %d MiB, but a model holds at most %d; "+
+		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the histories of %d users and the ids of %d items take %d MiB, but a model holds at most %d MiB; "+
 			"leave out old rows or inactive users, or shorten the ids", len(l.users), len(l.items), size>>20+1, maxFit>>20)}
 	}
 	n := len(l.items)
@@ -169,7 +169,7 @@ func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	n, f := len(m.Fit.Classes), m.Input.Features
 	if m.Fit.Interactions == nil || len(f) != OwnedInput+1 || m.Input.Target.Classes != n || len(m.Fit.Interactions.Likes) != n ||
 		slices.ContainsFunc(f, func(f shard.Feature) bool { return len(f.Shape) != 1 || f.Shape[0] < 1 || f.Tokens != n }) {
-		return nil, errors.New("the model was not trained on data of format interactions; use the job that it was trained by")
+		return nil, errors.New("the model was not trained on data of format interactions; use the job that trained it")
 	}
 	for _, f := range f {
 		all = append(all, shard.Plane{Role: shard.RoleTokens, Name: f.Name, Type: core.TokenType(n), Count: f.Shape[0], Variable: true})

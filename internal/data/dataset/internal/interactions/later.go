@@ -60,7 +60,7 @@ func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *
 		}
 	}
 	if len(cuts) == 0 {
-		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no user of the training data with one of its items that is new to them; give rows that came after the training data"}
+		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "there is nothing to evaluate, because no row pairs a user from the training data with a known item that is new to that user; use interactions that happened after the training data"}
 	}
 	out.report(l, s, o.Repeats)
 	return source{slices.Values(cuts), m.Fit.Interactions.Likes}, nil
@@ -90,6 +90,6 @@ func (out omissions) report(l *log, s core.Split, repeats bool) {
 	if notes := core.NotesOf(&l.seen); out.newItems+out.newUsers > 0 {
 		topic := core.Topic{Kind: "new items and users", Amount: wording.Plural(int(out.newItems+out.newUsers), "row")}
 		notes.Warnings = append(notes.Warnings, core.About(&l.seen, topic, core.Warning{Field: s.Path, File: s.Files.Path, Message: fmt.Sprintf(
-			"the metrics leave out %s with an item and %d with a user that the training data lack", wording.Plural(int(out.newItems), "row"), out.newUsers)}))
+			"the metrics leave out %s whose item is not in the training data, and %d whose user is not", wording.Plural(int(out.newItems), "row"), out.newUsers)}))
 	}
 }

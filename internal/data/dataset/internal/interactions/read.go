@@ -157,7 +157,7 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit 
 	case err != io.EOF:
 		return nil, err
 	case len(r.all) == 0:
-		return nil, rows.Source.Errorf("has no row with both %q and %q; check the columns, skip and take", o.User, o.Item)
+		return nil, rows.Source.Errorf("no row has a value in both %q and %q; check these columns and the settings skip and take", o.User, o.Item)
 	case r.times.Settle(o.Dates, "") != nil:
 		return nil, &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
 			"dates such as 01/02/2024 may begin with the day or the month; use %s or %s",
@@ -241,7 +241,7 @@ func (l *log) reportRepeats(p *core.Part) {
 	if 4*l.repeated >= l.rows {
 		topic := core.Topic{Kind: "repeats", Amount: fmt.Sprintf("%d of %d rows", l.repeated, l.rows)}
 		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.About(p, topic, core.Warning{Field: "data.repeats", File: p.File, Message: fmt.Sprintf(
-			"%s repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with %s",
+			"%s repeat an earlier user-item pair and are left out, because only new items are recommended; to recommend items again, train with %s",
 			topic.Amount, remedy.Set("data.repeats", true))}))
 	}
 }
@@ -278,7 +278,7 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 		if s.Count > 0 {
 			skip(s, "without a value of %q", r.Names[r.at[role]])
 			topic := core.Topic{Kind: "missing " + roles()[role], Amount: wording.Plural(int(s.Count), "row")}
-			warn(topic, "data."+roles()[role], "%s without a value of %q: left out; the first is in line %d", topic.Amount, r.Names[r.at[role]], s.Line)
+			warn(topic, "data."+roles()[role], "left out %s with no value in column %q; the first is in line %d", topic.Amount, r.Names[r.at[role]], s.Line)
 		}
 	}
 	var all, liked int64
@@ -293,13 +293,13 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 	}
 	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)
 	if 2*liked < all {
-		warn(core.Topic{Kind: "few liked", Amount: fmt.Sprintf("%d of %d", liked, all)}, "data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)
+		warn(core.Topic{Kind: "few liked", Amount: fmt.Sprintf("%d of %d", liked, all)}, "data.min_rating", "with a minimum rating of %v, only %d of %d ratings count as liked; lower it, or remove data.rating if the column is a quantity rather than a rating", l.minRating, liked, all)
 	}
 	if doubt := r.timeDoubt(); doubt != "" {
 		warn(core.Topic{Kind: "doubtful times"}, "data.time", "%s", doubt)
 	}
 	if l.sortedByItem() {
-		warn(core.Topic{}, "data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; name the column of time, or shuffle the rows")
+		warn(core.Topic{}, "data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; set data.time to the time column, or shuffle the rows")
 	}
 	for _, n := range r.Notes {
 		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.NoteWarning(&p, r.Rows, n))

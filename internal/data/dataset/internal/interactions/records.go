@@ -193,7 +193,7 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 		}
 		if none && m.Split == shard.Train {
 			return &core.Error{Path: "data.user", File: s.Files.Path, Msg: fmt.Sprintf(
-				"no value of %q has two liked items to train on, so there is nothing to learn; check that the column names users, not rows or orders", o.User)}
+				"no user in column %q has two liked items to train on, so there is nothing to learn; check that the column identifies users, not rows or orders", o.User)}
 		}
 		return nil
 	})

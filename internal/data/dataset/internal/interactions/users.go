@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -25,7 +26,7 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 		return o.eachUser(ctx, e, s, m, f)
 	}
 	if len(s.Keep) > 0 {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "a record is a user with many rows, so it has no column to keep; give a table of users as new records"}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "columns cannot be copied to the output, because each prediction is for a user with many rows; to copy columns, predict on a table of users"}
 	}
 	l, err := o.read(ctx, e, s, &m.Fit)
 	if err != nil {
@@ -151,7 +152,7 @@ func (o *Interactions) rowsOf(value any, m *shard.Manifest) (rows [][]string, at
 	}
 	at = []int{userColumn, -1, -1, -1}
 	if _, ok := given[o.User]; !ok {
-		return nil, at, fmt.Errorf("has no column %q%s", o.User, suggest.DidYouMean(o.User, slices.Sorted(maps.Keys(given))))
+		return nil, at, fmt.Errorf("the record has no column %q%s", o.User, suggest.DidYouMean(o.User, slices.Sorted(maps.Keys(given))))
 	}
 	for _, item := range itemsOf(given[o.Item]) {
 		fields := make([]string, len(at))
@@ -195,7 +196,7 @@ func fieldOf(value any) (string, error) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64), nil
 	case []any, []string, []byte, map[string]any, textfile.Nested:
-		return "", fmt.Errorf("is %s; expected a text or a number", tables.KindOf(v))
+		return "", fmt.Errorf("must be a string or a number, but it is %s", wording.Kind(v))
 	}
 	return tables.FieldOf(&tables.CSV{}, value)
 }

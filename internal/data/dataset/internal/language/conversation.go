@@ -18,7 +18,7 @@ var errTooLong = errors.New("the answer does not fit the maximum length")
 const chatMLName = "chatml"
 
 var (
-	errToolsNeedTemplate = errors.New("tools need a chat template; use " + remedy.Set("data.template", chatMLName))
+	errToolsNeedTemplate = errors.New("a conversation with tools requires a chat template; use " + remedy.Set("data.template", chatMLName))
 	errNoAnswer          = errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
 )
 
@@ -62,7 +62,7 @@ func (e exampleEncoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 		ids, err := e.Chat.EncodePrompt(messages)
 		return ids, withRemedy(err)
 	case len(messages) != 1 || messages[0].Role != "user":
-		return nil, errors.New("a system message or several turns need a chat template; choose an instruction-tuned model, or a template, as in " + remedy.Set("data.template", chatMLName))
+		return nil, errors.New("a conversation with a system message or several turns requires a chat template; choose an instruction-tuned model, or use " + remedy.Set("data.template", chatMLName))
 	}
 	return e.RawPrompt(messages[0].Content), nil
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/tokenizer"
 )
@@ -64,7 +65,7 @@ type example struct {
 const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
 
 // errSyntax means that a record is not valid JSON. The caller should add advice on how to format the file.
-var errSyntax = errors.New("is not valid JSON")
+var errSyntax = errors.New("the record is not valid JSON")
 
 // Parse parses a record, which is a JSON object or a list of messages. The object's keys determine its layout, such as
 // ShareGPT or Alpaca. If several layouts match, Parse uses the first.
@@ -78,7 +79,7 @@ func (k fieldKeys) Parse(record []byte) (e example, err error) {
 		e.Novel = true
 		return e, err
 	} else if object == nil {
-		return e, errors.New("is not a JSON object; expected one with " + forms)
+		return e, errors.New("the record is not a JSON object; expected an object with " + forms)
 	}
 	return k.read(object)
 }
@@ -112,7 +113,7 @@ func (k fieldKeys) read(object fields) (e example, err error) {
 	case has("text"):
 		return k.readText(object)
 	case isPreference(object):
-		err = errors.New(`has a chosen and a rejected answer; preference tuning (DPO, ORPO) is not supported. To train on the chosen answers, write them as "completion" or "messages"`)
+		err = errors.New(`the record has a chosen and a rejected answer, but preference tuning (DPO, ORPO) is not supported. To train on the chosen answers, write them as "completion" or "messages"`)
 	case has("conversations"):
 		err = e.readShareGPT(object)
 	case has("instruction"):
@@ -122,7 +123,7 @@ func (k fieldKeys) read(object fields) (e example, err error) {
 	case object["text"] != nil: // "text" is null, which is how an empty table cell is passed. Return an empty document.
 		return e, nil
 	default:
-		err = fmt.Errorf("has the keys %s; expected %s; %s", object.keys(), forms, nameKeys)
+		err = fmt.Errorf("the record has the keys %s, but expected %s. To use other keys, %s", object.keys(), forms, nameKeys())
 	}
 	if err == nil {
 		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
@@ -159,7 +160,8 @@ func (e *example) readCompletion(object fields, optional bool) error {
 		return err
 	}
 	if err == nil && !object.has("completion") {
-		return errors.New(`"completion" is missing, or is not a string; add the answer, or name it with --answer-column, in a job file data.answer; lockstep predict takes prompts alone`)
+		return errors.New(`"completion" is missing, or is not a string; add the answer, or set data.answer to the key that holds it. For prompts without answers, use lockstep predict` +
+			remedy.OnCommandLine("you can name the key with --answer-column"))
 	}
 
 	answerIsText, answerErr := e.addTextOrMessages(object, "completion", "assistant")
@@ -219,7 +221,7 @@ func (e *example) readAlpaca(object fields, optional bool) error {
 	outputKey := object.first("output", "response")
 	e.Unanswered = !object.has(outputKey)
 	if e.Unanswered && !optional && object[outputKey] == nil {
-		return errors.New(`has "instruction", but no "output"; add the answer to learn`)
+		return errors.New(`the record has "instruction", but no "output"; add the answer to learn`)
 	}
 	instruction, err1 := object.content("instruction")
 	input, err2 := object.content(object.first("input", "context"))
@@ -265,7 +267,7 @@ func historyOf(v value) (history [][]string, ok bool) {
 func readRating(object fields) error {
 	switch label := object.scalar("label"); label {
 	case false, 0.0:
-		return fmt.Errorf(`has "label": %v, which marks a bad answer; preference tuning is not supported, so remove such lines, or the key if it means something else`, label)
+		return fmt.Errorf(`the record has "label": %v, which marks a bad answer; preference tuning is not supported, so remove such records, or remove the key if it means something else`, label)
 	case true, 1.0:
 		object.take("label")
 	}
@@ -278,7 +280,7 @@ func (e *example) checkMedia(object fields) error {
 	for _, kind := range []string{"image", "audio", "video"} {
 		placed := func(m tokenizer.Message) bool { return strings.Contains(m.Content, "<"+kind+">") }
 		if key := object.first(kind, kind+"s"); !object.lacks(key) && slices.ContainsFunc(e.Messages, placed) {
-			return fmt.Errorf("has %q; %s", key, textOnly)
+			return fmt.Errorf("the record has %q; %s", key, textOnly)
 		}
 	}
 	return nil
@@ -291,7 +293,7 @@ func (e *example) readSystem(object fields) error {
 	case system == "" || system == e.System():
 		return err
 	case len(e.Messages) > 0 && e.Messages[0].Role == "system":
-		return errors.New(`has "system" and another system message; keep one of them`)
+		return errors.New(`the record has both a "system" key and a system message; keep one of them`)
 	default:
 		e.Messages = slices.Insert(e.Messages, 0, tokenizer.Message{Role: "system", Content: system})
 		return nil

@@ -170,27 +170,27 @@ func (f *findings) warnings() []core.Warning {
 	const mask = `"weight": 0`
 
 	f.warnOfLength(t)
-	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model has earlier rules for reading; use %s",
+	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model uses an older version of the parsing rules; use %s",
 		f.consequence, wording.Plural(int(f.outdated.count), "record"), useRules(f.neededRules)))
-	warn(f.unapplied, "marks of the loss that are not applied, in %s (this is the first): %s; only answers are trained, each whole or not at all, so remove the marks, or mask such answers with %s",
+	warn(f.unapplied, "some loss masks are ignored in %s (this is the first): %s; the loss covers only answers, and each answer fully or not at all, so remove these keys, or mask a whole answer with %s",
 		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
-	warn(f.contradicted, "marks of the loss contradict each other, in %s (this is the first): %s; such an answer is masked, so remove the mark that is wrong or means something else",
+	warn(f.contradicted, "loss masks contradict each other in %s (this is the first): %s; such an answer is excluded from the loss, so remove the key that is wrong or means something else",
 		wording.Plural(int(f.contradicted.count), "conversation"), strings.Join(f.contradictions, ", "))
-	warn(f.guessed, "a string is read as the messages that it spells, although its completion is plain text, in %s (this is the first); "+
+	warn(f.guessed, "a string that contains a list of messages is read as a conversation, although its completion is plain text, in %s (this is the first); "+
 		"to confirm that, write the completion as a list of messages too; if the model should read the string itself, put an instruction before it, or use %s",
 		wording.Plural(int(f.guessed.count), "prompt"), remedy.Set("data.rules", int(rules.Default)))
-	warn(f.quoted, "the source of a conversation is read as one message, with its keys and brackets, in %s (this is the first); "+
+	warn(f.quoted, "a serialized conversation is read as a single message, including its keys and brackets, in %s (this is the first); "+
 		"if the model should read that, put an instruction before it; otherwise give the list as valid JSON, not as a string",
 		wording.Plural(int(f.quoted.count), "prompt"))
-	warn(f.hiding, `"text" differs from the conversation beside it, in %s (this is the first), so the text is trained, without template and mask, and the conversation is not; `+
-		`to train the conversation, remove "text", or move it into the prompt if it belongs there; to train the text, remove the conversation`,
+	warn(f.hiding, `"text" differs from the record's conversation in %s (this is the first), so the model is trained on the text alone, without chat template or answer mask; `+
+		`to train on the conversation, remove "text", or move it into the prompt if it belongs there; to train on the text, remove the conversation`,
 		wording.Plural(int(f.hiding.count), "record"))
 	warn(f.undeclared, `an answer calls a tool that is not in "tools", in %s (this is the first): %s. `+
 		"The model would learn to call tools that it was not offered, so declare these tools, or correct the calls",
 		wording.Plural(int(f.undeclared.count), "conversation"), strings.Join(f.undeclaredTools, ", "))
-	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to answer so; fill them in, remove them, or mask them with %s`,
+	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to give such answers; fill them in, remove them, or mask them with %s`,
 		f.blank.count, answersAre(f.answers, f.blank.count), mask)
-	warn(f.serialized, `the loss is on the source of a conversation, with its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,
+	warn(f.serialized, `the model is trained on a serialized conversation, including its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,
 		wording.Plural(int(f.serialized.count), "text"))
 	if 2*f.echoes.count > f.answers {
 		warn(f.echoes, "%d of %s longer copies of the prompt (this is the first), so the model learns to repeat it; remove the prompt from the answers",
@@ -214,12 +214,12 @@ func (f *findings) warnOfLength(t *core.Table) {
 		what = append(what, wording.Plural(int(f.tooLong.count), "conversation")+" skipped")
 	}
 	if f.cut.count > 0 {
-		what = append(what, wording.Plural(int(f.cut.count), "conversation")+" without later turns or the middle of the prompt")
+		what = append(what, wording.Plural(int(f.cut.count), "conversation")+" shortened by dropping later turns or the middle of the prompt")
 	}
 
 	all := f.tooLong
 	all.merge(f.cut)
-	all.warn(t, "data.length", fmt.Sprintf("%s are lost to the length of %d: %s (this is one); %s",
+	all.warn(t, "data.length", fmt.Sprintf("%s are lost because records are limited to %d tokens: %s (this is one of them); %s",
 		f.loss(), f.length, strings.Join(what, ", and "), f.advice()))
 }
 
@@ -241,11 +241,11 @@ func (f *findings) advice() string {
 	const step = 64
 	switch limit := min(cmp.Or(f.context, maxLength), maxLength); {
 	case f.fixed:
-		return fmt.Sprintf("the longest needs %d tokens, but a model keeps the length of its training; split them, or use lockstep predict", f.needed)
+		return fmt.Sprintf("the longest needs %d tokens, but a model keeps the maximum length that it was trained with; split the conversations, or use lockstep predict", f.needed)
 	case f.needed <= limit:
 		return "to keep everything, use " + remedy.Set("data.length", min((f.needed+step-1)/step*step, limit))
 	case f.length < limit:
-		return fmt.Sprintf("the longest needs %d tokens; for the most that the model reads, use %s", f.needed, remedy.Set("data.length", limit))
+		return fmt.Sprintf("the longest needs %d tokens; to raise the limit to the model's maximum, use %s", f.needed, remedy.Set("data.length", limit))
 	}
-	return fmt.Sprintf("the longest needs %d tokens, more than the model reads; split them, or choose a model with a longer context", f.needed)
+	return fmt.Sprintf("the longest needs %d tokens, which exceeds the model's context length; split the conversations, or choose a model with a longer context", f.needed)
 }

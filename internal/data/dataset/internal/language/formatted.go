@@ -21,7 +21,7 @@ func (m chatMarkup) Has(x example) bool {
 // already been applied.
 func (m chatMarkup) Revise(x *example) {
 	if x.listed && m.occursIn(*x) {
-		x.revise(x.rules.MessagesMayQuoteMarkup(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")
+		x.revise(x.rules.MessagesMayQuoteMarkup(), "a message that quotes the chat template's markup is mistaken for an already formatted chat, and gets no role headers")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 )
@@ -22,7 +23,10 @@ type fieldKeys struct {
 	Rules rules.Version
 }
 
-const nameKeys = "or name the two with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+// nameKeys returns advice on how to select the keys or columns of prompts and answers. It must end the message.
+func nameKeys() string {
+	return "set data.prompt and data.answer" + remedy.OnCommandLine("use --prompt-column and --answer-column")
+}
 
 // Names returns the keys whose presence identifies a JSON object as a record.
 func (k fieldKeys) Names() []string {
@@ -35,14 +39,18 @@ func (k fieldKeys) Names() []string {
 func (k fieldKeys) rename(object fields) (renamed bool, err error) {
 	prompt, answer := cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion")
 	usual := slices.ContainsFunc([]string{"messages", "conversations", "prompt"}, object.has) || k.PromptsOnly && (object.has("text") || object.has("instruction"))
-	const missing = "has no %q; it has %s. Name the key of the %[3]s with --%[3]s-column, in a job file data.%[3]s"
+	missing := func(key, role string) error {
+		return fmt.Errorf("the record has no key %q, only %s; set data.%s to the key that holds the %s%s",
+			key, object.keys(), role, role, remedy.OnCommandLine("use --"+role+"-column"))
+	}
+
 	switch {
 	case k.Prompt+k.Answer == "" || object[k.Prompt] == nil && object[k.Answer] == nil && usual:
 		return false, nil
 	case object[prompt] == nil:
-		return false, fmt.Errorf(missing, prompt, object.keys(), "prompt")
+		return false, missing(prompt, "prompt")
 	case object[answer] == nil && !k.PromptsOnly:
-		return false, fmt.Errorf(missing, answer, object.keys(), "answer")
+		return false, missing(answer, "answer")
 	case !object.has(prompt):
 		return false, fmt.Errorf("%q is empty; add the prompt, or remove the record", prompt)
 	}

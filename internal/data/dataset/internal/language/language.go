@@ -90,10 +90,10 @@ func Format() core.Format {
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
 			core.CheckEncoding(a.Text("encoding"), bad)
 			if t := a.Text("template"); t != "" && t != NoTemplate && t != chatMLName && !strings.Contains(t, "messages") {
-				bad("template", "does not use messages; give the text of a Jinja chat template, %s or %s", chatMLName, NoTemplate)
+				bad("template", "the template does not use the variable messages; expected the source of a Jinja chat template, %s or %s", chatMLName, NoTemplate)
 			}
 			if column := a.Text("answer"); column != "" && column == cmp.Or(a.Text("prompt"), "prompt") {
-				bad("answer", "%q is the column of the prompts too; name another", column)
+				bad("answer", "%q is already the prompt column; choose a different column for the answers", column)
 			}
 			return &Language{Template: a.Text("template"), TemplateArguments: a.Mapping("template_arguments"),
 				Prompt: a.Text("prompt"), Answer: a.Text("answer"), Table: a.Bool("table"),
@@ -105,7 +105,7 @@ func Format() core.Format {
 func (o *Language) encoder(m *shard.Manifest) (c exampleEncoder, err error) {
 	t := m.Fit.TokenizerOf(LanguageInput)
 	if t == nil || t.Loaded == nil {
-		return c, &core.Error{Path: "data.format", Msg: "language needs a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; a new network trains with " + remedy.Set("data.format", "text")}
+		return c, &core.Error{Path: "data.format", Msg: "the format language requires a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; to train a model from scratch, use " + remedy.Set("data.format", "text")}
 	}
 	c.Tokenizer, c.Length = t.Loaded, t.Length
 	if c.Tokenizer.Special().EOS < 0 {
@@ -182,7 +182,7 @@ var ErrGenerates = errors.New("a language model writes text instead of predictin
 
 func (o *Language) planes(m *shard.Manifest, _ bool) ([]shard.Plane, error) {
 	if len(m.Input.Features) != 1 || len(m.Input.Features[0].Shape) != 1 {
-		return nil, errors.New("the model was not trained on data of format language; use the job that it was trained by")
+		return nil, errors.New("the model was not trained on data of format language; use the job that trained it")
 	}
 	text := m.Input.Features[0]
 	return []shard.Plane{

@@ -53,10 +53,10 @@ func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	weight := object.scalar("weight")
 	own := takeMarks(object)
 	if text, isText := weight.(string); isText {
-		return "", fmt.Errorf(`has the "weight" %q, which is a string; write the number 1, or 0 for an answer without a loss, without quotes`, wording.Clip(text))
+		return "", fmt.Errorf(`"weight" must be a number, but it is the string %q; write 1 without quotes, or 0 to exclude the answer from the loss`, wording.Clip(text))
 	}
 	if own.other == "weight" {
-		return "", fmt.Errorf(`has the "weight" %v; expected 1, or 0 for an answer without a loss`, weight)
+		return "", fmt.Errorf(`"weight" is %v; expected 1, or 0 to exclude the answer from the loss`, weight)
 	}
 	e.Novel = e.Novel || weight == true || weight == false
 
@@ -141,5 +141,5 @@ func (e *example) masks(key string) bool {
 	if key == "" || key == "weight" {
 		return key != ""
 	}
-	return e.revise(e.rules.MasksOfOtherTools(), fmt.Sprintf("answers that %q masks are trained", key))
+	return e.revise(e.rules.MasksOfOtherTools(), fmt.Sprintf("answers that are masked with %q still count in the loss", key))
 }

@@ -107,7 +107,7 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 	role := unicode15.ToLower(strings.TrimSpace(written))
 	m.Role = roleOf(role)
 	if m.Role == "" {
-		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(written))
+		return m, "", fmt.Errorf("the role %q is unknown; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(written))
 	}
 	e.LooseRole = e.LooseRole || role != written
 	e.Novel = e.Novel || role == "ipython"
@@ -125,7 +125,7 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 	switch content := object.take(key); {
 	case err != nil:
 	case !object.lacks("tool_calls"):
-		err = errors.New(`has "tool_calls", but is not the assistant's`)
+		err = errors.New(`only a message with the role "assistant" may have "tool_calls"`)
 	case content == nil && m.ToolCalls == "":
 		err = fmt.Errorf("%q is missing", key)
 	case content == nil:
@@ -193,7 +193,7 @@ func (e *example) readContent(content value, m *tokenizer.Message) error {
 		}
 		switch {
 		case strings.Contains(kind, "image"), strings.Contains(kind, "audio"), strings.Contains(kind, "video"):
-			return fmt.Errorf("has a part of type %q; %s", wording.Clip(kind), textOnly)
+			return fmt.Errorf("the content has a part of type %q; %s", wording.Clip(kind), textOnly)
 		case ok && (kind == "text" || kind == "input_text" || kind == "output_text"):
 			texts = append(texts, text)
 		case ok && kind == "reasoning" && m.Role == "assistant":

@@ -38,7 +38,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	if filekind.Holds(s.Files.Path, filekind.Text) {
 		records, misnamed = o.promptLines, o.hiddenFormat(ctx, e, s) == filekind.JSONLines
 	} else if !o.forSplit(ctx, e, s).HasExamples(s.Files.Path) {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "the file's extension is not a known format; expected .txt (one prompt per line), .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
 	}
 	n, keys, markup := int64(-1), o.keys(s), o.markup(p.encoder)
 	warned := "" // warned is the last file that got a warning about empty lines.
@@ -47,11 +47,11 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		n++
 		r := core.Record{Number: n, Line: at.line, ID: at.id, Kept: kept(record, at.id, s.Keep), Warnings: core.NewNotes(at.table)}
 		if misnamed && n == 0 {
-			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Message: "each line is a prompt, with its keys and punctuation; to read its records, let its name end in .jsonl"})
+			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Message: "each line is read as one prompt, including its JSON keys and punctuation; to read the lines as JSON records, rename the file to end in .jsonl"})
 		}
 		if at.blank > 0 && warned != at.file {
 			warned = at.file
-			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "an empty line gets no answer; this is the first"})
+			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "empty lines are skipped and get no answer; this is the first"})
 		}
 		x, err := parse(src.Field, keys, record, at)
 		if err = cmp.Or(checkRecord(src, record, at), err); err == nil {
@@ -61,7 +61,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		if err == nil && x.Outdated != "" && !outdated && !slices.Equal(r.Prompt, p.newestPrompt(keys, record, markup, m.Fit.Chat)) {
 			outdated = true
 			r.Warnings = append(r.Warnings, core.Warning{Field: "data.rules", File: at.file, Line: at.line,
-				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + useRules(x.neededRules())})
+				Message: x.Outdated + " (this is the first), because the model uses an older version of the parsing rules; use " + useRules(x.neededRules())})
 		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
@@ -133,7 +133,7 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 
 	switch err := lines.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
-		return src.LineErrorf(at.line, "is longer than %d MiB; write one prompt per line", maxPromptBytes>>20)
+		return src.LineErrorf(at.line, "the line is longer than %d MiB; write one prompt per line", maxPromptBytes>>20)
 	case err != nil:
 		return src.Unreadable(err)
 	}

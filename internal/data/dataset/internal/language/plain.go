@@ -60,16 +60,16 @@ func (o *Language) plainWarnings(ctx context.Context, e *core.Env, s core.Split)
 		return nil
 	}
 
-	message := "is read as one document of plain text, "
+	message := "the file is read as one document of plain text, "
 	switch format := o.hiddenFormat(ctx, e, s); {
 	case isCSV(s.Files.Path):
-		message += "with a loss on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+		message += "so the model is also trained on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or " + nameKeys()
 	case format == printedByPython:
-		message += "with a loss on its keys, punctuation and prompts; to read its records, write them with json.dumps, not as Python prints them, to a file whose name ends in .jsonl"
+		message += "so the model is also trained on its keys, punctuation and prompts; to read its records, write them with json.dumps, not as Python prints them, to a file whose name ends in .jsonl"
 	case format != 0:
-		message += "with a loss on its keys, punctuation and prompts; to read its records, let its name end in " + format.Extension()
+		message += "so the model is also trained on its keys, punctuation and prompts; to read its records, rename it to end in " + format.Extension()
 	case o.Prompt+o.Answer != "":
-		message += "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
+		message += "so it has no prompt and answer columns; if it is a table, give it the extension of its format, such as .csv or .jsonl"
 	default:
 		return nil
 	}

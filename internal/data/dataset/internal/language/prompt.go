@@ -99,7 +99,7 @@ func (p *Prompter) prompt(x example, markup chatMarkup, chats bool) ([]int32, er
 		messages = messages[:len(messages)-1]
 	}
 	if len(messages) == 0 {
-		return nil, errors.New("has no prompt; add a message of the user")
+		return nil, errors.New("the record has no prompt; add a user message")
 	}
 	p, err := p.With(x.Tools, x.Arguments)
 	if err != nil {

@@ -101,7 +101,7 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 		}, offload.Item{Local: work})
 	})
 	if err == nil && n < 0 && s.Path != datafile.NewRecords {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no records; expected conversations, prompts with answers, or texts"}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "the file has no records; expected conversations, prompts with answers, or texts"}
 	}
 	// An error in a queued record takes precedence, because that record comes before the point where reading failed.
 	return cmp.Or(queue.Flush(), err)

@@ -29,9 +29,9 @@ func (k fieldKeys) readText(object fields) (e example, err error) {
 
 	switch hasTools := !object.lacks("tools"); {
 	case hasTools && e.Revised:
-		return e, fmt.Errorf(`has "tools" beside "text"; to read the conversation in place of the text, use %s`, useRules(e.neededRules()))
+		return e, fmt.Errorf(`the record has both "tools" and "text"; to read its conversation instead of the text, use %s`, useRules(e.neededRules()))
 	case hasTools:
-		return e, errors.New(`has "tools" beside "text"; tools belong to a conversation`)
+		return e, errors.New(`the record has both "tools" and "text", but tools only apply to a conversation; remove "tools", or write the text as "messages"`)
 	case !e.Revised && !e.HidesChat:
 		e.noteUnread("", object)
 	}
@@ -47,9 +47,9 @@ func (e *example) yieldsTo(chat example, err error) bool {
 	case err != nil:
 		return isBlank && newer
 	case isBlank:
-		return hasContent(chat.Messages) && e.revise(newer, `an empty "text" is read in place of the conversation beside it`)
+		return hasContent(chat.Messages) && e.revise(newer, `an empty "text" is read instead of the record's conversation`)
 	}
-	return repeats(e.Text, chat.Messages) && e.revise(newer, `"text" is read in place of the conversation that it repeats, without template and mask`)
+	return repeats(e.Text, chat.Messages) && e.revise(newer, `"text" is read instead of the conversation that it duplicates, without chat template or answer mask`)
 }
 
 // hasContent reports whether any message is not blank. The check is needed because a table with several record layouts

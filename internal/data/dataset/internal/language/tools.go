@@ -53,7 +53,7 @@ func (e *example) checkTools() {
 	case e.rules.DropsPadding():
 		e.Tools, e.Messages = joined(tools), messages
 	default:
-		e.Outdated = cmp.Or(e.Outdated, "null arguments that the tool does not declare are trained")
+		e.Outdated = cmp.Or(e.Outdated, "the model is trained on null arguments that the tool does not declare")
 	}
 }
 

@@ -273,10 +273,10 @@ func (w *sequenceWriter) warn(t *core.Table, o occurrences, kind, field, message
 }
 
 func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
-	w.warn(t, w.unmasked, "unmasked", w.split.Path, wording.Plural(int(w.unmasked.count), "text")+" in the model's chat template (this is the first): such texts train without answer masks, "+
-		`so their prompts have a loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
-	w.warn(t, w.mismatched, "mismatched", w.split.Path, fmt.Sprintf("%s with other markup than the model's prompts will have (this is the first), so its answers may be poor: the template writes %q; "+
-		`format the chats exactly so, write them as "messages", or set data.template to the template that wrote them`, wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
+	w.warn(t, w.unmasked, "unmasked", w.split.Path, wording.Plural(int(w.unmasked.count), "text")+" already formatted with the model's chat template (this is the first): such texts have no answer masks, "+
+		`so their prompts count in the loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
+	w.warn(t, w.mismatched, "mismatched", w.split.Path, fmt.Sprintf("%s with markup that differs from the model's chat template (this is the first), so the model may answer poorly: the template writes %q; "+
+		`format the chats exactly like that, write them as "messages", or set data.template to the template that wrote them`, wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
 	w.warn(t, w.closed, "closed", "data.template_arguments", wording.Plural(int(w.closed.count), "formatted chat")+
 		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, use "+remedy.Set("data.enable_thinking", true))
 }
@@ -296,10 +296,10 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	if w.unread.first.numbered {
 		unit = "record"
 	}
-	w.warn(t, w.unread, "unread", s.Path, fmt.Sprintf("keys that are not read, in %s (this is the first): %s; if they matter, move them into the text or the messages",
+	w.warn(t, w.unread, "unread", s.Path, fmt.Sprintf("some keys are ignored in %s (this is the first): %s; if they matter, move them into the text or the messages",
 		wording.Plural(int(w.unread.count), unit), strings.Join(w.unreadKeys, ", ")))
 	if t.Records == 0 && w.found.tooLong.count > 0 {
-		return &core.Error{Path: "data.length", File: s.Files.Path, Msg: fmt.Sprintf("no answer fits %d tokens together with its prompt; %s", w.encoder.Length, w.found.advice())}
+		return &core.Error{Path: "data.length", File: s.Files.Path, Msg: fmt.Sprintf("no answer fits within the limit of %d tokens together with its prompt; %s", w.encoder.Length, w.found.advice())}
 	}
 
 	own := t.Warnings

@@ -42,21 +42,21 @@ func leakOf(pairs []pair, xType, yType string) string {
 	gaps := len(filled) < len(pairs)
 	switch {
 	case isCopy(filled, gaps):
-		return "is a copy of the target %q"
+		return "the column is a copy of the target %q"
 	case gaps && gapsRevealClass(pairs, filled):
 		if values, _ := countTargets(pairs); len(values) > 2 {
-			return "its missing values single out one value of the target %q"
+			return "the column's missing values reveal one value of the target %q"
 		}
-		return "its missing values give the target %q away"
+		return "the column's missing values reveal the target %q"
 	// Skip the remaining tests, because identical texts, images or vectors are expected to have identical targets.
 	case xType == core.ColText || xType == core.ColImage || xType == core.ColVector:
 		return ""
 	case xType == core.ColNumber && yType == core.ColNumber && isMonotone(filled):
-		return "is a monotone function of the target %q"
+		return "the column is a monotone function of the target %q"
 	case xType == core.ColNumber && yType != core.ColNumber && separates(filled):
-		return "separates the classes of the target %q"
+		return "the column alone separates the classes of the target %q"
 	case determines(filled, xType), gaps && determines(pairs, xType):
-		return "determines the target %q"
+		return "the column alone determines the target %q"
 	}
 	return ""
 }

@@ -36,9 +36,9 @@ type Finding struct {
 func (f Finding) Warning() string {
 	ignore := remedy.Column(f.Columns[0].Name, core.ColIgnore)
 	if len(f.Columns) == 1 {
-		return fmt.Sprintf("%s; use %s unless it is known before the target", f.How, ignore)
+		return fmt.Sprintf("%s, which suggests target leakage; use %s unless it is known at prediction time", f.How, ignore)
 	}
-	return fmt.Sprintf("%s; use %s and %s unless they are known before the target", f.How, ignore, remedy.Column(f.Columns[1].Name, core.ColIgnore))
+	return fmt.Sprintf("%s, which suggests target leakage; use %s and %s unless they are known at prediction time", f.How, ignore, remedy.Column(f.Columns[1].Name, core.ColIgnore))
 }
 
 // Find tests each input against the targets and returns the leaks. An input appears as the first column of at most one
@@ -81,7 +81,7 @@ func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 			return
 		}
 		if word := revealingWord(pairs); word != "" {
-			formats[i] = fmt.Sprintf("is read as text, and words such as %q give the target %%q away", word)
+			formats[i] = fmt.Sprintf("the column is read as text, and words such as %q reveal the target %%q", word)
 		}
 	})
 
@@ -130,7 +130,7 @@ func (s *Sample) findArithmetic(numeric []Column, y Column) (all []Finding) {
 		for _, b := range numeric {
 			for _, op := range operations {
 				if (a.place < b.place || a.place > b.place && op.sign == "-") && s.holds(filled, a.place, b.place, y.place, op.f, tolerance) {
-					all = append(all, Finding{[]Column{a, b}, fmt.Sprintf("%s %s %s is the target %q", a.Name, op.sign, b.Name, y.Name)})
+					all = append(all, Finding{[]Column{a, b}, fmt.Sprintf("%s %s %s equals the target %q", a.Name, op.sign, b.Name, y.Name)})
 				}
 			}
 		}

@@ -59,7 +59,7 @@ func (h *held) open(ctx context.Context, n int) (*Table, error) {
 	if h.table == nil {
 		t, err := h.load(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("shard %d of the %s set is damaged in %s, and cannot be made again: %w", n, h.m.Split, h.dir, err)
+			return nil, fmt.Errorf("shard %d of the %s set is damaged in %s, and cannot be rebuilt: %w", n, h.m.Split, h.dir, err)
 		}
 		h.table = t
 	}

@@ -90,8 +90,8 @@ func (t *Table) compare(m *shard.Manifest, n int, sum string) error {
 		records = "records from all parts of the data"
 	}
 	return &datafile.Error{File: t.Columns[0].Name, Msg: fmt.Sprintf(
-		"shard %d (%s) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; "+
-			"restore the file or submit the job again, also if lockstep was upgraded since and now reads the file correctly",
+		"shard %d (%s) differs from what was submitted: its sha256 is %.12s… instead of %.12s…; "+
+			"restore the file or submit the job again. This can also happen if lockstep was upgraded and now reads the file differently",
 		n, records, sum, s.SHA256)}
 }
 

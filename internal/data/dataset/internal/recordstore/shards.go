@@ -94,7 +94,7 @@ func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (C
 		bounds[i] = binary.LittleEndian.Uint64(entry[8*i:])
 	}
 	if bounds[0] > bounds[1] || bounds[1] > uint64(p.Total)*uint64(p.Type.Size()) {
-		return index, fmt.Errorf("%s does not fit its manifest; submit the job again", index.Name)
+		return index, fmt.Errorf("%s is damaged: it does not match the data that was submitted; submit the job again", index.Name)
 	}
 	index.base, index.Size = bounds[0], int64(bounds[1]-bounds[0])
 	values, err := next(1, index.Size)
@@ -247,7 +247,7 @@ func (s *Shards) NewCursor() *Cursor { return &Cursor{shards: s, held: make([]*T
 func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) {
 	m := c.shards.m
 	if record < 0 || record >= m.Records {
-		return nil, 0, fmt.Errorf("dataset: record %d of %d asked for", record, m.Records)
+		return nil, 0, fmt.Errorf("dataset: record %d was requested, but the dataset has %d records", record, m.Records)
 	}
 	n := shardOf(m, record)
 	if c.held[n] == nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrWrite is returned if a table's temporary files cannot be written. The caller should use a different directory.
-var ErrWrite = errors.New("cannot write its table")
+var ErrWrite = errors.New("cannot write the encoded records")
 
 // Writer builds one Column by appending records. It buffers them in memory, and spills to a temporary file when the
 // Store's memory budget runs out.
@@ -53,7 +53,7 @@ func (s *Writer) put(b []byte) error {
 		s.longest, b = max(s.longest, len(b)), entry[:]
 	}
 	if int64(len(b)) != s.stride {
-		return fmt.Errorf("dataset: column %d of %s has %d bytes a record, the manifest says %d", s.number, s.name, len(b), s.stride)
+		return fmt.Errorf("dataset: column %d of %s has %d bytes per record, but the manifest declares %d", s.number, s.name, len(b), s.stride)
 	}
 	_, err := s.Write(b)
 	return err
@@ -157,7 +157,7 @@ func (e *Store) Fill(name string, m *shard.Manifest, produce func(put func(colum
 	err := produce(func(columns ...[]byte) error {
 		t.Records++
 		if len(columns) != len(sinks) {
-			return fmt.Errorf("dataset: %s makes %d columns, the manifest has %d", name, len(columns), len(sinks))
+			return fmt.Errorf("dataset: %s produces %d columns, but the manifest declares %d", name, len(columns), len(sinks))
 		}
 		for i, b := range columns {
 			if err := sinks[i].put(b); err != nil {

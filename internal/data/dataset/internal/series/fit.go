@@ -19,7 +19,7 @@ import (
 
 func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
-		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())}
+		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("the window has %d rows, but with known columns or calendar features it needs one row for each of the %d forecast steps; set it to at least %[2]d", o.Window, o.steps())}
 	}
 	table := Table(o, false)
 	s, written, err := o.resampled(ctx, e, s, nil)
@@ -31,7 +31,7 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		return nil, err
 	}
 	if len(o.Calendar) > 0 && !order.Times.Dates() {
-		return nil, &core.Error{Path: "data.calendar", Msg: "needs dates, but the times are numbers; remove calendar"}
+		return nil, &core.Error{Path: "data.calendar", Msg: "calendar features require dates, but the time column holds numbers; remove data.calendar"}
 	}
 	given := s
 	s.Part = partition.Part{Rows: order.Rows(everyPoint)}
@@ -152,7 +152,7 @@ func ContinueScaling(o *Series, m, old *shard.Manifest) error {
 		return nil
 	}
 	if cmp.Or(o.Scaling, core.ScalingAuto) != core.ScalingAuto {
-		return &core.Error{Path: "data.scaling", Msg: fmt.Sprintf("is %s, but the start weights were trained with another; remove scaling", o.Scaling)}
+		return &core.Error{Path: "data.scaling", Msg: fmt.Sprintf("the job asks for %s scaling, but the start weights were trained with a different scaling; remove data.scaling", o.Scaling)}
 	}
 	f.WindowScaling, f.Deviations = was, nil
 	if was && len(old.Fit.Target) == len(m.Fit.Target) {
@@ -239,7 +239,7 @@ func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 		planes = append(planes, shard.Plane{Role: shard.RoleScaling, Type: shard.F32, Count: 2 * t.Scaled})
 	}
 	if columns := len(tables.TargetNames(&o.CSV)); shapes.Size(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
-		return nil, errors.New("the model was trained on other targets than data.target and data.horizon make; use the job that it was trained by")
+		return nil, errors.New("data.target and data.horizon do not match the targets that the model was trained on; use the job that trained it")
 	}
 	return planes, core.SameInput(m, []int{o.inputRows(), features}, 0)
 }

@@ -58,7 +58,7 @@ func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []
 		return nil, err
 	}
 	if !t.HasOwnRows() {
-		return nil, &core.Error{Path: field, File: rows.Source.Name, Msg: "has no rows for this set; check skip, take, fraction, last and from"}
+		return nil, &core.Error{Path: field, File: rows.Source.Name, Msg: "no rows are left for this split; check the settings skip, take, fraction, last and from"}
 	}
 	return t, nil
 }
@@ -133,7 +133,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		out = append(out, warn(nil, "%s", t.Advised))
 	}
 	if t.Back != nil {
-		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
+		out = append(out, warn(t.Back, "this row is earlier than the row before it, so the rows were sorted by time"))
 	}
 	if t.Gaps > 0 {
 		gap := "a gap"
@@ -141,7 +141,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
 		}
 		out = append(out, core.About(s.Seen, core.Topic{Kind: "gaps", Amount: wording.Plural(int(t.Gaps), "gap")},
-			warn(t.Gap, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing)))
+			warn(t.Gap, "this row comes after %s in time; fill in the missing rows if you can. Otherwise data.missing (%s) determines how they are handled", gap, o.Missing)))
 	}
 	if len(o.Time) > 0 {
 		return out

@@ -38,7 +38,7 @@ func periodFields() []nn.Field {
 
 // checkPeriod validates the resampling fields data.period, data.combine and data.gaps.
 func (o *Series) checkPeriod(bad core.Reporter) {
-	needsPeriod := "needs a period, as in " + remedy.Set("data.period", "day")
+	needsPeriod := "this setting only applies when the rows are resampled to a period, as with " + remedy.Set("data.period", "day")
 	switch {
 	case o.Period == "" && len(o.Combine) > 0:
 		bad("combine", needsPeriod)
@@ -46,24 +46,24 @@ func (o *Series) checkPeriod(bad core.Reporter) {
 		bad("gaps", needsPeriod)
 	case o.Period == "":
 	case len(o.Time) == 0:
-		bad("period", "needs the column of time; name it in time (--time)")
+		bad("period", "a period requires a time column; set data.time%s", remedy.OnCommandLine("use --time"))
 	case o.Irregular:
-		bad("period", "makes the rows evenly spaced; remove regular: false")
+		bad("period", "a period makes the rows evenly spaced, so it cannot be combined with regular: false; remove one of them")
 	case o.Gaps == gapsZero && !o.sumsTarget():
-		bad("gaps", "is zero, but no target is a sum or a count; remove gaps")
+		bad("gaps", "gaps: zero only applies to sums and counts, but no target is aggregated that way; remove data.gaps")
 	}
 	table := Table(o, false)
 	for _, name := range o.Time {
 		if o.Period != "" && tables.ColumnType(table, name) != core.ColIgnore {
-			bad("columns."+name, "is the time, which with a period is not an input; remove its type, and use calendar")
+			bad("columns."+name, "the time column cannot be an input when data.period is set; remove its type, and use data.calendar for time features")
 		}
 	}
 	for _, name := range core.SortedKeys(o.Combine) {
 		switch how := o.Combine[name]; {
 		case slices.Contains(o.Time, name) || slices.Contains(o.By, name):
-			bad("combine."+name, "is in time or by, so it is not combined; remove it")
+			bad("combine."+name, "this column is listed in data.time or data.by, so it is not aggregated; remove it from data.combine")
 		case how != timeaxis.Last && tables.ColumnType(table, name) == core.ColCategory:
-			bad("combine."+name, "is %s, but the column is a category; use last, or use %s", how, remedy.Column(name, "number"))
+			bad("combine."+name, "%s requires numbers, but the column is a category; use last, or use %s", how, remedy.Column(name, "number"))
 		}
 	}
 }

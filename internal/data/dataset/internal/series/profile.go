@@ -96,7 +96,7 @@ func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*Series
 		return nil, err
 	}
 	if len(order.Points) == 0 {
-		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has a header but no records"}
+		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "the table has a header but no records"}
 	}
 	p := &SeriesProfile{Irregular: o.Irregular || o.Period == "" && order.Uneven()}
 	for run := range order.Runs() {

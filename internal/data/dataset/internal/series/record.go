@@ -58,7 +58,7 @@ func (o *Series) newRecordLayout(c *tables.RowEncoder, m *shard.Manifest) (*reco
 		}
 	}
 	if slices.Contains(l.targets, -1) || ahead != tables.RowWidth(l.fit.Ahead, 0) || ahead > 0 && !o.ForecastsFuture() {
-		return nil, errors.New("the model was trained on other columns than the job names; use the job that it was trained by")
+		return nil, errors.New("the job's columns differ from those that the model was trained on; use the job that trained it")
 	}
 	return l, nil
 }

@@ -150,7 +150,7 @@ func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	case len(h) == 2 && h[0] <= h[1]:
 		o.FirstStep, o.Horizon = h[0], h[1]
 	default:
-		bad("horizon", "is %v; expected one step, such as 24, or the first and the last of a range, such as [1, 24]", h)
+		bad("horizon", "%v is not a valid horizon; expected one step, such as 24, or the first and last step of a range, such as [1, 24]", h)
 	}
 	o.Period, o.Combine, o.Gaps = a.Text("period"), a.Map("combine"), a.Text("gaps")
 	o.checkPeriod(bad)
@@ -158,7 +158,7 @@ func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	o.checkForecast(bad)
 	for _, set := range []string{"test", "validation"} {
 		if a.Mapping(set).Has("from") && len(o.Time) == 0 {
-			bad(set+".from", "needs the column of time; name it in time, or use last")
+			bad(set+".from", "from requires a time column; set data.time, or use last to hold out a number of rows")
 		}
 	}
 	return o
@@ -168,12 +168,12 @@ func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 func (o *Series) checkRoles(bad core.Reporter) {
 	for _, name := range o.Time {
 		if tables.IsTarget(&o.CSV, name) || slices.Contains(o.By, name) {
-			bad("time", "column %q cannot also be the target or in by", name)
+			bad("time", "the time column %q cannot also be the target or be listed in data.by", name)
 		}
 	}
 	for _, name := range o.By {
 		if tables.IsTarget(&o.CSV, name) {
-			bad("by", "column %q is the target", name)
+			bad("by", "column %q is the target, so it cannot also identify a series; remove it from data.by", name)
 		}
 	}
 	for i, name := range o.Known {
@@ -181,9 +181,9 @@ func (o *Series) checkRoles(bad core.Reporter) {
 		case tables.IsTarget(&o.CSV, name):
 			bad("known", "column %q is a target, so it is not known in advance; remove it", name)
 		case tables.ColumnType(Table(o, false), name) == core.ColIgnore:
-			bad("known", "column %q is not an input; give it a type in columns, or for features of the time use calendar", name)
+			bad("known", "column %q is not an input; give it a type in data.columns, or use data.calendar for time features", name)
 		case slices.Index(o.Known, name) < i:
-			bad("known", "lists %q twice; remove one", name)
+			bad("known", "column %q is listed twice; remove one", name)
 		}
 	}
 }
@@ -193,19 +193,19 @@ func (o *Series) checkForecast(bad core.Reporter) {
 	switch class := tables.ClassTarget(&o.CSV); {
 	case tables.ColumnType(&o.CSV, class) != core.ColCategory:
 	case len(o.Targets) > 1:
-		bad("target", "%q is a category, but several targets must be numbers; forecast it in a job of its own", class)
+		bad("target", "%q is a category, but several targets must be numbers; forecast it in a separate job", class)
 	case o.steps() > 1:
-		bad("horizon", "is a range, but the target %q is a category; give one step", class)
+		bad("horizon", "a range of steps requires a numeric target, but the target %q is a category; set the horizon to a single step", class)
 	case o.Scaling == core.ScalingWindow:
-		bad("scaling", "is window, but the target %q is a category; remove scaling", class)
+		bad("scaling", "window scaling requires a numeric target, but the target %q is a category; remove data.scaling", class)
 	case o.Smoothing:
-		bad("smoothing", "needs numbers, but the target %q is a category; remove smoothing", class)
+		bad("smoothing", "smoothing requires a numeric target, but the target %q is a category; remove data.smoothing", class)
 	}
 	if o.PerYear != 0 && o.PerYear != 12 && len(o.Time) != 2 {
-		bad("per_year", "needs two columns of time, as in %s; name them, or remove per_year", remedy.Set("data.time", remedy.Verbatim("[year, period]")))
+		bad("per_year", "per_year requires two time columns, a year and a period, as in %s; set them, or remove per_year", remedy.Set("data.time", remedy.Verbatim("[year, period]")))
 	}
 	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
-		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")
+		bad("calendar", "calendar features require a column of evenly spaced times; set data.time and leave data.regular on, or remove data.calendar")
 	}
 }
 

@@ -43,8 +43,11 @@ func (w *windows) addValues(record any) error {
 	for o.ForecastsFuture() && history > 0 && !w.hasTarget(rows[history-1]) {
 		history--
 	}
-	if !ok || history < o.Window || history > o.Window && !o.ForecastsFuture() {
-		return fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, wording.Plural(o.Window, "row"))
+	if !ok {
+		return fmt.Errorf("the record must be a window of %s, each a map from column names to values, but it is %s", wording.Plural(o.Window, "row"), wording.Kind(record))
+	}
+	if history < o.Window || history > o.Window && !o.ForecastsFuture() {
+		return fmt.Errorf("the model reads a window of %s, but the record has %s of history", wording.Plural(o.Window, "row"), wording.Plural(history, "row"))
 	}
 	times, err := w.timesOf(rows[:history])
 	if err != nil {
@@ -132,7 +135,7 @@ func (w *windows) timesOf(rows []map[string]any) ([]timeaxis.Instant, error) {
 		}
 	}
 	if w.layout.calendar != nil && (w.clock.Format(last) == "" || !w.clock.Dates) {
-		return nil, fmt.Errorf("has no date in column %q of the last row with a target; the model reads the calendar", strings.Join(w.opts.Time, " "))
+		return nil, fmt.Errorf("the model uses calendar features, so the last row with a target must have a date in column %q", strings.Join(w.opts.Time, " "))
 	}
 	all := make([]timeaxis.Instant, len(rows))
 	for i := range all {

@@ -238,13 +238,13 @@ func (w *windows) end(named bool) error {
 	if !w.encoder.Unlabelled() {
 		return nil
 	}
-	subject, history := "", len(w.rows)-w.future
+	subject, history := "the series ", len(w.rows)-w.future
 	if named {
 		subject = fmt.Sprintf("series %q ", w.name)
 	}
 	if history < w.opts.Window {
 		last := w.rows[max(history-1, 0)]
-		short := w.errorf(last, "%shas %s, but a record is a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
+		short := w.errorf(last, "%shas %s, but the model reads a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
 		if history == 0 || !w.opts.ForecastsFuture() || w.absent(last.at).unusable {
 			return w.f(&core.Record{Number: last.number, File: last.file, Line: last.line, Kept: last.kept, Forecast: &core.Forecast{Key: w.key, Series: w.name}, Err: short})
 		}
@@ -289,7 +289,7 @@ func (w *windows) forecast(subject string) error {
 		if when == "" {
 			when = fmt.Sprint("step ", slices.Index(w.rows, row)-origin)
 		}
-		row.bad = w.errorf(w.rows[origin], "%slacks %q for %s; add rows with the known columns and empty targets for the next %s",
+		row.bad = w.errorf(w.rows[origin], "%shas no value of the known column %q for %s; add rows with the known columns and empty targets for the next %s",
 			subject, column, when, wording.Plural(w.opts.lastStep(), "step"))
 	}
 	return w.emit(origin, row)
@@ -300,17 +300,17 @@ func (w *windows) forecast(subject string) error {
 func (w *windows) conclude(s core.Split) error {
 	if s.Seen != nil && w.dropped > 0 {
 		amount := fmt.Sprintf("%d of %d windows", w.dropped, w.dropped+w.made)
-		warning := core.Warning{Field: "data.missing", File: s.Seen.File, Message: amount + " are left out as they lack a value; fill in the missing values"}
+		warning := core.Warning{Field: "data.missing", File: s.Seen.File, Message: amount + " are left out because they contain a missing value; fill in the missing values"}
 		core.NotesOf(s.Seen).Warnings = append(core.NotesOf(s.Seen).Warnings, core.About(s.Seen, core.Topic{Kind: "dropped windows", Amount: amount}, warning))
 	}
 	if w.made > 0 || s.Unlabelled {
 		return nil
 	}
 	o := w.opts
-	err := (*core.Error)(w.encoder.Rows.Source.Errorf("makes no records for this set: window %d and horizon %d need %s in succession; give more rows, or a shorter window",
+	err := (*core.Error)(w.encoder.Rows.Source.Errorf("this split is too short: window %d and horizon %d need %s in succession; add more rows, or use a shorter window",
 		o.Window, o.lastStep(), wording.Plural(o.Window+o.lastStep(), "row")))
 	if which, field := s.Tail(); which >= 0 {
-		err.Path, err.Msg = field, fmt.Sprintf("makes no records for this set: it needs %s after %d earlier ones; hold out more rows",
+		err.Path, err.Msg = field, fmt.Sprintf("this split is too short: one forecast needs %s after %d earlier ones; hold out more rows",
 			wording.Plural(o.steps(), "row"), o.Window+o.lastStep()-o.steps())
 	}
 	return err

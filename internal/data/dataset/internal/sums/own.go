@@ -14,9 +14,9 @@ import (
 func (r Result) Check(v rules.Version) cell.Verdict {
 	switch {
 	case r.Category:
-		return cell.Verdict{Rejected: true, Doubt: "they are complete, so they stay records", Unless: "they are totals"}
+		return cell.Verdict{Rejected: true, Doubt: "such rows have all of their values, so they are kept as records", Unless: "they are totals"}
 	case r.Own && v.ChecksGuesses():
-		return cell.Verdict{Rejected: true, Doubt: "rows with an id or a date of their own stay records", Unless: "they are totals"}
+		return cell.Verdict{Rejected: true, Doubt: "rows with their own ID or date are kept as records", Unless: "they are totals"}
 	}
 	return cell.Verdict{}
 }

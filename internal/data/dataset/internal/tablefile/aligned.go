@@ -24,9 +24,9 @@ func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.
 	script := remedy.ShellWord("s/^ +|[[:space:]]+$//g; s/" + gap + "/|/g")
 	advice := "is read as one column, but its fields seem to be separated by spaces; convert it with `sed -E " + script + " FILE > table.csv`"
 	if len(wanted) > 0 {
-		return f.Source.NoColumnf("%q: it %s", wanted[0].Name, advice)
+		return f.Source.NoColumnf("%q: the file %s", wanted[0].Name, advice)
 	}
-	f.note("aligned", 0, "%s", advice)
+	f.note("aligned", 0, "the file %s", advice)
 	return nil
 }
 

@@ -150,7 +150,7 @@ func (f *file) noteSeparator(rows [][]string) {
 			return filled(row) > 0 && (len(parts) == 1 || !labelled && (len(rows) == 1 || sign == "," || sign == ":"))
 		}
 		if len(rows) > 0 && !slices.ContainsFunc(rows, plain) {
-			f.note("separator", 0, "each line is read whole as the column %q, although all have %q; if that separates fields, give only %[1]q, or add a header line",
+			f.note("separator", 0, "each line is read whole as the column %q, although every line contains %q; if that is the separator, remove all columns but %[1]q from the file, or add a header line",
 				o.givenNames(1)[0], sign)
 			return
 		}

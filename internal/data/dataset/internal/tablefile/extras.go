@@ -60,7 +60,7 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 	for _, at := range candidates {
 		f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error")
 		if f.columns[at].Remarks && f.isTraining && !f.Options.Sniff {
-			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; use %s to learn from it, or the type ignore",
+			f.note("column "+f.names[at], 0, "column %q is ignored, because it seems to hold remarks; use %s to learn from it, or give it the type ignore to confirm",
 				f.names[at], remedy.Column(f.names[at], "text"))
 		}
 	}
@@ -82,12 +82,12 @@ func (f *file) checkFields(row *readRow) error {
 	switch {
 	case given == width:
 	case given > width && (f.typed || f.endsInRemark(row.fields)):
-		f.note("extra", row.line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(row.fields[given-1])))
+		f.note("extra", row.line, "%q is ignored, like everything else after the last column", wording.Clip(strings.TrimSpace(row.fields[given-1])))
 		row.fields = row.fields[:width]
 	case given < width && (f.typed || !slices.ContainsFunc(f.names[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
 		row.fields = append(row.fields, make([]string, width-given)...)
 	default:
-		return f.Source.LineErrorf(row.line, "has %s, but the table has %s; %s", wording.Plural(given, "field"), wording.Plural(width, "column"), f.widthRemedy(row.fields))
+		return f.Source.LineErrorf(row.line, "the row has %s, but the table has %s; %s", wording.Plural(given, "field"), wording.Plural(width, "column"), f.widthRemedy(row.fields))
 	}
 	return nil
 }
@@ -98,9 +98,9 @@ func (f *file) widthRemedy(fields []string) string {
 	switch {
 	case len(fields) < len(f.names):
 	case slices.ContainsFunc(fields, func(s string) bool { return strings.Contains(strings.TrimSpace(s), "\r") }):
-		return "the file mixes line ends, and this line has a CR within it; save the file with one kind"
+		return "the file mixes line endings, and this line contains a carriage return; save the file with one kind of line ending"
 	case f.records == 1 && f.Options.Header:
-		return advice + ". If all rows are longer than the header, add the name that it lacks, such as that of row names"
+		return advice + ". If all rows are longer than the header, add the missing column name to the header, for example for a column of row names"
 	}
 	return advice
 }
@@ -188,7 +188,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 			dropped = next.emptyLines + 1
 		}
 		if next.err == io.EOF && !f.maySum(row, at) {
-			f.note("no total", row.line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
+			f.note("no total", row.line, "the last row begins with %q but is not the sum of the others, so it is kept as a record; remove it if it is a total", word)
 			return false
 		}
 		if next.err == io.EOF {

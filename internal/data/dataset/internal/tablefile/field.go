@@ -94,7 +94,7 @@ func (r *Row) readsDash(at int) bool {
 	if !c.dashes && c.isNumber && (c.hasNumbers || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
 		(r.Reader == nil || r.Reader.Format().Separator != '|') {
 		c.dashes = true
-		r.note("dash "+r.Names[at], 0, `column %q: a dash between spaces is read as 0, as in the Accounting format; if it means that there is no value, add "-" to missing_words`, r.Names[at])
+		r.note("dash "+r.Names[at], 0, `column %q: a dash between spaces is read as 0, as in the Accounting format; if it means that there is no value, add "-" to data.missing_words`, r.Names[at])
 	}
 	return c.dashes
 }
@@ -107,13 +107,13 @@ func (r *Row) Time(times *cell.Times, at ...int) (cell.Time, error) {
 	case err == nil:
 		return t, nil
 	case errors.Is(err, cell.ErrNoDate) && r.Options.Series:
-		advice = "name the column of the date too, as in " + remedy.Set("data.time", remedy.Verbatim("[date, time]"))
+		advice = "add the date column too, as in " + remedy.Set("data.time", remedy.Verbatim("[date, time]"))
 	case errors.Is(err, cell.ErrCentury):
 		advice = "write years with four digits"
 	case errors.Is(err, cell.ErrMixedTimes):
-		advice = "write all in one way, such as 2024-01-31"
+		advice = "write all times in the same format, such as 2024-01-31"
 	case times.Part == cell.Week:
-		advice = "number the weeks as ISO 8601 does, or give the date of each"
+		advice = "number the weeks as ISO 8601 does, or write the date of each week"
 	}
 	names := make([]string, len(at))
 	for i, n := range at {
@@ -145,7 +145,7 @@ func (r *Row) Find(names []string) ([]int, error) {
 	for i, name := range names {
 		at[i] = findColumn(r.Names, name)
 		if at[i] < 0 {
-			return nil, r.Source.Errorf("has no column %q to keep%s", name, r.ColumnsHint(name))
+			return nil, r.Source.Errorf("the table has no column %q to copy to the output%s", name, r.ColumnsHint(name))
 		}
 	}
 	return at, nil

@@ -108,7 +108,7 @@ func (f *files) missingShards() []Note {
 	if len(f.list) >= all {
 		return nil
 	}
-	return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf("is %d of %d shards; to read all, name the pattern '%s', in quotes", len(f.list), all, pattern)}}
+	return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf("only %d of %d shards are read; to read all of them, use the pattern '%s', in quotes", len(f.list), all, pattern)}}
 }
 
 // FileName returns the name of the file that contains the current row if the table was given as a folder or a pattern,
@@ -270,13 +270,13 @@ func (r *Rows) match(names []string, before []Column) error {
 		if r.order[at] >= 0 {
 			r.Columns[at].follow(columns[r.order[at]])
 		} else if slices.ContainsFunc(r.files.wanted, func(c shard.Column) bool { return c.Name == name }) {
-			return r.Source.NoColumnf("%q, but %s has; its columns are %s. Select the files of one table with a pattern such as train-*.csv",
+			return r.Source.NoColumnf("%q, although %s has it; its columns are %s. Select the files of one table with a pattern such as train-*.csv",
 				name, first, wording.ClipList(own))
 		}
 	}
 	for i, name := range own {
 		if name != "" && !slices.Contains(r.order, i) && r.isTraining {
-			r.note("column "+name, 0, "column %q is ignored, as %s does not have it%s", name, first, r.mergeAdvice())
+			r.note("column "+name, 0, "column %q is ignored, because %s does not have it%s", name, first, r.mergeAdvice())
 		}
 	}
 	return nil

@@ -137,7 +137,7 @@ func (o *Options) namesOf(columns int, given []string) []string {
 func (f *file) header(rowNames bool) error {
 	var row readRow
 	if err := f.read(&row); err == io.EOF {
-		return f.Source.Errorf("is empty; expected a line of column names, then a line for each record")
+		return f.Source.Errorf("the file is empty; expected a line of column names, then a line for each record")
 	} else if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (f *file) header(rowNames bool) error {
 		}
 		name := strings.TrimSpace(strings.Clone(field))
 		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
-			return f.Source.LineErrorf(row.line, "is not text in UTF-8; give a CSV file, or set data.encoding")
+			return f.Source.LineErrorf(row.line, "the header is not UTF-8 text; check that this is a CSV file, or set data.encoding")
 		}
 		if _, err := strconv.ParseFloat(name, 64); err == nil {
 			numbers++
@@ -166,7 +166,7 @@ func (f *file) header(rowNames bool) error {
 	}
 	f.headerFields = slices.Clone(row.fields)
 	if numbers == len(f.names) {
-		return f.Source.LineErrorf(row.line, "holds numbers where the column names should be; use %s, and set data.names", remedy.Set("data.header", false))
+		return f.Source.LineErrorf(row.line, "the first row holds numbers instead of column names; if the file has no header, use %s, and set data.names", remedy.Set("data.header", false))
 	}
 	return f.checkUnique(row.line)
 }
@@ -180,10 +180,10 @@ func (f *file) checkUnique(line int) error {
 			continue
 		}
 		if !o.Sniff && (o.Listed == nil || !o.Listed(name)) {
-			return f.Source.LineErrorf(line, "column %q is there twice; rename one, or give the later one a type as %q", f.names[at], name)
+			return f.Source.LineErrorf(line, "column %q appears twice; rename one, or list the later one in data.columns as %q", f.names[at], name)
 		}
 		if o.Sniff {
-			f.note("twice", line, "column %q is there twice; later ones are numbered, as in %q", f.names[at], name)
+			f.note("twice", line, "column %q appears twice; later ones are numbered, as in %q", f.names[at], name)
 		}
 		f.names[at] = name
 	}
@@ -194,7 +194,7 @@ func (f *file) checkUnique(line int) error {
 func (f *file) nameColumns() error {
 	names := f.Options.givenNames(len(f.names))
 	if given := len(names); given > 0 && given != len(f.names) {
-		return &datafile.Error{Path: "data.names", Msg: fmt.Sprintf("gives %s, but %s has %s",
+		return &datafile.Error{Path: "data.names", Msg: fmt.Sprintf("the job lists %s, but %s has %s; list one name per column",
 			wording.Plural(given, "name"), f.Source.Name, wording.Plural(len(f.names), "column"))}
 	}
 	f.names = f.Options.namesOf(len(f.names), names)

@@ -51,7 +51,7 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 	}
 
 	if len(own.Members) == 0 && len(c.columns) < max(len(wanted), 1) {
-		return nil, f.Source.Errorf("has only empty records; give each a key for every column, with null for a missing value")
+		return nil, f.Source.Errorf("all records are empty; give each record a key for every column, with null for a missing value")
 	}
 	if root != own {
 		f.respell(c.columns, own)
@@ -123,7 +123,7 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 // noteKeyOfOthers warns that this file lacks a key that other files of the table have, which may mean that the key was
 // renamed. It warns only once per table.
 func (f *file) noteKeyOfOthers(path string) {
-	f.note("key of others", 0, "no record has the key %q of other files, so it counts as missing", path)
+	f.note("key of others", 0, "no record has the key %q, which other files have, so it counts as missing", path)
 }
 
 // respell changes the table's column names in place to the spelling that this JSON file uses, which may differ in case

@@ -181,7 +181,7 @@ func (r *Row) otherDialect() bool {
 // predict, the error applies only to the current line, so that the other lines can still be read.
 func (r *Row) ambiguous(at int, field string) *datafile.Error {
 	point, comma := r.Columns[at].Meanings(field)
-	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, r.Names[at], field, point, comma)
+	e := r.Source.Errorf(`column %q: the number %q is ambiguous, and may be %v or %v; `, r.Names[at], field, point, comma)
 	switch {
 	case r.Source.Field != datafile.NewRecords:
 		return e.Append("use %s for %v, %s for %v", remedy.Set("data.decimal", "."), point, remedy.Set("data.decimal", ","), comma)
@@ -287,13 +287,13 @@ func (r *Row) explain(at int, field string, err error) string {
 	case errors.Is(err, cell.ErrUnit) && cell.IsMeasure(r.Columns[at].Unit):
 		return "is not in " + cell.UnitName(r.Columns[at].Unit) + ", the unit of the column; convert it"
 	case !errors.Is(err, cell.ErrNotNumber):
-		return err.Error() + "; write all in one way"
+		return err.Error() + "; write all values of the column in the same format"
 	case r.sheet != nil && strings.HasPrefix(field, "="):
 		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
 	case cell.IsDuration(field):
-		return "is a duration, which data.rules: 1 and the models of release 0.3 do not convert; write a number in the unit of the training data"
+		return "is a duration, which is not converted to a number with data.rules: 1 or by models from lockstep 0.3; write a number in the unit of the training data"
 	case !r.Options.Rules.LocalSpellings() && isNumber(field):
-		return "is written in a way that data.rules: 2 and the models of release 0.4 do not read; write it like -1234.5"
+		return "has a number format that is not supported with data.rules: 2 or by models from lockstep 0.4; write it like -1234.5"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:
@@ -303,15 +303,15 @@ func (r *Row) explain(at int, field string, err error) string {
 	case someDate().MatchString(field) && !r.Options.isTarget(name):
 		return "is a date; use " + remedy.Column(name, "date") + " (or ignore)"
 	case separator >= 0:
-		return "is not a number; use " + remedy.Set("data.separator", field[separator:separator+1]) + " if that is between the fields"
+		return "is not a number; use " + remedy.Set("data.separator", field[separator:separator+1]) + " if that character separates the fields"
 	case r.Options.noNumber(field):
-		return "is not a number; if it means that there is none add it to data.missing_words"
+		return "is not a number; if it marks a missing value, add it to data.missing_words"
 	case withUnit().MatchString(field):
-		return "is a number with " + strconv.Quote(withUnit().FindStringSubmatch(field)[1]) + " behind it; write the number alone"
+		return "is a number followed by " + strconv.Quote(withUnit().FindStringSubmatch(field)[1]) + "; write only the number"
 	case r.Columns[at].Any() || someDigit.MatchString(field):
 		return "is not a number; correct it, or add it to data.missing_words"
 	case r.Options.isTarget(name):
-		return "is not a number; if it names classes use " + remedy.Column(name, "category")
+		return "is not a number; if the column holds classes, use " + remedy.Column(name, "category")
 	}
-	return "is not a number; if it is a word use " + remedy.Column(name, "category") + " (or ignore)"
+	return "is not a number; if the column holds categories, use " + remedy.Column(name, "category") + " (or ignore)"
 }

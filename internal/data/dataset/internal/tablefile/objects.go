@@ -51,7 +51,7 @@ func Objects(ctx context.Context, dir datafile.Dir, s File, encoding string, key
 		case namedJSON(src.Name):
 			err = one.jsonObjects(keys, f)
 		default:
-			err = src.Errorf("is not a Parquet file; copy it again, or give it the name of its format, such as .jsonl")
+			err = src.Errorf("the file is not a Parquet file; copy it again, or give it the extension of its format, such as .jsonl")
 		}
 		if err = cmp.Or(err, src.Close()); err != nil {
 			return err

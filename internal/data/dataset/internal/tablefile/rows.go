@@ -59,7 +59,7 @@ func (r *Rows) nextRow() error {
 		}
 		r.Number, r.Line = r.Number+1, r.line
 		if r.gap && r.Options.Series && !r.Options.Timed {
-			return r.Source.LineErrorf(r.lastEmpty, "is empty, but a series has a value in every row; fill it in, or remove it")
+			return r.Source.LineErrorf(r.lastEmpty, "the line is empty, but a time series needs a value in every row; fill it in, or remove it")
 		}
 		r.noteMissingTexts(&r.readRow)
 		err := r.checkFields(&r.readRow)
@@ -137,7 +137,7 @@ func (r *Rows) noteFacts() {
 			wording.Plural(n, "formula"))
 	}
 	if s := facts.Swallowed; s.First > 0 {
-		r.note("quote", s.First, "a quote makes one row of the %d lines up to line %d, although they look like records; remove it%s",
+		r.note("quote", s.First, "a quotation mark joins the %d lines up to line %d into one row, although they look like separate records; remove it%s",
 			s.Last-s.First+1, s.Last, r.Options.advice(", or use "+remedy.Set("data.quotes", false)+" if quotes are text"))
 	}
 }

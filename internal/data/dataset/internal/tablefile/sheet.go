@@ -239,7 +239,7 @@ func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 	case named >= 0:
 		candidates = book.Sheets[named : named+1]
 	case f.Options.Sheet != "" && (f.isTraining || len(candidates) > 1):
-		return nil, &datafile.Error{Path: "data.sheet", File: f.Source.Name, Msg: "has no sheet \"" + f.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
+		return nil, &datafile.Error{Path: "data.sheet", File: f.Source.Name, Msg: "the workbook has no sheet \"" + f.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
 	case len(candidates) == 0:
 		candidates = book.Sheets
 	}
@@ -261,7 +261,7 @@ func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 		}
 	}
 	if len(candidates) > 1 {
-		f.note("sheet", 0, "sheet %q is read; use %s to read another of %s",
+		f.note("sheet", 0, "sheet %q is read; use %s to read a different one. The sheets are %s",
 			best.name, remedy.Set("data.sheet", remedy.Verbatim("NAME")), wording.ClipList(names))
 	}
 	return best, nil

@@ -83,7 +83,7 @@ func (r *Rows) skipNonRecord() bool {
 	case r.repeatsHeader(&r.readRow):
 		r.skip(headerAgain, r.line, 1)
 		if r.Options.predictsEachRow() {
-			r.note("header", r.line, "a line that repeats the header gets no answer; this is the first")
+			r.note("header", r.line, "lines that repeat the header are skipped and get no prediction; this is the first")
 		}
 	case r.isTotalRow(&r.readRow):
 		r.skip(sumOfOthers, r.line, 1)
@@ -117,7 +117,7 @@ func (r *Rows) skipBlankNewRecord() bool {
 	case r.sheet == nil && r.isRule():
 		r.skip(frame, r.line, 1)
 		if r.Separator() != "|" {
-			r.note("rule", r.line, "a line that frames the table gets no answer; this is the first")
+			r.note("rule", r.line, "border lines of the table are skipped and get no prediction; this is the first")
 		}
 	case r.sheet == nil && len(r.fields) == 1:
 		r.skipEmptyLines(r.line, 1)
@@ -165,7 +165,7 @@ func (r *Rows) seeEmptyLines() {
 func (r *Rows) skipEmptyLines(first, n int) {
 	r.skip(empty, first, n)
 	if r.Options.predictsEachRow() {
-		r.note("empty line", first, "an empty line gets no answer; this is the first")
+		r.note("empty line", first, "empty lines are skipped and get no prediction; this is the first")
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *Rows) nextNew() {
 		r.findRecord()
 		if r.err == io.EOF && len(r.blanks) > 0 {
 			r.skip(empty, r.blanks[0].line, len(r.blanks))
-			r.note("empty end", r.blanks[0].line, "the empty rows from here to the end get no answer")
+			r.note("empty end", r.blanks[0].line, "the empty rows from here to the end of the file get no prediction")
 			r.blanks = nil
 		}
 		var missing []string

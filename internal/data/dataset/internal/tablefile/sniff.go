@@ -35,7 +35,7 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 		above = shorterHeader(table, above)
 	}
 	if above > 0 && (isRecord(table[above], table[above+1:]) || filled(table[above-1]) >= max(bestWidth-1, 2)) {
-		f.note("above", 0, "the row that begins with %q is read as the names of the columns, and %s above it left out; if that is wrong, give the table a header with a name for each field",
+		f.note("above", 0, "the row that begins with %q is read as the header, which leaves out %s above it; if that is wrong, give the table a header with a name for each field",
 			wording.Clip(table[above][0]), wording.Plural(above, "row"))
 	}
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
@@ -52,7 +52,7 @@ func (f *file) warnIfHeaderIsRecord(first []string, below [][]string) {
 	for at, field := range first {
 		if isNumber(field) && inColumn(below, at, field) {
 			if !hasWordAboveNumbers(first, below) {
-				f.note("header", 0, "the first row is read as the names of the columns, but %q is also a value below it; "+
+				f.note("header", 0, "the first row is read as the header, but %q also occurs as a value below it; "+
 					"if that row is a record, use %s, which names the columns c1, c2, …", wording.Clip(field), remedy.Set("data.header", false))
 			}
 			return

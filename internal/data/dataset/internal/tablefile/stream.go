@@ -150,13 +150,13 @@ func (s *stream) readError(err error) error {
 	case err == io.EOF, s.typed && err != errDamaged && err != s.ctx.Err():
 		return err
 	case errors.Is(err, textfile.ErrLongRow) && errors.As(err, &bad):
-		e := s.Source.LineErrorf(bad.Line, "%v; is a quote not closed, or the file no table?", bad.Err)
+		e := s.Source.LineErrorf(bad.Line, "the row %v; check for an unclosed quote, and that the file is a table", bad.Err)
 		e.Err = bad.Err
 		return e
 	case errors.Is(err, textfile.ErrJSON) && errors.As(err, &bad):
 		return s.Source.LineErrorf(bad.Line, "%v; correct it", bad.Err)
 	case errors.As(err, &bad):
-		return s.Source.LineErrorf(bad.Line, "%v; close it, or use %s if quotes are text", bad.Err, remedy.Set("data.quotes", false))
+		return s.Source.LineErrorf(bad.Line, "the row %v; close it, or use %s if quotes are text", bad.Err, remedy.Set("data.quotes", false))
 	}
 	return s.Source.Unreadable(err)
 }

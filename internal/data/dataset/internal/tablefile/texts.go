@@ -73,7 +73,7 @@ func (f *files) readText(name string) (string, error) {
 	case err != nil:
 		return "", src.Unreadable(err)
 	case len(text) > textfile.MaxRow:
-		return "", src.Errorf("has more than %d MiB, which is too long for one record; shorten it, or split it into several files", textfile.MaxRow>>20)
+		return "", src.Errorf("the file is larger than %d MiB, which is too long for one record; shorten it, or split it into several files", textfile.MaxRow>>20)
 	case !utf8.Valid(text):
 		return "", datafile.NotText(src, text, 1)
 	}

@@ -212,7 +212,7 @@ func (c *candidate) readings() (all []reading) {
 	use := func(columnType string) string { return "use " + remedy.Column(c.Name, columnType) }
 	if numbers := c.numbers(); numbers == nil {
 		all = append(all, reading{c.parts(splitWords), "parts such as %q predict", use("text")},
-			reading{c.parts(prefixesOf), "prefixes such as %q predict", "give them a column of their own"})
+			reading{c.parts(prefixesOf), "prefixes such as %q predict", "move them into a separate column"})
 	} else if isIndex := c.Name == "" && c.Distinct >= c.rows*9/10 && c.mostly(0.99, isDigits); !isIndex && !keyName.MatchString(c.Name) && !followsRows(numbers) {
 		all = append(all, reading{groupTokens(stats.Bins(numbers)), "its numbers predict", use("number")})
 	}
@@ -266,7 +266,7 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 	if c.looksLikePhrases() {
 		words := reading{c.tokenize(wordsOf), "words such as %q predict", "use " + remedy.Column(c.Name, "text")}
 		if fraction, finding := words.explains(targets); fraction >= minUsed && usable && c.mayBeText() {
-			return true, fmt.Sprintf("is read as text, as %s the target; use %s unless it is known before the target", finding, remedy.Column(c.Name, "ignore"))
+			return true, fmt.Sprintf("the column is read as text, because %s the target; use %s unless it is known at prediction time", finding, remedy.Column(c.Name, "ignore"))
 		}
 		readings = append(readings, words)
 	}
@@ -277,14 +277,14 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 		switch fraction, finding := r.explains(targets); {
 		case fraction < minWarned:
 		case c.Name == "":
-			return false, fmt.Sprintf("column %d has no name and is ignored, but %s the target; name it in the header if it is known before the target", c.at+1, finding)
+			return false, fmt.Sprintf("column %d has no name and is ignored, but %s the target; name it in the header if it is known at prediction time", c.at+1, finding)
 		default:
-			return false, fmt.Sprintf("is ignored as an identifier, but %s the target; %s if they are known before the target", finding, r.advice)
+			return false, fmt.Sprintf("the column is ignored as an identifier, but %s the target; %s if they are known at prediction time", finding, r.advice)
 		}
 	}
 	if len(targets) > 0 && len(c.values) < minTestedRows && c.mayBeText() && c.sharesWords() {
-		return false, fmt.Sprintf("is ignored as an identifier, and %d training rows are too few to test whether its words predict the target; "+
-			"use %s if they do, or else ignore", len(c.values), remedy.Column(c.Name, "text"))
+		return false, fmt.Sprintf("the column is ignored as an identifier, and %d training rows are too few to test whether its words predict the target; "+
+			"use %s if they do, or else give it the type ignore", len(c.values), remedy.Column(c.Name, "text"))
 	}
 	return false, ""
 }

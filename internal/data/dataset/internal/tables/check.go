@@ -27,10 +27,10 @@ func SetOutputs(o *CSV, outputs []Output, bad core.Reporter) {
 			out.Target = o.Target
 		}
 		if !IsTarget(o, out.Target) {
-			bad(path+".target", "is %q; expected one of data.target: %s%s", out.Target, wording.ClipList(targets), suggest.DidYouMean(out.Target, targets))
+			bad(path+".target", "%q is not listed in data.target; expected one of %s%s", out.Target, wording.ClipList(targets), suggest.DidYouMean(out.Target, targets))
 			complete = false
 		} else if first := o.output(out.Target); first != *out {
-			bad(path, "another output has the target %q with another mask or scaling; give both the same mask, and set data.normalise_target", out.Target)
+			bad(path, "another output has the target %q with a different mask or scaling; give both the same mask, and set data.normalise_target", out.Target)
 		}
 	}
 	for _, name := range o.Targets {
@@ -52,7 +52,7 @@ func (o *CSV) checkTargets(bad core.Reporter) {
 			bad("columns."+name, "a target cannot be of type %s; expected number, category or list", k)
 		}
 		if slices.Index(targets, name) < i {
-			bad("target", "lists %q twice; remove one", name)
+			bad("target", "column %q is listed twice; remove one", name)
 		}
 	}
 }
@@ -77,11 +77,11 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 		for _, name := range o.Inputs[input] {
 			switch {
 			case owner[name] != "":
-				bad(path, "column %q is already in input %s; list it once: any number of layers can read an input", name, owner[name])
+				bad(path, "column %q is already in input %s; list it only once, since several layers can read the same input", name, owner[name])
 			case IsTarget(o, name) || name == o.Weight && name != "":
 				bad(path, "column %q is a target or the weight, so it cannot be an input; remove it", name)
 			case ColumnType(o, name) == core.ColIgnore:
-				bad(path, "column %q is ignored; give it a type in columns, or %s", name, o.howToLeaveOut(input, name))
+				bad(path, "column %q is ignored; give it a type in data.columns, or %s", name, o.howToLeaveOut(input, name))
 			default:
 				columns = append(columns, shard.Column{Type: ColumnType(o, name)})
 			}
@@ -95,7 +95,7 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 		} else if mix := mixedTypes(columns); mix != "" && (!o.IsText(input) || input == o.OtherColumns) {
 			// IsText lets a pair of text columns pass this check. tableFeatures rejects the pair later unless it has a
 			// pretrained tokenizer.
-			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates, lists and vectors: make several inputs of them", mix)
+			bad(path, "this input has %s, which cannot be combined; split it into several inputs. An input can hold one text, one image, only ids, or any mix of numbers, categories, dates, lists and vectors", mix)
 		}
 	}
 }
@@ -104,17 +104,17 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 // so all inputs must be encoded in the same way.
 func (o *CSV) checkUntargeted(bad core.Reporter) {
 	if o.OtherColumns != "" {
-		bad("other_columns", "needs a target; name one, or list the columns in inputs")
+		bad("other_columns", "other_columns requires a target; set data.target, or list the columns in data.inputs")
 	}
 	if o.Positive != "" {
-		bad("positive", "names a class, but there is no target; remove it")
+		bad("positive", "a positive class is set, but the job has no target; remove data.positive")
 	}
 	for _, name := range inputColumns(o) {
 		switch kind := ColumnType(o, name); {
 		case kind == core.ColCategory || kind == core.ColID || kind == core.ColDate || kind == core.ColList:
-			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
+			bad("columns."+name, "the column has the type %s, but in a job without a target all inputs share one model and must be text or numbers; set its type to text, or set data.target", kind)
 		case (kind == core.ColNumber || kind == core.ColVector) && o.Normalise != "none":
-			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or use %s",
+			bad("inputs", "column %q is a number, but in a job without a target all inputs share one model, so they cannot be normalized separately; set its type to text, or use %s",
 				name, remedy.Set("data.normalise", "none"))
 		}
 	}
@@ -123,7 +123,7 @@ func (o *CSV) checkUntargeted(bad core.Reporter) {
 func (o *CSV) checkTokenizers(bad core.Reporter) {
 	for i, t := range o.Tokenizers {
 		if !o.IsText(t.Input) {
-			bad(fmt.Sprintf("tokenizers[%d].input", i), "%q is not one of data.inputs with one or two columns of type text", t.Input)
+			bad(fmt.Sprintf("tokenizers[%d].input", i), "%q must be an input in data.inputs that has one or two text columns", t.Input)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (o *CSV) checkTokenizers(bad core.Reporter) {
 func (o *CSV) checkCoerced(bad core.Reporter) {
 	for _, name := range o.Coerce {
 		if kind := ColumnType(o, name); kind != core.ColNumber && kind != core.ColDate && kind != core.ColIgnore {
-			bad("coerce", "column %q is of type %s; expected columns of numbers or dates", name, kind)
+			bad("coerce", "column %q is of type %s; only number and date columns can be coerced", name, kind)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (o *CSV) checkCoerced(bad core.Reporter) {
 func (o *CSV) checkZones(bad core.Reporter) {
 	for _, name := range core.SortedKeys(o.Zones) {
 		if o.Columns[name] == "" {
-			bad("zones."+name, "is not one of columns; give it the type date, or remove it here")
+			bad("zones."+name, "this column is not listed in data.columns; give it the type date there, or remove it from data.zones")
 		}
 	}
 }
@@ -150,17 +150,17 @@ func (o *CSV) checkZones(bad core.Reporter) {
 func (o *CSV) checkSplit(a nn.Args, bad core.Reporter) {
 	for _, set := range []string{"test", "validation"} {
 		if kind := ColumnType(o, ClassTarget(o)); a.Mapping(set).Bool("stratify") && (o.Target == "" || kind != core.ColCategory && kind != core.ColNumber) {
-			bad(set+".stratify", "needs a target of classes or numbers")
+			bad(set+".stratify", "stratify requires a target of type category or number; remove stratify")
 		}
 	}
 	if !slices.IsSorted(o.AppendedAt) {
-		bad("appended_at", "is %v; list the numbers of rows in ascending order", o.AppendedAt)
+		bad("appended_at", "the row counts %v must be in ascending order", o.AppendedAt)
 	}
 	for _, key := range []string{"group", "time", "column"} {
 		switch name := cmp.Or(a.Mapping("test").Text(key), a.Mapping("validation").Text(key)); {
 		case name == "":
 		case IsTarget(o, name):
-			bad("target", "column %q is also the %s of the split, so that no test value would be trained; name another column as %[2]s", name, key)
+			bad("target", "the target %q is also the %s column of the split, so none of its test values would occur in training; choose a different %[2]s column", name, key)
 		case o.Columns[name] == "" && o.listedInput(name) == "" && name != o.Weight:
 			columns := map[string]string{name: core.ColIgnore}
 			maps.Copy(columns, o.Columns)

@@ -53,6 +53,6 @@ func (w *warner) warnCollisions() {
 		which := map[bool]string{true: "training", false: "held-out"}[w.training]
 		topic := core.Topic{Kind: "collisions", Amount: fmt.Sprintf("%d of %d texts", n, w.read.Texts)}
 		w.warnAbout(topic, "columns", "%d of %d %s texts have the same tokens as a different text, so the model cannot tell them apart; "+
-			"use a model or a vocabulary that knows their language, or raise length if they begin alike", n, w.read.Texts, which)
+			"use a model or a vocabulary that knows their language, or increase data.length if they differ only near the end", n, w.read.Texts, which)
 	}
 }

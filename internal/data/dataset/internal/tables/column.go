@@ -81,7 +81,7 @@ func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder
 	index := rows.Index()
 	for _, col := range TrainedColumns(o, m) {
 		if _, found := index[col.Name]; !found {
-			return nil, rows.Source.NoColumnf("%q, but the training set has; its columns are %s", col.Name, wording.ClipList(rows.Names))
+			return nil, rows.Source.NoColumnf("%q, which the training set has; its columns are %s", col.Name, wording.ClipList(rows.Names))
 		}
 	}
 	c := &RowEncoder{ctx: context.Background(), Opts: o, Rows: rows, index: index, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,

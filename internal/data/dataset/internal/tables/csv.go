@@ -193,15 +193,15 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 			o.Targets = targets
 		}
 	} else if targets != nil {
-		bad("target", "is empty; name the column to predict")
+		bad("target", "the target is empty; set it to the column to predict")
 	}
 	if o.SkipUnlabeled && a.Has("missing_words") && len(o.MissingWords) == 0 {
-		bad("skip_unlabeled", "needs a word for missing values; add one to missing_words, such as NA")
+		bad("skip_unlabeled", "skip_unlabeled requires a marker for missing values, but data.missing_words is empty; add one, such as NA")
 	}
 	o.Separator = decodeSeparator(a.Text("separator"), bad)
 	core.CheckEncoding(o.Encoding, bad)
 	if o.Header && len(o.Names) > 0 {
-		bad("names", "the header names the columns; use %s if there is none", remedy.Set("data.header", false))
+		bad("names", "names only applies to a file without a header row; remove it, or use %s if the file has no header", remedy.Set("data.header", false))
 	}
 	if _, listed := o.Inputs[o.OtherColumns]; o.OtherColumns != "" && !listed {
 		inputs := map[string][]string{o.OtherColumns: nil}
@@ -213,7 +213,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 	o.checkTargets(bad)
 	o.checkSplit(a, bad)
 	if o.Weight != "" && (IsTarget(o, o.Weight) || ColumnType(o, o.Weight) != core.ColNumber) {
-		bad("weight", "column %q must be a number other than the target", o.Weight)
+		bad("weight", "the weight column %q must be numeric, and must not be the target", o.Weight)
 	}
 	o.checkCoerced(bad)
 	o.checkZones(bad)
@@ -226,7 +226,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 func decodeSeparator(sep string, bad core.Reporter) rune {
 	r, n := utf8.DecodeRuneInString(sep)
 	if n == 0 || n != len(sep) || r == utf8.RuneError || r == '"' || r == '\n' || r == '\r' {
-		bad("separator", `%q is not one character other than a quote or line end; expected "," or ";" or "\t"`, sep)
+		bad("separator", `%q is not a valid separator; use a single character other than a quote or line break, such as "," or ";" or "\t"`, sep)
 	}
 	return r
 }

@@ -38,9 +38,9 @@ func (w *warner) warnDominant(col *csvColumn, trained bool) {
 	case target && own > float64(targetFraction*col.M2) && trained:
 		effect = "it outweighs all other rows in training"
 	case target && own > float64(targetFraction*col.M2):
-		effect = "it decides the measured error"
+		effect = "it dominates the measured error"
 	case trained && own > float64(inputFraction*col.M2) && len(col.Quantiles) == 0 && w.dominated < maxDominatedInputs:
-		effect = "the model can hardly tell the others apart"
+		effect = "the model can hardly tell the other values apart"
 		w.dominated++
 	default:
 		return

@@ -232,7 +232,7 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 	case c.Opts.isSeries && c.Opts.Missing == "drop":
 		clear(col.slot)
 	case col.Fill == nil:
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q is missing (%q), and the model has no value from training to impute; fill it in", col.Name, field)
 	default:
 		c.encode(col, encoder.Value{Number: *col.Fill, Missing: true})
 	}
@@ -379,7 +379,7 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 	}
 	if r.Invalid {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s",
-			col.Name, wording.Clip(field), suggest.DidYouMeanThen(field, col.Categories, "correct it, or add records of it there"))
+			col.Name, wording.Clip(field), suggest.DidYouMeanThen(field, col.Categories, "correct it, or add records of this class to the training set"))
 	}
 	col.Accumulator.AddCategory(r.Index)
 	return nil

@@ -27,7 +27,7 @@ const (
 
 func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Manifest) (*core.Table, error) {
 	if len(o.Prompts) > 0 && len(o.Tokenizers) == 0 {
-		return nil, &core.Error{Path: "data.prompts", Msg: "is for pretrained models, but none reads a text of this table; remove it"}
+		return nil, &core.Error{Path: "data.prompts", Msg: "prompts only apply to text columns that a pretrained model reads, but this job has none; remove data.prompts"}
 	}
 	o = WithDefaults(o)
 	s, err := csvSource{o, e, from}.assign(ctx)
@@ -124,7 +124,7 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 // the layout of the inputs and targets.
 func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Manifest) error {
 	if rows.Number < 0 {
-		return rows.Source.Errorf("has a header but no records")
+		return rows.Source.Errorf("the table has a header but no records")
 	}
 	names := TargetNames(o)
 	targets := make([]shard.Column, len(names))
@@ -136,7 +136,7 @@ func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Man
 		}
 		m.Fit.Padded = m.Fit.Padded || l.kind == core.ColText && len(o.Inputs) == 0
 		if l.name == o.Weight && c.High <= 0 {
-			return rows.Source.Errorf("weight %q is positive in no record; correct it, or leave out weight", l.name)
+			return rows.Source.Errorf("the weight column %q has no positive value; correct it, or remove data.weight", l.name)
 		}
 		i := slices.Index(names, l.name)
 		if i >= 0 {
@@ -156,7 +156,7 @@ func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Man
 		return err
 	}
 	if len(m.Fit.Columns) == 0 {
-		return rows.Source.Errorf("has no column to learn from besides the target %q", o.Target)
+		return rows.Source.Errorf("the table has no column to learn from besides the target %q", o.Target)
 	}
 	if o.Decimal != "" {
 		m.Fit.Separator = string(rows.Reader.Format().Separator)
@@ -182,10 +182,10 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 	}
 	t := targets[slices.Index(TargetNames(o), ClassTarget(o))]
 	if t.Type == core.ColNumber {
-		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; use %s",
+		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("a positive class is set, but the target %q is a number; to classify, use %s",
 			t.Name, remedy.Column(t.Name, "category"))}
 	}
-	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
+	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q must be one of exactly two classes, but the target %q has the classes %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
 }
 
 // setTargets stores the fitted target columns in m, along with their kinds and shapes.

@@ -131,7 +131,7 @@ func (r *imageReader) read(column, field string) ([]byte, error) {
 		return file, nil
 	}
 	if r == nil {
-		return nil, errors.New("is a path, which only a table in a file can have; give the image as a data URL, data:image/png;base64,…")
+		return nil, errors.New("is a path, but image paths only work in a table that is read from a file; send the image as a data URL, data:image/png;base64,…")
 	}
 	full := r.resolve(column, field)
 	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {

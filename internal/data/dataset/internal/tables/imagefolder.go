@@ -147,11 +147,11 @@ func (r *imageReader) listSubfolders() (all []string) {
 func (r *imageReader) notFound(column string) string {
 	switch folders := r.subfolders[column]; len(folders) {
 	case 0:
-		return "is not a file; paths are relative to the folder of the table, or all to one of its subfolders"
+		return "is not a file; image paths must be relative to the table's folder, or all be relative to the same subfolder of it"
 	case 1:
-		return fmt.Sprintf("is not a file in %s, which has the first images of the column; add it, or %s", folders[0], pathRemedy)
+		return fmt.Sprintf("is not a file in %s, where the column's first images were found; add it, or %s", folders[0], pathRemedy)
 	default:
-		return fmt.Sprintf("may be in several folders (%s); name the table like the right one, or %s", wording.ClipList(folders), pathRemedy)
+		return fmt.Sprintf("may be in several folders (%s); name the table after the right folder, or %s", wording.ClipList(folders), pathRemedy)
 	}
 }
 
@@ -162,7 +162,7 @@ func (c *RowEncoder) warnOfFolder(col *csvColumn) {
 		return
 	}
 	if f := c.images.subfolders[col.Name]; len(f) == 1 && sharedWords(f[0], "train training") > 0 && sharedWords(f[0], c.images.table) == 0 {
-		c.warnRow(col, "its images are read from the folder %s; if those are others with the same names, %s", f[0], pathRemedy)
+		c.warnRow(col, "its images are read from the folder %s; if those are different images with the same names, %s", f[0], pathRemedy)
 	}
 }
 
@@ -181,7 +181,7 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 		// Using the column as an input would drop the rows without an image, and so change the split.
 		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0:
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; use %s to read it", remedy.Column(c.Name, "image"))})
+				Message: fmt.Sprintf("the column is not read as images, because rows without an image would be dropped; use %s to read it", remedy.Column(c.Name, "image"))})
 		case len(r.subfolders[c.Name]) == 1:
 			if name, err := s.firstAbsent(ctx, t, at, r); err != nil {
 				return err
@@ -200,7 +200,7 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 // notRead returns a warning that a column is not read as images, because the image file with the given name was not
 // found.
 func (r *imageReader) notRead(column, name string) profile.Warning {
-	return profile.Warning{Column: column, Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(name), r.notFound(column))}
+	return profile.Warning{Column: column, Message: fmt.Sprintf("the column is not read as images: %q %s", wording.Clip(name), r.notFound(column))}
 }
 
 // firstAbsent scans a whole column and returns the first image name whose file does not exist, or "" if all exist.

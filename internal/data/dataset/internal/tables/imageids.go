@@ -43,7 +43,7 @@ func WarnOfImageIDs(given *CSV, e *core.Env, train core.Split, t *profile.Table)
 		}
 		if file := r.imageOfIDs(folders, c.Examples); file != "" {
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name, Kind: finding.Suspect,
-				Message: fmt.Sprintf("is not read as images, as its values lack the extension of the files; write them like %q, or use %s",
+				Message: fmt.Sprintf("the column is not read as images, because its values lack the file extension; write them like %q, or use %s",
 					file, remedy.Column(c.Name, "ignore"))})
 		}
 	}

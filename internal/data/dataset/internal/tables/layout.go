@@ -64,7 +64,7 @@ func checkUnnamed(columns []shard.Column) error {
 	if images == 0 && (tokens == len(columns) || mixedTypes(columns) == "") {
 		return nil
 	}
-	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; use %s, and let layers read them with from",
+	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; use %s, and select each input in a layer with the field from",
 		cmp.Or(mixedTypes(columns), "an image column"), remedy.Set("data.inputs", inputs))}
 }
 
@@ -85,14 +85,14 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 			continue
 		}
 		if len(o.Inputs[name]) == 2 && o.IsText(name) {
-			return nil, &core.Error{Path: "data.inputs." + name, Msg: "has 2 texts, but only a pretrained model reads a pair; make two inputs of them"}
+			return nil, &core.Error{Path: "data.inputs." + name, Msg: "this input has 2 text columns, but only a pretrained model can read a text pair; split it into two inputs"}
 		}
 		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return InputOfColumn(o, c.Name) != name })
 		if len(columns) == 0 && name != "" && name == o.OtherColumns {
-			return nil, &core.Error{Path: "data.other_columns", Msg: "gets no column, as the job names all; remove it"}
+			return nil, &core.Error{Path: "data.other_columns", Msg: "no columns are left for this input, because the job lists all of them elsewhere; remove data.other_columns"}
 		}
 		if mix := mixedTypes(columns); mix != "" && name != "" {
-			return nil, &core.Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("has %s; make several inputs of them", mix)}
+			return nil, &core.Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("this input has %s, which cannot be combined; split it into several inputs", mix)}
 		}
 		f := shard.Feature{Name: name, Shape: []int{RowWidth(columns, o.Text.Length)}}
 		for _, c := range columns {
@@ -158,7 +158,7 @@ func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 		planes = append(planes, TargetPlanes(o, m)...)
 	}
 	if !reflect.DeepEqual(in.Features, m.Input.Features) {
-		return nil, errors.Join(err, errors.New("the model was trained on other inputs than data.inputs and data.length make; use the job that it was trained by"))
+		return nil, errors.Join(err, errors.New("data.inputs and data.length do not match the inputs that the model was trained on; use the job that trained it"))
 	}
 	return planes, errors.Join(err, core.SameInput(m, in.Shape, in.Tokens))
 }

@@ -130,14 +130,14 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 	case !errors.Is(err, encoder.ErrTooMany):
 		return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; correct it", l.name, wording.Clip(v.Text), err)
 	case l.kind == core.ColList && IsTarget(l.opts, l.name):
-		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d labels; is it a text?", l.name, maxCategories)
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d distinct labels; check whether it is free text rather than a list of labels", l.name, maxCategories)
 	case l.kind == core.ColText:
 		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; use %s",
 			l.name, encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))
 	case l.kind == core.ColID:
 		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; use %s", l.name, maxIDs, remedy.Column(l.name, "ignore"))
 	case IsTarget(l.opts, l.name):
-		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; if it is numeric, give it the type number", l.name, maxClasses)
 	}
 	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; use %s, or %s (or id)",
 		l.name, maxCategories, remedy.Set("data.max_categories", remedy.Verbatim("N")), remedy.Column(l.name, "ignore"))

@@ -94,7 +94,7 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 	case o.Missing == "error" && rows.NoRecord() != "":
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
 	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
-		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in, because the model was not trained on records that lack it", name, field)
 	case IsTarget(o, name) && rows.Columns[slices.Index(rows.Names, name)].Feature == core.ColCategory:
 		return rows.Source.LineErrorf(rows.Line, "target %q is missing. %s; to skip such rows, use %s", name, unlabeled, remedy.Set("data.missing", "drop"))
 	case IsTarget(o, name) && !o.isSeries:
@@ -138,7 +138,7 @@ func (c *RowEncoder) warnOfGap(col *csvColumn) {
 	switch {
 	case recordsGaps && !col.Optional && !col.Indicator: // The column was never missing in training.
 		kind = finding.NewGap
-		c.warnRow(col, "the value is missing, unlike in any training row")
+		c.warnRow(col, "the value is missing, although it was never missing in training")
 	case col.Missing >= minEmptiedRows && float64(col.Missing) >= core.MinEmptiedFraction*float64(c.rowsSeen):
 		kind = finding.Emptied
 		c.warnRow(col, "the value is missing in %d of the first %d rows; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in", col.Missing, c.rowsSeen)

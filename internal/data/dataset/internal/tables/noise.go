@@ -153,7 +153,7 @@ func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases b
 		} else {
 			// Extend the earlier warning instead of replacing it. Its advice still applies, since the values may help
 			// if they are read as numbers or dates.
-			t.Warnings[earlier].Message += ". For now, the column " + warning.Message
+			t.Warnings[earlier].Message += ". For now, " + warning.Message
 			t.Warnings[earlier].Kind = "" // Clear the kind, because no other warning covers both parts of this message.
 		}
 	}
@@ -182,8 +182,8 @@ func (s *suspect) ignore(t *profile.Table) profile.Warning {
 	c := &t.Columns[s.at]
 	c.Type, c.HighCardinality = core.ColIgnore, false
 	c.Reason = "rare " + rare + " that tell too little"
-	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("is ignored: a model would memorize its rare %s, "+
-		"which tell too little about the target beyond the other columns; use %s to use it", rare, remedy.Column(s.Name, kind))}
+	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("the column is ignored: a model would memorize its rare %s, "+
+		"which tell too little about the target beyond the other columns; use %s to keep it", rare, remedy.Column(s.Name, kind))}
 }
 
 // grouped merges more than three similar warnings into a single warning that lists all of their columns.

@@ -43,7 +43,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	}
 	defer rows.Close()
 	if len(rows.Names) > maxProfiledColumns {
-		return nil, false, rows.Source.Errorf("has %d columns, but types are inferred for at most %d; remove columns, such as those that vary least, or transpose a table that has a column for each record",
+		return nil, false, rows.Source.Errorf("the table has %d columns, but types are inferred for at most %d; remove columns, such as those that vary least, or transpose a table that has a column for each record",
 			len(rows.Names), maxProfiledColumns)
 	}
 
@@ -67,7 +67,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	}
 	t := p.Table()
 	if t.Rows == 0 {
-		return nil, false, rows.Source.Errorf("has a header but no records")
+		return nil, false, rows.Source.Errorf("the table has a header but no records")
 	}
 	t.File, t.Encoding, t.Separator, t.Header = s.Files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
 	t.Skipped = core.SkippedRows(rows)
@@ -130,7 +130,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 		if field := n.ambiguous[at]; field != "" && c.Type == core.ColNumber {
 			t.Decimal = n.decimal()
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("%q is read with the decimal separator %q; set data.decimal if it is the other", field, t.Decimal)})
+				Message: fmt.Sprintf("%q is read with the decimal separator %q; set data.decimal if that is wrong", field, t.Decimal)})
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (s csvSource) diagnose(ctx context.Context, first error) error {
 	if len(d.problems) < 2 && (!d.mistyped || t.Rows < core.MinRows) {
 		return first
 	}
-	return &core.Error{Path: "data.columns", File: s.Files.Path, Msg: fmt.Sprintf("the columns do not fit the job:\n  %s\nset in the data section:\n  %s",
+	return &core.Error{Path: "data.columns", File: s.Files.Path, Msg: fmt.Sprintf("the columns do not fit the job:\n  %s\nto fix this, set the following in the data section:\n  %s",
 		strings.Join(d.problems, "\n  "), strings.Join(d.options(t), "\n  "))}
 }
 

@@ -94,18 +94,18 @@ func (o *CSV) unnest() (u tablefile.Unnest) {
 
 func (o *CSV) checkRetrieval(bad core.Reporter) {
 	if o.MaxNegatives > 0 && o.Target != "" {
-		bad("max_negatives", "is for the contrastive loss, but the data has a target; remove it")
+		bad("max_negatives", "max_negatives only applies to the contrastive loss, but the data has a target; remove max_negatives")
 	}
 	if len(o.Negatives) == 0 {
 		return
 	}
 	if inputs := core.SortedKeys(o.Inputs); len(inputs) != 1 || len(o.Inputs[inputs[0]]) != 2 || !o.IsText(inputs[0]) ||
 		len(TargetNames(o)) != 1 || ColumnType(o, o.Target) != core.ColNumber {
-		bad("negatives", "needs one input of two texts, and a name for the numeric target that it adds; remove it, and let the job of a reranker have no target")
+		bad("negatives", "negatives requires one input with two text columns, and a name for the numeric target that it generates; for a reranker, remove both negatives and the target, and lockstep fills them in")
 	}
 	for _, name := range o.Negatives {
 		if o.Columns[name] != core.ColText || InputOfColumn(o, name) != "" {
-			bad("negatives", "%q is not one of columns with the type text, or it is part of the input; correct it", name)
+			bad("negatives", "column %q must have the type text in data.columns, and must not be part of an input", name)
 		}
 	}
 }
@@ -138,8 +138,8 @@ func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 	if l.lists == 0 || 2*l.lists < l.values || l.opts.Target != "" && len(l.opts.Negatives) == 0 {
 		return nil
 	}
-	return rows.Source.Errorf("column %q holds lists, but a field of type text is one text; join each list into one text. "+
-		"Words with a tag each are for token classification, with %s. "+
+	return rows.Source.Errorf("column %q holds lists, but a text column must hold one string per row; join each list into one string. "+
+		"For token classification, where each word has a tag, use %s. "+
 		"The positives and negatives of a job without a target may be lists of strings, written as in JSON", l.name, remedy.Set("data.format", "tagged"))
 }
 
@@ -235,7 +235,7 @@ func (w *warner) warnLists() {
 	}
 	for _, col := range w.Inputs {
 		if used := append(slices.Clip(col.Shape), 1)[0]; w.training && col.longest > used {
-			w.warn("columns."+col.Name, "column %q has up to %d negatives in a row, of which the first %d are used; max_negatives sets that number", col.Name, col.longest, used)
+			w.warn("columns."+col.Name, "column %q has up to %d negatives in a row, of which the first %d are used; set data.max_negatives to use more", col.Name, col.longest, used)
 		}
 	}
 }

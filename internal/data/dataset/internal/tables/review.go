@@ -328,7 +328,7 @@ func (t *sampledTarget) responses(n int) (all [][]float64) {
 }
 
 func errChanged(t *profile.Table) error {
-	return &core.Error{Path: "data.train", File: t.File, Msg: "has other columns than when it was profiled; try again once it no longer changes"}
+	return &core.Error{Path: "data.train", File: t.File, Msg: "the file's columns changed while it was being read; try again once nothing writes to it"}
 }
 
 // retype changes the types of some columns in the profile t, and profiles the table again to update their statistics

@@ -91,7 +91,7 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	}
 	// The user may have meant a single column whose name contains commas.
 	if whole := strings.Join(o.Targets, ","); len(errs) > 0 && whole != "" && slices.Contains(rows.Names, whole) {
-		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("is read as a list of columns; for the column %q, add %s",
+		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("the target is read as a comma-separated list of columns; to predict the single column %q, use %s",
 			whole, remedy.Set("data.target", whole))}
 	}
 	for _, name := range inputColumns(o) {
@@ -182,7 +182,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 func headerRemedy(rows *tablefile.Rows, name string) string {
 	for at := range rows.Names {
 		if rows.Options.Header && rows.Separator() != "" && name == fmt.Sprint("c", at+1) {
-			return "; if those are a record, use " + remedy.Set("data.header", false)
+			return "; if the first row is data rather than a header, use " + remedy.Set("data.header", false)
 		}
 	}
 	return ""

@@ -87,11 +87,11 @@ func (c *RowEncoder) inTrainedZone(col *csvColumn, field string, seconds float64
 	switch trained := c.Opts.Zones[col.Name]; {
 	// Warn about a UTC time only if the model uses the hour, because Go represents a plain date as midnight UTC.
 	case trained == NoZone && zone.Given && zone.Offset == 0 && slices.Contains(col.Calendar, "hour_sin"):
-		c.warnZone(col, field, "is in UTC, but the model has learned local times; unless UTC is the local time, write the local one")
+		c.warnZone(col, field, "is in UTC, but the model was trained on local times; convert it to local time, unless that is UTC")
 	case trained == NoZone:
 		return seconds + float64(zone.Offset)
 	case trained == UTC && !zone.Given && strings.Contains(field, ":"):
-		c.warnZone(col, field, "has no zone and is read as UTC, but the model has learned times with zones; add its offset")
+		c.warnZone(col, field, "has no zone and is read as UTC, but the model was trained on times with zones; add its UTC offset")
 	}
 	return seconds
 }
@@ -122,7 +122,7 @@ func (c *RowEncoder) findDateOrder(col *csvColumn, expected string) (order strin
 		order = c.dateOrderOfValues(col.Name, expected)
 	}
 	if expected != "" && order != expected {
-		c.warnRow(col, "its dates show the order %s, and are read so; those of the training set have %s", order, expected)
+		c.warnRow(col, "its dates are written and read in the order %s, although the training set uses %s", order, expected)
 	}
 	if c.dateOrders == nil {
 		c.dateOrders = map[int]string{}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -109,7 +110,7 @@ func (c *RowEncoder) findAbsent(row map[string]any) error {
 			c.absent[name] = warning
 		default:
 			others := slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(c.Rows.Names, key) })
-			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, misspelling(name, others))
+			return fmt.Errorf("the record has no column %q%s; use null (nil in Go) for a missing value", name, misspelling(name, others))
 		}
 	}
 	return nil
@@ -132,7 +133,7 @@ func parentOf(row map[string]any, member string) (blank, object bool) {
 func (c *RowEncoder) SetFields(record any) error {
 	row, ok := record.(map[string]any)
 	if !ok {
-		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.Rows.Names, ", "))
+		return fmt.Errorf("the record must be an object (a map in Go) with the columns %s, but it is %s", strings.Join(c.Rows.Names, ", "), wording.Kind(record))
 	}
 	c.fields, row = c.fields[:0], c.Rows.Renamed(row, c.Rows.Names)
 	if err := c.findAbsent(row); err != nil {
@@ -143,7 +144,7 @@ func (c *RowEncoder) SetFields(record any) error {
 		v := row[name]
 		field, err := FieldOf(c.Opts, c.asTrained(name, v))
 		if kind := ColumnType(c.Opts, name); err == nil && !fitsType(v, kind) {
-			err = fmt.Errorf("is %s, but the column is of type %s", KindOf(v), kind)
+			err = wrongKind(v, kind)
 		}
 		if err != nil {
 			return fmt.Errorf("column %q %w", name, err)
@@ -208,15 +209,34 @@ func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
 	if sign := cmp.Or(c.Opts.Decimal, col.Decimal, "."); sign == "." && v == point || sign == "," && v == comma {
 		return
 	}
-	c.warnRow(col, "%q may be %v or %v, and is read as %v; give a number instead of a text", text, point, comma, v)
+	c.warnRow(col, "%q may be %v or %v, and is read as %v; pass a number instead of a string", text, point, comma, v)
 }
 
-// KindOf returns a description of v's type for use in error messages.
-func KindOf(v any) string {
-	if _, ok := v.(textfile.Nested); ok {
-		return "an object or a list of objects"
+// wrongKind returns the error for a value that is not allowed in a column of the given type. The message follows the
+// name of the column.
+func wrongKind(v any, columnType string) error {
+	want := "one string"
+	switch columnType {
+	case core.ColNumber:
+		want = "one number"
+	case core.ColDate:
+		want = "one date"
+	case core.ColCategory:
+		want = "one category"
+	case core.ColID:
+		want = "one ID"
+	case core.ColImage:
+		want = "one image"
+	case core.ColList:
+		want = "a list of tags"
+	case core.ColVector:
+		want = "a list of numbers"
 	}
-	return fmt.Sprintf("a %T", v)
+
+	if _, isList := v.([]any); isList {
+		return fmt.Errorf("must be %s, but it is a list. To send several records, send a list of objects", want)
+	}
+	return fmt.Errorf("must be %s, but it is %s", want, wording.Kind(v))
 }
 
 // fitsType reports whether the Go value v is allowed in a column of the given type. Numbers, strings and bools are
@@ -274,7 +294,7 @@ func FieldOf(o *CSV, v any) (string, error) {
 		err := (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&file, v)
 		return InlineImage(file.Bytes()), err
 	}
-	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
+	return "", fmt.Errorf("has an unsupported type: it is %s; expected a plain number, string or boolean, or null", wording.Kind(v))
 }
 
 // formatFloat formats a number in the same way as the Parquet reader does, so that an id or a Unix time keeps all of

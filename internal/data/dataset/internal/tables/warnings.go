@@ -56,7 +56,7 @@ const MaxWarnedColumns = 3
 func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning {
 	w := &warner{RowEncoder: c, part: p}
 	if c.Opts.Encoding == "" && c.Rows.Encoding() == textfile.Windows1252 {
-		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
+		w.warn("encoding", "the file is not UTF-8, so it was read as windows-1252; set data.encoding if characters look wrong")
 	}
 	masks := slices.ContainsFunc(TargetNames(c.Opts), func(name string) bool { return c.Opts.output(name).Target != "" })
 	for _, n := range c.Rows.Notes {
@@ -99,7 +99,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 func (w *warner) warnColumn(col *csvColumn, leaking []string) {
 	written := &w.Rows.Columns[col.At]
 	if written.Assumed != "" && w.Rows.Reader.Format().Separator != ',' {
-		w.warnAbout(core.Topic{Kind: "decimals of " + col.Name}, "decimal", `column %q: %q was read with decimals; use %s if the point separates thousands`,
+		w.warnAbout(core.Topic{Kind: "decimals of " + col.Name}, "decimal", `column %q: the point in %q was read as a decimal point; use %s if the point separates thousands`,
 			col.Name, written.Assumed, remedy.Set("data.decimal", ","))
 	}
 	w.warnDominant(col, core.NotesOf(w.part).Trained)
@@ -132,16 +132,16 @@ func (w *warner) warnConstant() {
 		if 2*n < w.others {
 			return
 		}
-		w.warnOf(finding.Constant, "columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
+		w.warnOf(finding.Constant, "columns", "%d columns have the same value in all training rows, so they carry no information: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
 		return
 	}
 	for _, name := range w.constant {
 		if w.Opts.isSeries {
-			w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
-				"and the errors do not show it; otherwise use %s", remedy.Column(name, "ignore"))
+			w.warnOf(finding.Constant, "columns."+name, "the column has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
+				"and the reported metrics do not reflect that; otherwise use %s", remedy.Column(name, "ignore"))
 			continue
 		}
-		w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows, which tells nothing; use %s", remedy.Column(name, "ignore"))
+		w.warnOf(finding.Constant, "columns."+name, "the column has the same value in all training rows, so it carries no information; use %s", remedy.Column(name, "ignore"))
 	}
 }
 
@@ -161,14 +161,14 @@ func (w *warner) warnWords(col *csvColumn) {
 		// Do not warn about the default markers. If one of them is a category, the job deliberately removed it from
 		// missing_words.
 		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) {
-			w.warn("missing_words", "column %q: %q is %s of its own; add it to missing_words if it means that there is no value", col.Name, word, kind)
+			w.warn("missing_words", "column %q: %q is read as %s; add it to data.missing_words if it marks a missing value", col.Name, word, kind)
 		}
 		if cellError().MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
-			w.warn("columns."+col.Name, "%q is %s of its own; correct it in the file", wording.Clip(word), kind)
+			w.warn("columns."+col.Name, "%q is read as %s, but it looks like a spreadsheet error or contains control characters; correct it in the file", wording.Clip(word), kind)
 		}
 		fold := strings.TrimRight(unicode15.ToLower(strings.Join(strings.Fields(word), " ")), ".")
 		if other, again := folded[fold]; again && col.Type == core.ColCategory {
-			w.warnOf(finding.Spellings, "columns."+col.Name, "%q and %q are two categories; write them alike if they are one", other, word)
+			w.warnOf(finding.Spellings, "columns."+col.Name, "%q and %q are read as two categories; spell them the same way if they are one", other, word)
 		}
 		folded[fold] = word
 	}
@@ -190,7 +190,7 @@ func (w *warner) warnValues(col *csvColumn) {
 		code = high
 	}
 	if code != "" {
-		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, use %s, and set data.missing",
+		w.warn("missing_words", "column %q: %s is far from all other numbers; if it marks a missing value, use %s, and set data.missing",
 			col.Name, code, remedy.Set("data.missing_words", []string{"", code}))
 	}
 }
@@ -207,7 +207,7 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 	if len(w.Opts.Targets) > 1 && len(w.Opts.Outputs) == 0 {
 		advice = fmt.Sprintf("use %s if the targets are labels, else %s", remedy.Set("loss", "binary_cross_entropy"), remedy.Column(col.Name, "number"))
 	}
-	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, advice)
+	w.warn("columns."+col.Name, "the target has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, advice)
 }
 
 // warnUnlisted warns about columns that a job without a target does not mention. Such a job treats every row as a
@@ -215,7 +215,7 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 func (w *warner) warnUnlisted() {
 	for _, name := range w.Rows.Names {
 		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
-			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and use %s, or name it in target",
+			w.warn("columns."+name, "column %q is not used, so every row counts as a matching pair; if it is a label, set data.target to it, or remove the rows that do not match and use %s",
 				name, remedy.Column(name, "ignore"))
 		}
 	}
@@ -243,25 +243,25 @@ func (w *warner) warnInput(col *csvColumn) {
 	switch {
 	case w.Opts.isSeries && col.Name == w.Opts.Target:
 	case isSplitColumn(col):
-		w.warn(field, "may name the split of each row, but it is an input, and the rows of all splits are trained on; "+
+		w.warn(field, "the column seems to assign each row to a split, but it is used as an input, and all rows are trained on; "+
 			"to hold rows out, give them the value test and use %s; otherwise use %s",
 			remedy.Set("data.test", map[string]string{"column": col.Name}), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
-		w.warnOf(finding.Empty, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
+		w.warnOf(finding.Empty, field, "the column has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
 			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
 		return
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
 	case number && !col.Uneven && col.Present >= core.MinRows:
-		w.warnOf(finding.Useless, field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "the column only numbers the rows, so it does not help to predict new ones; use %s", remedy.Column(col.Name, "ignore"))
 	case number && !col.Fraction && col.Max-col.Min >= minIDRange && idName.MatchString(col.Name):
-		w.warnOf(finding.Useless, field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "the column looks like an ID, whose numeric value has no meaning; use %s", remedy.Column(col.Name, "ignore"))
 	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
-		w.warnOf(finding.Useless, field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "the column has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
 	}
 	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator && (isDense(col.Type) || !col.Optional) {
-		w.warnOf(finding.Useless, field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "the column has no value in %d of %d rows; use %s if it is not useful", col.Missing, rows, remedy.Column(col.Name, "ignore"))
 	}
 }
 

@@ -39,7 +39,7 @@ func (c *RowEncoder) warnOfEmptyRow() {
 // assumed. A model that does not store the training range has 0 for both bounds, which disables the range check.
 func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == datafile.NewRecords && assumed == c.Rows.Field(col.At) {
-		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
+		c.warnRow(col, "%q was read as a decimal number; set data.decimal if its point or comma separates thousands", assumed)
 	}
 	if written := &c.Rows.Columns[col.At]; written.Bare != "" && written.Bare == c.Rows.Field(col.At) {
 		c.warnRow(col, "%s", withoutUnit(written))
@@ -108,8 +108,8 @@ func (c *RowEncoder) WarnOfDurations() {
 		c.durations = append(c.durations, name)
 		columns := slices.Concat(c.Inputs, c.targets)
 		if i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.Name == name }); i >= 0 {
-			c.warnRow(&columns[i], "its durations are read in the unit of the file, such as nanoseconds or days, as release 0.3 did; "+
-				"that must be the unit of the training data. A model that is trained anew converts them to seconds")
+			c.warnRow(&columns[i], "its durations are read in the unit of the file, such as nanoseconds or days, as lockstep 0.3 did; "+
+				"that must be the unit of the training data. A retrained model converts them to seconds")
 		}
 	}
 }

@@ -142,7 +142,7 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 	}
 	// In Universal NER files, for example, the last column holds only "-".
 	if l.numbered && l.columns != 10 && labelled && o.Target == "" && first[0].fields[l.tags] == "-" {
-		return l, fmt.Errorf(`has %d columns, and the last has no tags; give the number of theirs, as in %s`, l.columns, remedy.Set("data.target", "3"))
+		return l, fmt.Errorf(`the file has %d columns, but the last one has no tags; give the number of the tag column, as in %s`, l.columns, remedy.Set("data.target", "3"))
 	}
 	l.words, err = l.find(o.Words, "words", l.words, names, wordColumns())
 	if err != nil || !labelled {
@@ -150,7 +150,7 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 	}
 	l.tags, err = l.find(o.Target, "target", l.tags, names, append(tagColumns(), "ner", "tag", "label"))
 	if err == nil && l.tags == l.words {
-		err = fmt.Errorf("has no column of tags beside that of the words, %q; a CoNLL file has both, separated by a tab or a space", wording.Clip(first[0].fields[l.words]))
+		err = fmt.Errorf("there is no tag column next to the word %q; each line of a CoNLL file has a word and its tag, separated by a tab or a space", wording.Clip(first[0].fields[l.words]))
 	}
 	return l, err
 }
@@ -182,7 +182,7 @@ func (l conllLayout) find(name, field string, usual int, names map[string]int, u
 	if name == "" || slices.Contains(usualNames, name) {
 		return usual, nil
 	}
-	return 0, fmt.Errorf(`has no column %q; set data.%s to a number from "1" to "%d"`, name, field, l.columns)
+	return 0, fmt.Errorf(`the file has no column %q; set data.%s to a number from "1" to "%d"`, name, field, l.columns)
 }
 
 // looksLikeCoNLL reports whether a file appears to be CoNLL, given its first bytes. Its lines must have several

@@ -51,7 +51,7 @@ func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 		}
 		class, ok := c.classes.Find(tag)
 		if !ok {
-			return nil, nil, fmt.Errorf("the tag %q is not one of the model's, which are %s; correct it, or list all tags in data.tags before training", wording.Clip(tag), wording.ClipList(c.names))
+			return nil, nil, fmt.Errorf("the tag %q is unknown to the model, whose tags are %s; correct it, or list all tags in data.tags before training", wording.Clip(tag), wording.ClipList(c.names))
 		}
 		classes[i], s.Words[i].Tag = class, c.names[class]
 	}
@@ -168,7 +168,7 @@ func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 		s.Words, err = parseList(string(list))
 		return s, err
 	}
-	return s, fmt.Errorf("has no text; expected a text or a list of words, alone or in one of the fields %s", strings.Join(o.wordColumns(true), ", "))
+	return s, fmt.Errorf("the record has no text; expected a string or a list of words, alone or in one of the fields %s", strings.Join(o.wordColumns(true), ", "))
 }
 
 func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
@@ -254,14 +254,14 @@ func (t *sentenceStats) warnings(s core.Split, c *sentenceEncoder) (all []core.W
 			all = append(all, core.About(s.Seen, core.Topic{Kind: noun, Amount: amount}, core.Warning{Field: field, File: s.Files.Path, Line: what.Line, Message: amount + " " + message}))
 		}
 	}
-	warn("data.length", t.long, "sentence", fmt.Sprintf("of more than %d tokens (this is the first): read in overlapping windows, each of which is a record", c.tokenizer.Length))
-	warn(s.Path, t.tokenless, "word", "without a token, such as an invisible character (the first is in this sentence): left out of the loss and the metrics")
+	warn("data.length", t.long, "sentence", fmt.Sprintf("of more than %d tokens (this is the first): such sentences are split into overlapping windows, each of which is a record", c.tokenizer.Length))
+	warn(s.Path, t.tokenless, "word", "without a token, such as an invisible character (the first is in this sentence): such words are left out of the loss and the metrics")
 	if !slices.ContainsFunc(c.names, func(name string) bool { _, err := strconv.Atoi(name); return err != nil }) {
-		all = append(all, core.Warning{Field: "data.tags", Message: "is not set, and the tags are numbers without names, so entities cannot be found; list their names in order, as in [O, B-PER, I-PER]"})
+		all = append(all, core.Warning{Field: "data.tags", Message: "the tags are numbers without names, so entities cannot be found; list their names in order in data.tags, as in [O, B-PER, I-PER]"})
 	}
 	if odd := slices.IndexFunc(c.names, func(name string) bool { return entity.Parse([]string{name, "B"}) == nil }); odd >= 0 &&
 		slices.ContainsFunc(c.names, func(name string) bool { return strings.HasPrefix(name, "B-") || strings.HasPrefix(name, "I-") }) {
-		all = append(all, core.Warning{Field: "data.target", Message: fmt.Sprintf("has the tag %q among tags that mark entities, so entities cannot be found; "+
+		all = append(all, core.Warning{Field: "data.target", Message: fmt.Sprintf("the tag %q does not follow the entity scheme of the other tags, so entities cannot be found; "+
 			"correct it, or remove the line if it is a header", wording.Clip(c.names[odd]))})
 	}
 	return all

@@ -97,7 +97,7 @@ func (o *Tagged) nameTags(r *row) error {
 		case n == -1 && r.names != nil: // Hugging Face datasets use -1 for "no label".
 			r.Tags[i] = untagged
 		case n < 0 || n >= len(names):
-			return fmt.Errorf("the tag %d has no name: there are %d, numbered from 0; correct it, or data.tags", n, len(names))
+			return fmt.Errorf("the tag %d is out of range: there are %d tag names, numbered from 0; correct the tag, or add its name to data.tags", n, len(names))
 		default:
 			r.Tags[i] = names[n]
 		}
@@ -129,7 +129,7 @@ func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(
 	case !IsCoNLL(src.Name) && (textfile.IsJSON(head) && slices.Contains(head, '{') || o.isHeader(head, s.Unlabelled) && !looksLikeCoNLL(head)):
 		return o.readTable(ctx, e, s, f)
 	case len(s.Keep) > 0:
-		return src.Errorf("is not a table, so it has no column %q to keep", s.Keep[0])
+		return src.Errorf("the file is not a table, so it has no column %q to copy to the output", s.Keep[0])
 	case s.Unlabelled && !IsCoNLL(src.Name) && !looksLikeCoNLL(head):
 		return eachLine(src, text, func(line string, number int) error {
 			if strings.TrimSpace(line) == "" {
@@ -167,7 +167,7 @@ func eachLine(src *datafile.File, text io.Reader, f func(line string, number int
 	}
 	switch err := lines.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
-		return src.LineErrorf(number, "is longer than %d MiB; divide it", maxLineBytes>>20)
+		return src.LineErrorf(number, "the line is longer than %d MiB; split it", maxLineBytes>>20)
 	case err != nil:
 		return src.Unreadable(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
@@ -46,15 +47,15 @@ func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tab
 }
 
 // findColumns looks up the given column names in a table, and returns the indexes of the columns that exist, in the
-// given order. If none exists, it returns an error that ends with the advice in remedy.
-func findColumns(rows *tablefile.Rows, names []string, remedy string) (at []int, err error) {
+// given order. If none exists, it returns an error that ends with the given advice.
+func findColumns(rows *tablefile.Rows, names []string, advice string) (at []int, err error) {
 	for _, name := range names {
 		if i := slices.Index(rows.Names, name); i >= 0 {
 			at = append(at, i)
 		}
 	}
 	if at == nil {
-		err = rows.Source.NoColumnf("%s; its columns are %s; %s", strings.Join(names, " or "), wording.ClipList(rows.Names), remedy)
+		err = rows.Source.NoColumnf("%s; its columns are %s; %s", strings.Join(names, " or "), wording.ClipList(rows.Names), advice)
 	}
 	return at, err
 }
@@ -93,7 +94,7 @@ func (o *Tagged) readTable(ctx context.Context, e *core.Env, s core.Split, f fun
 }
 
 func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int, tags int, err error) {
-	words, err = findColumns(rows, o.wordColumns(!labelled), "name the one with the words in data.words, or for a model with --text")
+	words, err = findColumns(rows, o.wordColumns(!labelled), "set data.words to the column with the words"+remedy.OnCommandLine("use --text to select it for a trained model"))
 	if err != nil || !labelled {
 		return words, 0, err
 	}
@@ -101,7 +102,7 @@ func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int,
 	if o.Target != "" {
 		names = []string{o.Target}
 	}
-	at, err := findColumns(rows, names, "name the one with the tags in data.target")
+	at, err := findColumns(rows, names, "set data.target to the column with the tags")
 	if err != nil {
 		return nil, 0, err
 	}
@@ -129,7 +130,7 @@ func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err erro
 	}
 	s.Tags, err = items(tags)
 	if err == nil && len(s.Tags) != len(s.Words) {
-		err = fmt.Errorf("has %s but %s; give each word one tag", wording.Plural(len(s.Words), "word"), wording.Plural(len(s.Tags), "tag"))
+		err = fmt.Errorf("the sentence has %s but %s; give each word one tag", wording.Plural(len(s.Words), "word"), wording.Plural(len(s.Tags), "tag"))
 	}
 	if err != nil {
 		return sentence{}, err

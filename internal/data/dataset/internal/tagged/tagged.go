@@ -71,7 +71,7 @@ func Format() core.Format {
 			core.CheckEncoding(a.Text("encoding"), bad)
 			tags := a.Texts("tags")
 			if distinct := slices.Compact(slices.Sorted(slices.Values(tags))); len(distinct) < len(tags) || len(tags) > maxTags || slices.Contains(tags, "") {
-				bad("tags", "must be at most %d different names, none of them empty", maxTags)
+				bad("tags", "the list may have at most %d tag names, which must be distinct and not empty", maxTags)
 			}
 			return &Tagged{Words: a.Text("words"), Target: a.Text("target"), Tags: tags, Encoding: a.Text("encoding"), Tokenizers: core.DecodeTokenizers(a)}
 		},
@@ -100,7 +100,7 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 			seen[tag] = true
 		}
 		if r.err == nil && len(seen) > maxTags {
-			return &core.Error{Path: "data.target", File: s.Files.Path, Msg: fmt.Sprintf("has more than %d different tags; name the column with the tags", maxTags)}
+			return &core.Error{Path: "data.target", File: s.Files.Path, Msg: fmt.Sprintf("the tag column has more than %d different values; set data.target to the column with the tags", maxTags)}
 		}
 		return r.failure()
 	})
@@ -117,7 +117,7 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 	}
 	others := slices.SortedFunc(maps.Keys(seen), func(a, b string) int { return cmp.Or(cmp.Compare(number(a), number(b)), strings.Compare(a, b)) })
 	if err == nil && len(named)+len(others) == 0 {
-		err = &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no tagged words; check the file, skip and take"}
+		err = &core.Error{Path: s.Path, File: s.Files.Path, Msg: "no tagged words were found; check the file and the settings skip and take"}
 	}
 	return slices.Concat(named, others), err
 }
@@ -127,7 +127,7 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 func LayOut(m *shard.Manifest, tags []string) (err error) {
 	t := m.Fit.TokenizerOf(Input)
 	if t == nil || t.Loaded == nil {
-		return &core.Error{Path: "data.format", Msg: "tagged needs a pretrained text encoder, as in " + remedy.Set("model", "hf://google-bert/bert-base-cased")}
+		return &core.Error{Path: "data.format", Msg: "the format tagged requires a pretrained text encoder, as in " + remedy.Set("model", "hf://google-bert/bert-base-cased")}
 	}
 	m.Fit.Target = []shard.Column{{Name: target, Type: core.ColCategory, Categories: tags}}
 	m.Input = shard.Input{
@@ -141,7 +141,7 @@ func LayOut(m *shard.Manifest, tags []string) (err error) {
 func planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	t := m.Fit.TokenizerOf(Input)
 	if t == nil || t.Loaded == nil || len(m.Fit.Target) != 1 || len(m.Input.Targets) != 1 || m.Input.Targets[0].Along != Input {
-		return nil, errors.New("the model was not trained on data of format tagged; use the job that it was trained by")
+		return nil, errors.New("the model was not trained on data of format tagged; use the job that trained it")
 	}
 	all := []shard.Plane{
 		{Role: shard.RoleTokens, Name: Input, Type: core.TokenType(t.Size), Count: t.Length, Variable: true},

@@ -55,7 +55,7 @@ func (o *Text) countTokens(ctx context.Context, e *core.Env, s core.Split, t cor
 	}
 
 	if errors.Is(err, encoder.ErrTooMany) {
-		err = &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("has more than %d different tokens; use %s", encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))}
+		err = &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the text has more than %d different tokens; use %s", encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))}
 	}
 	return total, err
 }

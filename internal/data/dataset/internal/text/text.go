@@ -66,7 +66,7 @@ func (o *Text) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Mani
 
 func (o *Text) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	if !labelled {
-		return nil, errors.New("a running text is not a list of records to predict; `lockstep generate` continues it")
+		return nil, errors.New("this model generates text, so it cannot predict records; use `lockstep generate` to continue a text")
 	}
 	n, length := len(m.Fit.Vocabulary), core.TokensWithDefaults(o.Tokens, "char", 128).Length
 	return []shard.Plane{
@@ -154,7 +154,7 @@ type Coder struct{ vocabulary *encoder.Vocabulary }
 func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
 	t, words := core.TokensWithDefaults(o.Tokens, "char", 128), m.Fit.Vocabulary
 	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
-		return nil, fmt.Errorf("records of shape %v of %d tokens, of which %d have a name; expected %d tokens a record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
+		return nil, fmt.Errorf("the model does not match the job: its input has the shape %v and %d token IDs, of which %d are in its vocabulary, and the job has %d tokens per record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
 	}
 	return &Coder{core.VocabularyOf(t, m.Fit)}, nil
 }

@@ -29,7 +29,7 @@ func (t *Order) OtherFrequency() string {
 		return ""
 	}
 	problem := func(usual float64) string {
-		return fmt.Sprintf("the rows are %s apart, but those that the model was trained on %s; give one row every %[2]s", clock.span(usual), clock.span(clock.Step))
+		return fmt.Sprintf("the rows are %s apart, but the model was trained on rows that are %s apart; provide one row every %[2]s", clock.span(usual), clock.span(clock.Step))
 	}
 	weekends := 0
 	for _, p := range t.Points {
@@ -125,7 +125,7 @@ func (t *Order) Advice() string {
 		}
 	})
 	rows := int64(len(t.Points))
-	effect := "they count as unknown, not as 0"
+	effect := "their values count as unknown, not as 0"
 	switch {
 	case t.Fit.Step > 0 && 20*gaps < rows, absent+shared == 0:
 		return ""
@@ -136,6 +136,6 @@ func (t *Order) Advice() string {
 	if shared > absent {
 		problem = fmt.Sprintf("the %ss have several rows each", p)
 	}
-	return fmt.Sprintf("%s: %s. If no row means 0, as for sales, use %s and %s; for measurements, that period and %s",
+	return fmt.Sprintf("%s: %s. If a period without rows means 0, as for sales, use %s and %s; for measurements, use that period and %s",
 		problem, effect, remedy.Set("data.period", p), remedy.Set("data.gaps", "zero"), remedy.Set("data.combine.COLUMN", "mean"))
 }

@@ -133,7 +133,7 @@ func (r *resampler) findRange(src *datafile.File) error {
 		return nil
 	}
 	if n := spacing(all); n > 0 {
-		return refuse("the rows are %d %ss apart, but the period is one %[2]s; give the rows of each %[2]s, one with 0 where it has none, or train with a longer period", n, r.Period)
+		return refuse("the rows are %d %ss apart, but the period is one %[2]s; provide rows for every %[2]s (a row with 0 if there is no data), or train with a longer period", n, r.Period)
 	}
 	head, tail := all[0], all[len(all)-1]
 	r.first, r.last = head.index, tail.index
@@ -149,7 +149,7 @@ func (r *resampler) findRange(src *datafile.File) error {
 	// A very long stretch without any rows suggests a wrong date, so warn before it is filled with zeros.
 	for i := 1; i < len(all) && r.Zeros; i++ {
 		if a, b := all[i-1].index, all[i].index; len(all) > 20 && b-a > 30 && 4*(b-a) > tail.index-head.index {
-			r.note("has no row at all from %s to %s, which counts as 0; check that the times before and after are right", r.label(a+1), r.label(b-1))
+			r.note("there are no rows from %s to %s, so these periods count as 0; check that the times around this gap are correct", r.label(a+1), r.label(b-1))
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func (r *resampler) makeBuckets() {
 func (r *resampler) read(rows *tablefile.Rows) error {
 	for _, p := range r.order.Points {
 		if err := rows.Next(); err == io.EOF {
-			return rows.Source.Errorf("has changed while it was read; try again")
+			return rows.Source.Errorf("the file changed while it was being read; try again")
 		} else if err != nil {
 			return err
 		}

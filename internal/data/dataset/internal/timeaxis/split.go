@@ -116,7 +116,7 @@ func (t *Order) start(tail Tail) (float64, error) {
 			return Instant{times.Value(v), v.Zone}.Local(), nil
 		}
 	}
-	return 0, &datafile.Error{Path: tail.Field + ".from", Msg: fmt.Sprintf("%q is not a time as the column has them; expected one such as %s",
+	return 0, &datafile.Error{Path: tail.Field + ".from", Msg: fmt.Sprintf("%q does not match the format of the time column; expected a time such as %s",
 		tail.From, t.Times.Write(t.Points[len(t.Points)-1].At))}
 }
 

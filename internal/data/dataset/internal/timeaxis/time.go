@@ -162,7 +162,7 @@ func (t *Order) Check(rows *tablefile.Rows) error {
 		if t.Same[0].File != t.Same[1].File {
 			first += " of " + t.Files[t.Same[0].File]
 		}
-		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by%s", first, t.sumRemedy())
+		return errorAt(&t.Same[1], "this row has the same time as %s; remove one of them, or, if the file holds several series, set data.by to the columns that identify them%s", first, t.sumRemedy())
 	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
 		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; use "+remedy.Set("data.missing", "drop")+" (or last, mean or zero), or "+remedy.Set("data.regular", false)+" if rows are not evenly spaced",
 			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))

@@ -3,7 +3,10 @@
 package wording
 
 import (
+	"encoding/json"
 	"fmt"
+	"image"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -68,6 +71,52 @@ func YAML(name string) string {
 		return name
 	}
 	return strconv.Quote(name)
+}
+
+// Kind describes what a value of a record is, as in "a list of strings". It uses the words of JSON instead of Go's type
+// names, because most records come from JSON requests or from Python.
+func Kind(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return "null"
+	case json.Number:
+		return "a number"
+	case []byte:
+		return "binary data"
+	case []string:
+		return "a list of strings"
+	case []int, []int32, []int64:
+		return "a list of integers"
+	case []float32, []float64:
+		return "a list of numbers"
+	case image.Image:
+		return "an image"
+	case interface{ IsObject() bool }: // textfile.Nested
+		if v.IsObject() {
+			return "an object"
+		}
+		return "a nested list"
+	}
+
+	value := reflect.ValueOf(v)
+	switch value.Kind() {
+	case reflect.String:
+		return "a string"
+	case reflect.Bool:
+		return "a boolean"
+	case reflect.Slice, reflect.Array:
+		return "a list"
+	case reflect.Map:
+		return "an object"
+	case reflect.Struct:
+		return "a struct"
+	case reflect.Pointer:
+		return "a pointer"
+	}
+	if value.CanInt() || value.CanUint() || value.CanFloat() {
+		return "a number"
+	}
+	return "a value of another type"
 }
 
 // Are formats a count with its noun and the matching verb, as in "1 row is" or "2 rows are".
