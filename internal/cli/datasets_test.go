@@ -28,7 +28,8 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 	}
 	for _, command := range []string{"train", "validate", "data", "tune"} {
 		_, err := typed(t, command, job)
-		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: clothes is a dataset of a cluster") || !strings.Contains(err.Error(), "`data.name: null` and --data-root DIR") {
+		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: clothes is a dataset that is stored on a cluster") || !strings.Contains(err.Error(), "`data.name: null`") ||
+			!strings.Contains(err.Error(), "--data-root DIR") {
 			t.Errorf("%s: %v", command, err)
 		}
 	}
@@ -36,7 +37,7 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 		t.Errorf("without the name, the file is one of this machine: %v", err)
 	}
 	for args, want := range map[string]string{
-		"add Clothes x":   `"Clothes" is not a name`,
+		"add Clothes x":   `"Clothes" is not a valid dataset name`,
 		"add clothes@2 x": "the cluster numbers the versions itself",
 		"add clothes":     "requires at least 2 arg",
 		"remove clothes@": "versions are numbers from 1",

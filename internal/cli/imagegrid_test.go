@@ -184,7 +184,7 @@ func TestPredictTallies(t *testing.T) {
 		}
 	}
 	// eval needs the classes.
-	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "labels are given for one of train and test only") {
+	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "only one of the training and test sets has labels; set labels for") {
 		t.Errorf("eval of images without labels: %v", err)
 	}
 }
@@ -200,19 +200,19 @@ func TestPicturesRefuse(t *testing.T) {
 	}{
 		"no file":          {"sample " + made + " --job " + gan, "--out is missing"},
 		"nothing new":      {"sample " + repairs + " --job " + denoising + " --out x.png", "lockstep predict --out pictures.png"},
-		"no images":        {"sample " + priced + " --job " + prices + " --out x.png", "is not a model of images"},
-		"no grid":          {"sample " + made + " --job " + gan + " --out x.png --grid 8", `--grid "8": expected columns and rows, such as 8x6`},
-		"more than a grid": {"sample " + made + " --job " + gan + " --out x.png --grid 3x2x1", `--grid "3x2x1": expected columns and rows`},
+		"no images":        {"sample " + priced + " --job " + prices + " --out x.png", "is not an image model"},
+		"no grid":          {"sample " + made + " --job " + gan + " --out x.png --grid 8", `--grid "8": expected COLUMNSxROWS`},
+		"more than a grid": {"sample " + made + " --job " + gan + " --out x.png --grid 3x2x1", `--grid "3x2x1": expected COLUMNSxROWS`},
 		"a huge grid":      {"sample " + made + " --job " + gan + " --out x.png --grid 70000x70000", "at most 65536 images"},
 		"no images at all": {"sample " + made + " --job " + gan + " --out x --count 0",
 			"--count 0: expected 1 to 65536"},
 		"a generator":  {"predict " + made + " --job " + gan, "`lockstep sample` generates records"},
 		"a classifier": {"predict " + tells + " --job " + classifier + " --out x.png", "is not an autoencoder"},
-		"no classes":   {"predict " + repairs + " --job " + denoising + " --tally", "does not predict one per record"},
+		"no classes":   {"predict " + repairs + " --job " + denoising + " --tally", "does not predict one class"},
 		// The names of output files are checked before anything is read.
 		"another image":    {"predict absent --job absent --out x.jpg", "or in .png for the images"},
-		"another sample":   {"sample absent --job absent --out x.jpg", "--out x.jpg: images are written as .png or IDX"},
-		"packed":           {"sample absent --job absent --out x-idx3-ubyte.gz", "or for IDX in .idx or -ubyte"},
+		"another sample":   {"sample absent --job absent --out x.jpg", "--out x.jpg: images can only be written as PNG"},
+		"packed":           {"sample absent --job absent --out x-idx3-ubyte.gz", ".idx or -ubyte"},
 		"a known ending":   {"sample absent --job absent --out X.PNG", "open absent"},
 		"of a grid":        {"sample absent --job absent --out x.png --grid 0x2", `--grid "0x2"`},
 		"that of MNIST":    {"sample absent --job absent --out t10k-images.idx3-ubyte", "open absent"},

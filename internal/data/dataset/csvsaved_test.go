@@ -117,7 +117,7 @@ func TestDecimal(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x;y\n1;3.527\n2;812\n3;2.410\n")})
 	section := map[string]any{"format": "csv", "train": "t.csv", "target": "y", "normalise_target": "none"}
 	_, _, err := Build(t.Context(), decodeSpec(t, section), root)
-	if want := "t.csv: column \"y\": \"3.527\" may be 3.527 or 3527; use `--set 'data.decimal=\".\"'` for 3.527, `--set 'data.decimal=\",\"'` for 3527"; err == nil || err.Error() != want {
+	if want := "t.csv: column \"y\": the number \"3.527\" is ambiguous, and may be 3.527 or 3527; use `--set 'data.decimal=\".\"'` for 3.527, `--set 'data.decimal=\",\"'` for 3527"; err == nil || err.Error() != want {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	for decimal, want := range map[string][]float32{".": {3.527, 812, 2.41}, ",": {3527, 812, 2410}} {
@@ -174,10 +174,10 @@ func TestWordsInOtherForms(t *testing.T) {
 func TestForeignFiles(t *testing.T) {
 	emptyZip := "PK\x05\x06" + strings.Repeat("\x00", 18)
 	for name, c := range map[string]struct{ begin, want string }{
-		"t.ods":     {"PK\x03\x04\x14\x00", "t.ods: is a spreadsheet of another format; save it as .xlsx or CSV"},
-		"t.zip":     {"PK\x03\x04\x14\x00", "t.zip: is a zip archive; unpack it"},
-		"t.arrow":   {"ARROW1", "t.arrow: is an Arrow file; convert it in Python: `pandas.read_feather(\"t.arrow\").to_parquet(\"t.parquet\")`"},
-		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: is compressed with bzip2; unpack it, or compress it with gzip or zstd"},
+		"t.ods":     {"PK\x03\x04\x14\x00", "t.ods: the file is a spreadsheet in an unsupported format; save it as .xlsx or CSV"},
+		"t.zip":     {"PK\x03\x04\x14\x00", "t.zip: the file is a zip archive; unpack it"},
+		"t.arrow":   {"ARROW1", "t.arrow: the file is an Arrow file; convert it in Python: `pandas.read_feather(\"t.arrow\").to_parquet(\"t.parquet\")`"},
+		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: the file is compressed with bzip2; unpack it, or compress it with gzip or zstd"},
 	} {
 		root := writeFiles(t, map[string][]byte{name: []byte(c.begin + strings.Repeat("\x00\xff", 50) + emptyZip)})
 		for _, section := range []map[string]any{{"format": "csv", "train": name, "target": "y"}, {"format": "text", "train": name}} {

@@ -66,7 +66,7 @@ func TestRestoreFromALaptop(t *testing.T) {
 	h.run("ada", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
 
 	noError(t, os.Truncate(file, 2000))
-	h.run("ada", "is cut short", "cluster", "restore", file)
+	h.run("ada", "is truncated", "cluster", "restore", file)
 }
 
 func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {
@@ -115,7 +115,7 @@ func TestRestoreNamesLostDataAndReusesNoVersion(t *testing.T) {
 	says("the data of net-1, net-2,", "cluster", "restore", backup)
 	fresh.until("the jobs say what they lack", func() bool {
 		jobs := lockstep(t, "jobs", "--json", to)
-		return strings.Contains(jobs, "its uploaded files are missing") && strings.Contains(jobs, "its dataset points@1 are missing")
+		return strings.Contains(jobs, "uploaded files are missing") && strings.Contains(jobs, "its dataset points@1 are missing")
 	})
 	says("uploaded the files of points@1 again", "data", "add", "points", filepath.Dir(job))
 	fresh.until("the warning ends", func() bool { return !strings.Contains(lockstep(t, "jobs", "net-2", to), "are missing") })
