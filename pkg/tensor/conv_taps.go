@@ -9,14 +9,17 @@ package tensor
 // gradient, the columns of each tap then start a new panel for every kernel.
 const tapAlignment = 2 * blockWidth
 
+// MinTapWeights is the smallest number of weights for which a convolution by taps repays quantizing its pixels.
+const MinTapWeights = 1 << 14
+
 // SuitsTaps reports whether the convolution is worth computing with ConvForwardTaps and its gradients. The answer
 // depends only on the shape, so that all CPUs make the same decision.
 //
-// The convolution must have one group, at least 64 input and output channels, and at least 2^14 weights. A filter with
-// several taps needs a multiple of 32 input channels.
+// The convolution must have one group, at least 64 input and output channels, and at least MinTapWeights weights.
+// A filter with several taps needs a multiple of 32 input channels.
 func (c Conv) SuitsTaps() bool {
 	c = c.full()
-	return c.allowsTaps() && min(c.InC, c.OutC) >= Int8Block && c.depth()*c.OutC >= 1<<14
+	return c.allowsTaps() && min(c.InC, c.OutC) >= Int8Block && c.depth()*c.OutC >= MinTapWeights
 }
 
 func (c *Conv) allowsTaps() bool {

@@ -154,7 +154,7 @@ type Table struct {
 	MixesOwnLayers bool
 	// QuantizesFrozen allows the precision int8_training for a job that trains new layers on a frozen transformer.
 	QuantizesFrozen bool
-	// MixesConvolutions allows int8 products for a network that consists mostly of wide convolutions, such as a ResNet.
+	// MixesConvolutions allows mixed precision for a network that consists mostly of wide convolutions, such as a ResNet.
 	MixesConvolutions bool
 	// GroupsOnlyVectors keeps matrices out of the default parameter groups of biases and norms. Without it, a
 	// convolution whose name differs from a norm's only in a number is frozen with that norm, or gets no weight decay.

@@ -207,9 +207,9 @@ func (p trainingFitter) checkInt8() {
 	switch {
 	case !p.Spec.Int8 || p.Precision().Int8Weights() > 0 || p.Precision().MixedWeights() > 0:
 	case p.Spec.Mixed:
-		p.Warnings.Addf("precision", "mixed has no effect, because no layer of this model qualifies. It applies only to dense, "+
-			"attention and conv2d layers with at least %d inputs and outputs and %d rows in a step, "+
-			"except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
+		p.Warnings.Addf("precision", "mixed has no effect, because no layer of this model qualifies. It applies only to dense and "+
+			"attention layers with at least %d inputs and outputs, and to %s. A layer must also process %d rows in a step, "+
+			"and must not be an output layer", minMixedWidth, p.Precision().Int8Convolutions(), minMixedRows)
 	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
 		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
 	case p.Trained == p.Size:
@@ -218,6 +218,6 @@ func (p trainingFitter) checkInt8() {
 			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "lora"), remedy.OnCommandLine("use --precision int8 to run a trained model in int8"))
 	default:
 		p.errs.Addf("precision", "int8 applies only to frozen dense and attention layers with at least %d inputs and outputs, "+
-			"and frozen conv2d layers with at least %d, unless they are grouped or 3 x 3 with stride 1; this job has none, so remove precision", tensor.Int8Block, tensor.Int8Channels)
+			"and to frozen %s; this job has none, so remove precision", tensor.Int8Block, p.Precision().Int8Convolutions())
 	}
 }

@@ -2,6 +2,7 @@ package graph
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -46,6 +47,14 @@ func (p Precision) inInt8(n *Node) bool {
 // in their file.
 func (p Precision) OnlyInt8(prm *Param) bool {
 	return prm.Int8 && !p.Spec.Int8OnlyInTraining && layer.Taps(prm.Param) == nil
+}
+
+// Int8Convolutions describes, for a message, which convolutions can compute in int8.
+func (p Precision) Int8Convolutions() string {
+	if p.Spec.Int8Taps {
+		return fmt.Sprintf("conv2d layers with at least %d channels and %d weights that are not grouped", tensor.Int8Block, tensor.MinTapWeights)
+	}
+	return fmt.Sprintf("conv2d layers with at least %d channels that are neither grouped nor 3 x 3 with stride 1", tensor.Int8Channels)
 }
 
 // byTaps reports whether node n is a convolution that multiplies tap by tap in int8, at least in training.

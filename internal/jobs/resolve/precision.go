@@ -47,7 +47,7 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 
 func mixesOwnLayers(spec *job.Spec) bool { return markOf(spec).Version.Table().MixesOwnLayers }
 
-// precision chooses int8 products for a network of wide convolutions. It also chooses them for a wide transformer, unless
+// precision chooses int8 products for training a network of wide convolutions. It does so for a wide transformer too, unless
 // they would distort the gradient of its pretrained weights, or its features if it is frozen.
 func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
@@ -58,9 +58,9 @@ func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 
-	if precision := j.convolutionPrecision(); precision != "" {
+	if r.defaults().MixesConvolutions && j.suitsMixedConvolutions() {
 		d := r.draft()
-		d.Set("precision", precision)
+		d.Set("precision", "mixed")
 		return d.Apply()
 	}
 
@@ -119,7 +119,9 @@ func (j *Fitted) suitsMixed() bool {
 
 // suitsInt8Training reports whether the job's pretrained models are all frozen, wide transformers of moderate size.
 func (j *Fitted) suitsInt8Training() bool {
-	if !onlyFrozenModels(j.Spec) || limitsMixed(j.Spec) {
+	models := j.Spec.Pretrained
+	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
+	if len(models) == 0 || slices.ContainsFunc(models, trained) || limitsMixed(j.Spec) {
 		return false
 	}
 	width, _ := j.attention()
@@ -130,12 +132,6 @@ func (j *Fitted) suitsInt8Training() bool {
 func (j *Fitted) hasFrozenMatrices() bool {
 	quantized, err := j.Plan.WithInt8(true)
 	return err == nil && quantized.Int8Weights() > 0
-}
-
-// onlyFrozenModels reports whether the job has pretrained models, and all of them are frozen.
-func onlyFrozenModels(spec *job.Spec) bool {
-	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
-	return len(spec.Pretrained) > 0 && !slices.ContainsFunc(spec.Pretrained, trained)
 }
 
 func hasMode(spec *job.Spec, mode pretrained.Mode) bool {

@@ -18,45 +18,34 @@ const (
 	// minTapFraction is the fraction that int8 must cover. ResNets lie above it. Networks of depthwise convolutions lie
 	// below it, and spend most of their time on passes over memory.
 	minTapFraction = 0.8
-	// maxSlowerTrained is the fraction that may be slower in int8. ResNets lie below it, and U-Nets above it.
-	maxSlowerTrained = 0.5
-	// maxSlowerFrozen is the same limit for a frozen network, which lacks the weight gradient, where int8 gains most.
-	// At 224 pixels, ResNet-50 lies below it, and ResNet-18 above it.
-	maxSlowerFrozen = 0.3
+	// maxSlowerFraction is the fraction that may be slower in int8. ResNets lie below it, and U-Nets above it.
+	maxSlowerFraction = 0.5
 )
 
-// convolutionPrecision returns the default precision of a network that consists mostly of convolutions which gain from
-// int8. It returns "" for any other job.
+// suitsMixedConvolutions reports whether the job trains a network that consists mostly of convolutions which gain from
+// mixed precision.
 //
 // The gradient probe does not apply to these networks. With batch normalization, even bfloat16 changes their gradient
 // by more than the probe's limit, without any harm to the training.
-func (j *Fitted) convolutionPrecision() string {
-	if !defaults.Of(j.Spec).Version.Table().MixesConvolutions || !j.convolutional() || !AllowsTaps(j.Spec) {
-		return ""
-	}
-
-	precision, maxSlower := "mixed", maxSlowerTrained
-	frozen := onlyFrozenModels(j.Spec)
-	if frozen {
-		precision, maxSlower = "int8_training", maxSlowerFrozen
+func (j *Fitted) suitsMixedConvolutions() bool {
+	if !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
+		return false
 	}
 
 	d := &draft.Draft{Spec: j.Spec}
-	d.Set("precision", precision)
+	d.Set("precision", "mixed")
 	d.Set("edition", edition.Int8Taps.Since())
-	quantized, err := j.variant(d)
+	mixed, err := j.variant(d)
 	switch {
-	case err != nil: // No layer suits int8, or another setting of the job does not allow it.
-		return ""
-	// In mixed precision, frozen layers would predict in int8, and so differ from the model's exports.
-	case !frozen && quantized.Plan.Int8Weights() > 0:
-		return ""
+	case err != nil: // Another setting of the job does not allow mixed precision.
+		return false
+	// Frozen layers would be quantized too, which has lowered the accuracy on one of three datasets.
+	case mixed.Plan.Int8Weights() > 0:
+		return false
 	}
 
-	if taps, slower := quantized.Plan.TapFractions(); taps < minTapFraction || slower > maxSlower {
-		return ""
-	}
-	return precision
+	taps, slower := mixed.Plan.TapFractions()
+	return taps >= minTapFraction && slower <= maxSlowerFraction
 }
 
 func mayQuantizeConvolutions(spec *job.Spec) bool { return isQuantized(spec) && mayConvolve(spec) }

@@ -55,9 +55,8 @@ global_batch: 8
 		name, text, sets, precision string
 		taps                        bool
 	}{
-		{"frozen", tuned, "", "int8_training", true},
+		{"frozen", tuned, "", "float32", false},
 		{"full", tuned, "model.mode=full", "mixed", true},
-		{"frozen, on images where Winograd is faster", tuned, "data.size=64", "float32", false},
 		{"full, on images where Winograd is faster", tuned, "model.mode=full data.size=64", "float32", false},
 		{"named, on images where Winograd is faster", tuned, "model.mode=full data.size=64 precision=mixed", "mixed", true},
 		{"named int8", tuned, "precision=int8", "int8", true},
