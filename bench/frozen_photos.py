@@ -1,6 +1,6 @@
-"""Times lockstep's default job with a frozen ViT, beside the same work in PyTorch with bfloat16 autocast.
+"""Times lockstep's default job with a frozen image model, beside the same work in PyTorch with bfloat16 autocast.
 
-    python bench/frozen_photos.py LOCKSTEP FOLDER [--pairs N] [--set FIELD=VALUE]...
+    python bench/frozen_photos.py LOCKSTEP FOLDER [--model NAME] [--float32] [--pairs N] [--set FIELD=VALUE]...
 
 FOLDER has one subfolder of JPEG files for each class. Each run is a new process that uses all cores, and is timed from
 its start until it has written the model. lockstep starts with empty caches. PyTorch computes the features of every photo
@@ -16,35 +16,51 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-MODEL = "google/vit-base-patch16-224"
+VIT = "google/vit-base-patch16-224"
 BATCH, SIDE = 32, 224
 # PyTorch computes the features of this many photos at once.
 FEATURE_BATCH = 16
 
 
-def train_in_pytorch(folder: Path, epochs: int, out: Path) -> float:
+def load(model: str) -> tuple[Any, Callable[[Any], Any]]:
+    """Return a ViT of transformers or a network of timm, and a function that computes features from pixels of 0 to 255."""
+    import torch
+
+    if not model.startswith("timm/"):
+        from transformers import ViTModel
+
+        vit = ViTModel.from_pretrained(model, add_pooling_layer=False, local_files_only=True).eval()
+        return vit, lambda pixels: vit(pixels / 127.5 - 1).last_hidden_state[:, 0]
+
+    import timm
+
+    network = timm.create_model(f"hf-hub:{model}", pretrained=True, num_classes=0).eval().to(memory_format=torch.channels_last)
+    mean, deviation = (255 * torch.tensor(network.pretrained_cfg[key]).view(3, 1, 1) for key in ("mean", "std"))
+    return network, lambda pixels: network((pixels - mean) / deviation)
+
+
+def train_in_pytorch(folder: Path, model: str, autocast: bool, epochs: int, out: Path) -> float:
     """Train a head on the frozen network, save the whole model, and return its test accuracy."""
     import numpy as np
     import torch
     from PIL import Image
     from safetensors.torch import save_file
-    from transformers import ViTModel
 
     files = sorted(folder.glob("*/*.jpg"))
     classes = sorted({file.parent.name for file in files})
     y = torch.tensor([classes.index(file.parent.name) for file in files])
-    network = ViTModel.from_pretrained(MODEL, add_pooling_layer=False, local_files_only=True).eval()
+    network, features = load(model)
 
     batches = []
-    with torch.no_grad(), torch.autocast("cpu", torch.bfloat16):
+    with torch.no_grad(), torch.autocast("cpu", torch.bfloat16, enabled=autocast):
         for start in range(0, len(files), FEATURE_BATCH):
             images = [Image.open(file).convert("RGB") for file in files[start : start + FEATURE_BATCH]]
             pixels = np.stack([image.resize((SIDE, SIDE), Image.Resampling.BILINEAR) for image in images])
-            inputs = torch.from_numpy(pixels).permute(0, 3, 1, 2) / 127.5 - 1
-            batches.append(network(inputs).last_hidden_state[:, 0].float())
+            batches.append(features(torch.from_numpy(pixels).permute(0, 3, 1, 2)).float())
     x = torch.cat(batches)
 
     torch.manual_seed(0)
@@ -58,7 +74,8 @@ def train_in_pytorch(folder: Path, epochs: int, out: Path) -> float:
             torch.nn.functional.cross_entropy(head(x[rows]), y[rows]).backward()
             optimizer.step()
 
-    save_file(network.state_dict() | head.state_dict(prefix="head."), out)
+    tensors = network.state_dict() | head.state_dict(prefix="head.")
+    save_file({name: tensor.contiguous() for name, tensor in tensors.items()}, out)
     return float((head(x[test]).argmax(1) == y[test]).float().mean())
 
 
@@ -74,9 +91,9 @@ def timed(command: list[str]) -> tuple[float, Any]:
     return seconds, json.loads(done.stdout.splitlines()[-1])
 
 
-def compare(lockstep: Path, folder: Path, pairs: int, settings: list[str]) -> None:
-    """Run both programs in turns, and print a table of their times."""
-    job = [str(folder), "--model", f"hf://{MODEL}", "--json", *(f"--set={setting}" for setting in settings)]
+def compare(lockstep: Path, folder: Path, model: str, pairs: int, settings: list[str], flags: list[str]) -> None:
+    """Run both programs in turns, and print a table of their times. The settings are for lockstep, and the flags for PyTorch's run."""
+    job = [str(folder), "--model", f"hf://{model}", "--json", *(f"--set={setting}" for setting in settings)]
     # Validating downloads the model, and loads it into the page cache for both programs.
     plan = subprocess.run([lockstep, "validate", *job], stdout=subprocess.PIPE, check=True)
     epochs = json.loads(plan.stdout)["epochs"]
@@ -86,7 +103,7 @@ def compare(lockstep: Path, folder: Path, pairs: int, settings: list[str]) -> No
     speedups = []
     for _ in range(pairs):
         ours, result = timed([str(lockstep), "train", *job, "--out", "model.safetensors"])
-        theirs, accuracy = timed([sys.executable, __file__, str(lockstep), str(folder), "--pytorch", str(epochs)])
+        theirs, accuracy = timed([sys.executable, __file__, str(lockstep), str(folder), "--model", model, *flags, "--pytorch", str(epochs)])
         speedups.append(theirs / ours)
         print(f"| {ours:.1f} | {theirs:.1f} | {speedups[-1]:.2f} | {result['metrics']['accuracy']:.3f} | {accuracy:.3f} |", flush=True)
     print(f"\nThe median speedup is {statistics.median(speedups):.2f}.")
@@ -96,14 +113,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("lockstep", type=Path, help="the path of the program")
     parser.add_argument("folder", type=Path)
+    parser.add_argument("--model", default=VIT, help="a ViT, or a network such as timm/resnet50.a1_in1k")
+    parser.add_argument("--float32", action="store_true", help="turn autocast off, for a CPU without bfloat16 instructions")
     parser.add_argument("--pairs", type=int, default=3, help="the number of runs of each program")
     parser.add_argument("--set", action="append", default=[], help="a change to lockstep's job")
     parser.add_argument("--pytorch", type=int, metavar="EPOCHS", help="train only in PyTorch, for this many epochs")
     args = parser.parse_args()
     if args.pytorch:
-        print(train_in_pytorch(args.folder, args.pytorch, Path("model.safetensors")))
+        print(train_in_pytorch(args.folder, args.model, not args.float32, args.pytorch, Path("model.safetensors")))
     else:
-        compare(args.lockstep.resolve(), args.folder.resolve(), args.pairs, args.set)
+        compare(args.lockstep.resolve(), args.folder.resolve(), args.model, args.pairs, args.set, ["--float32"] if args.float32 else [])
 
 
 if __name__ == "__main__":
