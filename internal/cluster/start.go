@@ -83,7 +83,7 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 		op := p.start(j, members, suspend, reason)
 		if fault == "" && why.Kind == workersReady {
 			op.Cause = p.logged(why.Cause)
-		} else if fault != "" {
+		} else if fault != "" && len(suspend) == 0 { // A suspension outlasts the recovery, so its reason stays visible.
 			op.Cause = p.logged(Cause{Kind: otherCause, Fault: fault})
 		}
 	} else {
