@@ -221,10 +221,10 @@ func (q *tapTokens) tokenRows(w *worker, t *mixedTerm, src []float32, v tapView,
 		}
 	}
 
-	rows := tokenRows{src: src, step: v.channels, factors: s.factors, tokens: interval{0, 4 * words}, index: s.index}
+	// The other tokens need some row to multiply by 0. If the tap reads only padding, take the first of the run's image.
 	if read.len() <= 0 {
-		rows.tokens = interval{}
-		return rows
+		read.from = first / g.size() * v.height * v.width
+		read.to = read.from + 1
 	}
 	for at, factor := range s.factors {
 		if factor == 0 {
@@ -234,5 +234,5 @@ func (q *tapTokens) tokenRows(w *worker, t *mixedTerm, src []float32, v tapView,
 
 	// The quantizing kernels may overlook a NaN or Inf in a pixel, but not in a factor.
 	s.factors[0] += float32(0 * w.sum32(src[read.from*v.channels:read.to*v.channels]))
-	return rows
+	return tokenRows{src: src, step: v.channels, factors: s.factors, tokens: interval{0, 4 * words}, index: s.index}
 }

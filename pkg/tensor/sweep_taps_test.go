@@ -10,6 +10,9 @@ func sweepConvTaps(c *trial) {
 		s.KH, s.KW, s.PadH, s.PadW, s.StrideH, s.StrideW, s.DilH, s.DilW = 3, 3, c.r.IntN(3), c.r.IntN(3), 1, 1, 1, 1
 		s.H, s.W, s.OutC = 2+c.upTo(22), 2+c.upTo(22), c.upTo(7)
 	}
+	if c.i%10 == 2 { // Most taps of these filters read only padding.
+		s.KH, s.KW, s.PadH, s.PadW, s.H, s.W = 3, 3, s.DilH, s.DilW, c.upTo(2), 1
+	}
 	if s.KH*s.KW > 1 {
 		s.InC = tapAlignment * c.upTo(max(12/s.KH/s.KW, 1))
 	}
@@ -166,7 +169,11 @@ func (d tapDefinition) columns(src []float32, v tapView, run interval, halo int,
 			pixels[i], read = pixelOf(src, v.images, n, h, w), interval{min(read.from, at), max(read.to, at+1)}
 		}
 	}
-	broken := read.len() > 0 && math.IsNaN(float64(0*d.e.pool.workers[0].sum32(src[read.from*v.channels:read.to*v.channels])))
+	if read.len() <= 0 {
+		first := run.from / grid.size() * v.height * v.width
+		read = interval{first, first + 1}
+	}
+	broken := math.IsNaN(float64(0 * d.e.pool.workers[0].sum32(src[read.from*v.channels:read.to*v.channels])))
 
 	for ch := range v.channels {
 		column, squares := f32(len(pixels)), f32(2*pieceCount(quarter, groupWords))
