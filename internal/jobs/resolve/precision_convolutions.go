@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // A default must give the same model on every CPU. A convolutional network therefore gets int8 products only if it
@@ -26,9 +27,11 @@ const (
 // mixed precision.
 //
 // The gradient probe does not apply to these networks. With batch normalization, even bfloat16 changes their gradient
-// by more than the probe's limit, without any harm to the training.
+// by more than the probe's limit, without any harm to the training. The default instead rests on whole trainings, which
+// were measured only with batch normalization.
 func (j *Fitted) suitsMixedConvolutions() bool {
-	if !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
+	normalized := slices.ContainsFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind == "batch_norm" })
+	if !normalized || !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
 		return false
 	}
 

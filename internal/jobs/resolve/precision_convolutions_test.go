@@ -2,6 +2,7 @@ package resolve_test
 
 import (
 	"bytes"
+	"cmp"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func wideResNet(t *testing.T) string {
 func TestDefaultPrecisionOfConvolutions(t *testing.T) {
 	const data = "data: {format: images, train: photos, size: 32}\n"
 	const tuned = data + "model: {pretrained: .}\n"
-	const own = data + `model: [{conv2d: {filters: 64, kernel: 4, stride: 4}}, {conv2d: {filters: 128, same: true}}, {conv2d: 128}, global_avg_pool, dense]
+	const own = data + `model: [{conv2d: {filters: 64, kernel: 4, stride: 4}}, {conv2d: {filters: 128, same: true}}, {conv2d: 128}, batch_norm, global_avg_pool, dense]
 loss: cross_entropy
 optimizer: adam
 epochs: 1
@@ -68,11 +69,14 @@ global_batch: 8
 		{"own layers without a version", own, "", "float32", false},
 		{"own layers without a version, named", own, "precision=mixed", "mixed", false},
 		{"own layers, narrow", own, "version=0.12 model[1].conv2d.filters=48", "float32", false},
+		{"own layers without batch_norm", own, "version=0.12 model[3]=relu", "float32", false},
+		{"own layers that suit only patches", strings.NewReplacer("filters: 128", "filters: 144", "{conv2d: 128}", "{conv2d: {filters: 144, lr_factor: 0}}").Replace(own),
+			"version=0.12 precision=int8", "int8", false},
 		{"own layers, partly frozen", own, "version=0.12 model[1].conv2d.lr_factor=0", "float32", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			j := resolveScaled(t, root, decode(t, c.text, strings.Fields(c.sets)...))
-			if got := j.Spec.Value("precision"); got != c.precision {
+			if got := cmp.Or[any](j.Spec.Value("precision"), "float32"); got != c.precision {
 				t.Errorf("the precision is %v, want %s", got, c.precision)
 			}
 			if j.Spec.Net.Int8Taps != c.taps {

@@ -134,11 +134,10 @@ func (r *resolver) edition(context.Context) (*job.Spec, error) {
 		if better.edition > r.defaults().Edition || better.edition < r.spec.Edition || !better.mayAffect(r.spec) {
 			continue
 		}
-		j, err := r.fitInEdition(better.edition)
-		if err != nil {
-			return nil, err
-		}
-		if better.affects(j) {
+
+		// A job may be valid only in an older edition, for example if int8 suits none of its layers in this one. Any
+		// other error appears again when the resolved job is fitted.
+		if j, err := r.fitInEdition(better.edition); err == nil && better.affects(j) {
 			return j.Spec, nil
 		}
 	}

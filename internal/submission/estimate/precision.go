@@ -68,14 +68,21 @@ func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Jo
 		changed.Plan = plan
 		return changed.Cost()
 	}
-	// Compare the tensors that are read only in int8, because int8_training keeps the original weights in memory too.
-	if plan, err := j.Plan.WithInt8(true); err == nil && len(plan.Int8Tensors()) > len(j.Plan.Int8Tensors()) {
-		name, c = "int8", with(plan)
-	}
 	plan, err := j.Plan.WithMixed(resolve.AllowsTaps(j.Spec))
-	if err != nil || j.Spec.Net.Mixed {
+	if err != nil {
+		return "", c
+	}
+
+	// Derive the int8 plan from the mixed one, so that its convolutions follow the same edition. Also compare the tensors
+	// that are read only in int8, because int8_training keeps the original weights in memory too.
+	frozen, err := plan.WithInt8(true)
+	if err == nil && (frozen.Int8Weights() > j.Plan.Int8Weights() || len(frozen.Int8Tensors()) > len(j.Plan.Int8Tensors())) {
+		name, c = "int8", with(frozen)
+	}
+	if j.Spec.Net.Mixed {
 		return name, c
 	}
+
 	mixed := with(plan)
 	if mixed.Mixed+mixed.Int8Mixed == 0 || !m.fitsInMemory(mixed) ||
 		name != "" && enough(c) && m.local(c, workers).Seconds < minMixedSpeedup*m.local(mixed, workers).Seconds {
